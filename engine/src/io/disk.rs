@@ -229,6 +229,20 @@ pub trait DiskFile: Clone + std::fmt::Debug + 'static {
         false
     }
 
+    /// Tells whether all of its blocks have been written before, as far as is known. Where not, a durable write has the file system
+    /// note that, too, and a short one takes twice as long.
+    fn is_prewritten(&self) -> bool;
+
+    /// Makes the file `length_bytes` long, if it is shorter, and takes the room for that without writing it: it reads as zeros.
+    /// Durable with the next [`sync`](Self::sync). Returns `false`, with nothing changed, where the file system cannot.
+    ///
+    /// From here on the file is not [pre-written](Self::is_prewritten), and [shares no syncs](Self::shares_syncs).
+    ///
+    /// # Errors
+    ///
+    /// [`DiskError`], a full disk say: the file may have some of the room.
+    fn allocate(&self, length_bytes: u64) -> impl Future<Output = Result<bool, DiskError>>;
+
     /// Makes every write that resolved before this call durable, and the file's length.
     ///
     /// # Errors

@@ -10,8 +10,9 @@ use std::os::fd::OwnedFd;
 use std::os::linux::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use rustix::fs::{AtFlags, Mode, OFlags, SeekFrom, StatxFlags};
+use rustix::fs::{AtFlags, FallocateFlags, Mode, OFlags, StatxFlags};
 use rustix::io::{Errno, ReadWriteFlags};
 use tokio::sync::Semaphore;
 
@@ -20,6 +21,7 @@ use super::cores::spawn_helper;
 use super::disk::{
     DirectoryEntry, DirectoryLook, DiskError, DiskOperation, DiskSpace, OpenMode, WriteMode,
 };
+use super::extents::is_written;
 use super::failed_syncs::FailedSyncs;
 use super::in_flight::InFlight;
 use super::regular::open_regular;
@@ -145,6 +147,8 @@ pub(super) struct OpenedFile {
     /// The device whose cache takes what is written to the file's blocks where they lie, so that a sync of any such file does for all;
     /// `None` where that is not known to be so.
     cache: Option<u64>,
+    /// Whether it is known to have had holes, or blocks that are only allocated, since it was opened.
+    has_unwritten: AtomicBool,
 }
 
 impl OpenedFile {
@@ -153,7 +157,11 @@ impl OpenedFile {
     }
 
     pub(super) fn shares_syncs(&self) -> bool {
-        self.cache.is_some()
+        self.cache.is_some() && self.is_prewritten()
+    }
+
+    pub(super) fn is_prewritten(&self) -> bool {
+        !self.has_unwritten.load(Ordering::Relaxed)
     }
 }
 
@@ -163,8 +171,9 @@ pub(super) fn one_a_cache<F>(
     opened: impl Fn(&F) -> &OpenedFile,
 ) -> impl Iterator<Item = &F> {
     let is_done = move |place: usize| {
-        let cache = opened(&files[place]).cache;
-        cache.is_some() && files[..place].iter().any(|before| opened(before).cache == cache)
+        let file = opened(&files[place]);
+        file.shares_syncs()
+            && files[..place].iter().any(|before| opened(before).cache == file.cache)
     };
     files.iter().enumerate().filter(move |(place, _)| !is_done(*place)).map(|(_, file)| file)
 }
@@ -195,10 +204,15 @@ pub(super) fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<Open
     let descriptor = open_regular(path, access)?.into();
     // Not at open: where O_DIRECT is refused, open(2) may have created the file before it says so.
     let is_direct = direct && set_direct(&descriptor)?;
-    let cache =
-        if is_direct && mode != OpenMode::Read { cache_in_place(&descriptor) } else { None };
+    // `None` where that is unknown, or does not matter.
+    let is_prewritten = match is_direct && mode != OpenMode::Read {
+        true => is_written(&descriptor, length_of(&descriptor)?).ok(),
+        false => None,
+    };
+    let cache = is_prewritten.and_then(|_| cache_in_place(&descriptor));
+    let has_unwritten = AtomicBool::new(is_prewritten == Some(false));
     let descriptor = Descriptor { open: Some(descriptor) };
-    Ok(OpenedFile { path: path.to_path_buf(), descriptor, is_direct, cache })
+    Ok(OpenedFile { path: path.to_path_buf(), descriptor, is_direct, cache, has_unwritten })
 }
 
 /// Source: statfs(2).
@@ -212,14 +226,11 @@ fn cache_in_place(descriptor: &OwnedFd) -> Option<u64> {
     if rustix::fs::fstatfs(descriptor).ok()?.f_type != EXT4 {
         return None;
     }
-    let asked = StatxFlags::DIOALIGN | StatxFlags::SIZE;
+    let asked = StatxFlags::DIOALIGN;
     let file = rustix::fs::statx(descriptor, c"", AtFlags::EMPTY_PATH, asked).ok()?;
     let takes_direct =
         file.stx_mask & asked.bits() == asked.bits() && file.stx_dio_offset_align > 0;
-    // A copy may have left out what was zeros, or only reserved its blocks: a write there changes where the file's bytes are.
-    let is_whole = file.stx_size == 0
-        || rustix::fs::seek(descriptor, SeekFrom::Hole(0)).ok()? >= file.stx_size;
-    (takes_direct && is_whole).then(|| rustix::fs::makedev(file.stx_dev_major, file.stx_dev_minor))
+    takes_direct.then(|| rustix::fs::makedev(file.stx_dev_major, file.stx_dev_minor))
 }
 
 /// Makes a file go around the page cache; `false` where its file system refuses.
@@ -263,7 +274,7 @@ pub(super) fn write(
     Ok(())
 }
 
-/// Whether the kernel or file system knows no `RWF_DSYNC`. Source: pwritev2(2).
+/// Whether the kernel or file system knows no such call or flag. Source: pwritev2(2), fallocate(2).
 fn is_unsupported(refused: Errno) -> bool {
     matches!(refused, Errno::OPNOTSUPP | Errno::NOSYS)
 }
@@ -296,8 +307,24 @@ pub(super) fn sync(file: &OpenedFile) -> io::Result<()> {
 }
 
 pub(super) fn length(file: &OpenedFile) -> io::Result<u64> {
-    let size = rustix::fs::fstat(file.descriptor())?.st_size;
-    u64::try_from(size).map_err(io::Error::other)
+    length_of(file.descriptor())
+}
+
+fn length_of(descriptor: &OwnedFd) -> io::Result<u64> {
+    u64::try_from(rustix::fs::fstat(descriptor)?.st_size).map_err(io::Error::other)
+}
+
+/// Takes blocks for the file up to `length_bytes` without writing them; `false` where its file system cannot.
+pub(super) fn allocate(file: &OpenedFile, length_bytes: u64) -> io::Result<bool> {
+    let call =
+        || rustix::fs::fallocate(file.descriptor(), FallocateFlags::empty(), 0, length_bytes);
+    let allocated = rustix::io::retry_on_intr(call);
+    if allocated.is_err_and(is_unsupported) {
+        return Ok(false);
+    }
+    // One that failed may have taken some.
+    file.has_unwritten.store(true, Ordering::Relaxed);
+    Ok(allocated.map(|()| true)?)
 }
 
 pub(super) fn set_length(file: &OpenedFile, length_bytes: u64) -> io::Result<()> {
@@ -385,8 +412,6 @@ pub(super) fn assert_writable(bytes: &SharedExtent, position: Position) {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicBool, Ordering};
-
     use super::*;
     use crate::io::conformance::scratch_directory;
 
@@ -404,7 +429,9 @@ mod tests {
         let with_hole = shares();
         let (start, bytes) = (4 * BLOCK_BYTES as u64, 4 * BLOCK_BYTES as u64);
         let is_reserved =
-            rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), start, bytes).is_ok();
+            rustix::fs::fallocate(&file, FallocateFlags::empty(), start, bytes).is_ok();
+        // As a backup does: the page cache then has zeros for them.
+        std::fs::read(&path).unwrap();
         let reserved = is_reserved && shares();
 
         assert!(!with_hole && !reserved, "{with_hole} {reserved}");

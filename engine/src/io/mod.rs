@@ -11,6 +11,8 @@ pub(crate) mod cores;
 pub mod disk;
 mod disk_calls;
 pub mod environment;
+#[expect(unsafe_code, reason = "a question to the file system that has no safe call")]
+mod extents;
 mod failed_syncs;
 mod frame;
 mod in_flight;

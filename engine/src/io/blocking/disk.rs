@@ -145,6 +145,15 @@ impl DiskFile for BlockingFile {
         self.call(DiskOperation::Read, Some(position), read).await
     }
 
+    fn is_prewritten(&self) -> bool {
+        self.file.is_prewritten()
+    }
+
+    async fn allocate(&self, length_bytes: u64) -> Result<bool, DiskError> {
+        let allocate = move |file: &OpenedFile| disk_calls::allocate(file, length_bytes);
+        self.call(DiskOperation::Length, None, allocate).await
+    }
+
     async fn sync(&self) -> Result<(), DiskError> {
         self.call(DiskOperation::Sync, None, disk_calls::sync).await
     }

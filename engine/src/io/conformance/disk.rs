@@ -27,6 +27,7 @@ pub async fn check_disk<D: Disk>(disk: &D, directory: &Path) {
     readers_share_bytes_being_written(disk, &directory.join("shared")).await;
     dropped_operation_keeps_its_buffer(disk, &directory.join("dropped")).await;
     lengths_change(disk, &directory.join("length")).await;
+    allocated_room_reads_as_zeros(disk, &directory.join("allocated")).await;
     new_files_replace_nothing(disk, &directory.join("new")).await;
     missing_names_are_missing(disk, &directory.join("missing")).await;
     files_and_directories_do_not_mix(disk, &directory.join("kinds")).await;
@@ -197,6 +198,25 @@ async fn lengths_change<D: Disk>(disk: &D, path: &Path) {
     assert_eq!(bytes.len(), 4 * BLOCK_BYTES);
     assert_eq!(bytes[BLOCK_BYTES..2 * BLOCK_BYTES], [8; BLOCK_BYTES]);
     assert!(bytes[2 * BLOCK_BYTES..].iter().all(|byte| *byte == 0), "a cut hides what was there");
+}
+
+async fn allocated_room_reads_as_zeros<D: Disk>(disk: &D, path: &Path) {
+    let file = create(disk, path).await;
+    file.write(stamped(disk, 7, 1), Position::ZERO, WriteMode::Durable).await.expect("written");
+    assert!(file.is_prewritten());
+
+    if !file.allocate(64 * BLOCK).await.expect("there is room") {
+        assert_eq!(file.length().await.expect("the length is known"), BLOCK);
+        return;
+    }
+    file.write(stamped(disk, 8, 1), Position(BLOCK), WriteMode::Durable).await.expect("written");
+
+    let mut expected = stamped(disk, 7, 2).as_slice().to_vec();
+    expected.resize(64 * BLOCK_BYTES, 0);
+    assert!(read(disk, &file, 0, 65 * BLOCK_BYTES).await == expected);
+    assert!(disk.read_file(path).await.expect("it is read") == expected);
+    assert!(!file.is_prewritten() && !file.shares_syncs());
+    assert!(!disk.open(path, OpenMode::Write).await.expect("it opens").shares_syncs());
 }
 
 async fn files_are_synced_in_place_together<D: Disk>(disk: &D, directory: &Path) {

@@ -359,6 +359,16 @@ impl DiskFile for RingFile {
         self.file.shares_syncs()
     }
 
+    fn is_prewritten(&self) -> bool {
+        self.file.is_prewritten()
+    }
+
+    async fn allocate(&self, length_bytes: u64) -> Result<bool, DiskError> {
+        let file = Arc::clone(&self.file);
+        let allocate = move |_: &Path| disk_calls::allocate(&file, length_bytes);
+        self.shared.calls.run(DiskOperation::Length, &self.file.path, None, allocate).await
+    }
+
     async fn sync(&self) -> Result<(), DiskError> {
         let entry = opcode::Fsync::new(self.fd()).flags(types::FsyncFlags::DATASYNC).build();
         // SAFETY: the entry has no address; its descriptor is that of `file`, which the operation owns.

@@ -161,7 +161,18 @@ impl DiskFile for SimulatedFile {
     }
 
     fn shares_syncs(&self) -> bool {
-        true
+        self.is_prewritten()
+    }
+
+    fn is_prewritten(&self) -> bool {
+        self.file.is_prewritten.get()
+    }
+
+    async fn allocate(&self, length_bytes: u64) -> Result<bool, DiskError> {
+        self.check_writable(DiskOperation::Length, None)?;
+        self.file.is_prewritten.set(false);
+        let file = self.file.clone();
+        self.disk.perform(Request::Allocate { file, length_bytes }).await.map(|_| true)
     }
 
     async fn sync(&self) -> Result<(), DiskError> {

@@ -348,6 +348,9 @@ impl DiskState {
                     content.set_length(number, length_bytes);
                 }
             }
+            Request::Allocate { file, length_bytes } => {
+                self.allocate(number, &file, length_bytes)?
+            }
             Request::CreateDirectory { path } => self.names.create_directory(number, &path)?,
             Request::ReadFile { path } => return Ok(Answer::Content(self.read_file(&path)?)),
             Request::List { path } => {
@@ -376,6 +379,14 @@ impl DiskState {
             }
         }
         Ok(Answer::Done)
+    }
+
+    fn allocate(&mut self, number: u64, file: &OpenFile, length_bytes: u64) -> io::Result<()> {
+        self.check_room(file.inode, 0, usize::try_from(length_bytes).map_err(io::Error::other)?)?;
+        if let Some(content) = self.files.get_mut(&file.inode) {
+            content.allocate(number, length_bytes);
+        }
+        Ok(())
     }
 
     /// What an operation that fails leaves behind.
@@ -456,6 +467,7 @@ impl DiskState {
             inode,
             path: path.to_path_buf(),
             is_writable: mode != OpenMode::Read,
+            is_prewritten: self.files.get(&inode).is_none_or(FileContent::is_prewritten).into(),
             closed: self.closed.clone(),
         }))
     }
@@ -536,6 +548,7 @@ fn changes_the_medium(request: &Request) -> bool {
     match request {
         Request::Write { .. }
         | Request::SetLength { .. }
+        | Request::Allocate { .. }
         | Request::CreateDirectory { .. }
         | Request::Rename { .. }
         | Request::Remove { .. } => true,

@@ -42,11 +42,13 @@ struct Versions<T> {
     unsynced: Vec<(u64, T)>,
     /// What reads see after a failed sync: the page cache holds it as clean, so no later sync writes it.
     shown: Option<T>,
+    /// A block that is only allocated, as far as the medium knows: what is written there needs a sync of its own file.
+    is_unwritten: bool,
 }
 
 impl<T: Clone> Versions<T> {
     fn of(durable: T) -> Versions<T> {
-        Versions { durable, unsynced: Vec::new(), shown: None }
+        Versions { durable, unsynced: Vec::new(), shown: None, is_unwritten: false }
     }
 
     fn visible(&self) -> &T {
@@ -70,6 +72,7 @@ impl<T: Clone> Versions<T> {
         if let Some(newest) = self.take_through(number).pop() {
             self.durable = newest;
             self.shown = None;
+            self.is_unwritten = false;
         }
     }
 
@@ -183,6 +186,22 @@ impl FileContent {
         }
     }
 
+    /// Takes room up to a length without writing it, unsynced.
+    pub(super) fn allocate(&mut self, number: u64, length_bytes: u64) {
+        for index in 0..length_bytes.div_ceil(BLOCK_BYTES_U64) {
+            self.blocks
+                .entry(index)
+                .or_insert(Versions { is_unwritten: true, ..Versions::default() });
+        }
+        if length_bytes > self.length_bytes() {
+            self.length_bytes.push(number, length_bytes);
+        }
+    }
+
+    pub(super) fn is_prewritten(&self) -> bool {
+        self.blocks.values().all(|block| !block.is_unwritten)
+    }
+
     /// Cuts or extends, unsynced.
     pub(super) fn set_length(&mut self, number: u64, length_bytes: u64) {
         let first_cut = length_bytes / BLOCK_BYTES_U64;
@@ -207,7 +226,8 @@ impl FileContent {
 
     /// Makes what was written to its blocks up to `number` durable, and nothing else of it.
     pub(super) fn sync_in_place(&mut self, number: u64) {
-        self.blocks.values_mut().for_each(|block| block.make_durable(number));
+        let in_place = self.blocks.values_mut().filter(|block| !block.is_unwritten);
+        in_place.for_each(|block| block.make_durable(number));
     }
 
     /// A sync that failed: what was written up to `number` is never made durable by a later one.

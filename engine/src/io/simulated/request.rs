@@ -1,6 +1,6 @@
 //! One operation asked of the simulated disk, what answers it, and the cell the answer arrives in.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
@@ -17,6 +17,7 @@ pub(super) struct OpenFile {
     pub(super) inode: Inode,
     pub(super) path: PathBuf,
     pub(super) is_writable: bool,
+    pub(super) is_prewritten: Cell<bool>,
     pub(super) closed: Rc<RefCell<Vec<u64>>>,
 }
 
@@ -35,6 +36,7 @@ pub(super) enum Request {
     Sync { file: Rc<OpenFile> },
     Length { file: Rc<OpenFile> },
     SetLength { file: Rc<OpenFile>, length_bytes: u64 },
+    Allocate { file: Rc<OpenFile>, length_bytes: u64 },
     CreateDirectory { path: PathBuf },
     ReadFile { path: PathBuf },
     List { path: PathBuf },
@@ -53,7 +55,9 @@ impl Request {
             Request::Read { .. } | Request::ReadFile { .. } => DiskOperation::Read,
             Request::Write { .. } => DiskOperation::Write,
             Request::Sync { .. } | Request::SyncInPlace { .. } => DiskOperation::Sync,
-            Request::Length { .. } | Request::SetLength { .. } => DiskOperation::Length,
+            Request::Length { .. } | Request::SetLength { .. } | Request::Allocate { .. } => {
+                DiskOperation::Length
+            }
             Request::CreateDirectory { .. } => DiskOperation::CreateDirectory,
             Request::List { .. } => DiskOperation::List,
             Request::Rename { .. } => DiskOperation::Rename,
@@ -70,6 +74,7 @@ impl Request {
             | Request::Write { file, .. }
             | Request::Sync { file }
             | Request::Length { file }
+            | Request::Allocate { file, .. }
             | Request::SetLength { file, .. } => &file.path,
             Request::Open { path, .. }
             | Request::CreateDirectory { path }
