@@ -3,6 +3,7 @@
 //! A file holds the scenarios of one subject; the letter and number of each name it in the list of scenarios.
 //! Where one names a crash, it runs at every operation of a simulated device, and once on real files.
 
+mod allocated;
 mod batches;
 mod checkpoints;
 mod closings;

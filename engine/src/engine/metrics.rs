@@ -127,6 +127,8 @@ pub struct ShardMetrics {
     pub disk_full: u64,
     /// Segments made shorter than due: the disk is filling up, and appends will be refused before long.
     pub shortened_segments: u64,
+    /// Segments that were allocated instead of written with zeros, because large groups came faster than those.
+    pub allocated_segments: u64,
     /// Segments found to be damaged by reads and scrubbing.
     pub damaged_segments: u64,
     /// Damaged segments that are whole again.
@@ -206,6 +208,7 @@ fn metrics_of(counters: &ShardCounters) -> ShardMetrics {
         stopped: log.stopped.get(),
         disk_full: log.disk_full.get(),
         shortened_segments: log.shortened_segments.get(),
+        allocated_segments: log.allocated_segments.get(),
         damaged_segments: log.damaged_segments.get(),
         repaired_segments: log.repaired_segments.get(),
         repaired_records: log.repaired_records.get(),

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::counters::LogCounters;
 use super::settings::ShardLimits;
 use crate::io::clock::Clock;
 
@@ -77,15 +76,14 @@ struct Waiter {
 struct LaneState {
     load: LaneLoad,
     waiting: VecDeque<Waiter>,
-    appends_seen: u64,
-    appends_seen_at: Option<Duration>,
 }
 
 /// The lane of one shard.
 pub(super) struct ColdLane {
     limits: LaneLimits,
     clock: Arc<dyn Clock>,
-    counters: Arc<LogCounters>,
+    /// When the last group went to the device, on CLOCK_BOOTTIME.
+    appended_at: Cell<Option<Duration>>,
     state: RefCell<LaneState>,
 }
 
@@ -96,12 +94,8 @@ pub(super) struct Passage {
 }
 
 impl ColdLane {
-    pub(super) fn new(
-        limits: LaneLimits,
-        clock: Arc<dyn Clock>,
-        counters: Arc<LogCounters>,
-    ) -> Rc<ColdLane> {
-        Rc::new(ColdLane { limits, clock, counters, state: RefCell::default() })
+    pub(super) fn new(limits: LaneLimits, clock: Arc<dyn Clock>) -> Rc<ColdLane> {
+        Rc::new(ColdLane { limits, clock, appended_at: Cell::default(), state: RefCell::default() })
     }
 
     /// Waits for the turn of a read of `bytes`.
@@ -146,16 +140,15 @@ impl ColdLane {
         }
     }
 
+    /// Notes that a group goes to the device `now`: of a caller, or of an owner that this shard follows.
+    pub(super) fn note_append(&self, now: Duration) {
+        self.appended_at.set(Some(now));
+    }
+
     /// Tells whether there were appends a short while ago.
     pub(super) fn is_beside_appends(&self) -> bool {
-        let now = self.clock.now().boottime;
-        let appends = self.counters.appends.get();
-        let mut state = self.state.borrow_mut();
-        if state.appends_seen != appends {
-            state.appends_seen = appends;
-            state.appends_seen_at = Some(now);
-        }
-        state.appends_seen_at.is_some_and(|seen| now.saturating_sub(seen) < APPENDS_LINGER)
+        let since = |at| self.clock.now().boottime.saturating_sub(at);
+        self.appended_at.get().is_some_and(|at| since(at) < APPENDS_LINGER)
     }
 }
 
@@ -182,10 +175,8 @@ mod tests {
     const LIMITS: LaneLimits =
         LaneLimits { reads_max: 3, bytes_max: 100, bytes_beside_appends_max: 10 };
 
-    fn lane() -> (Rc<ColdLane>, Arc<LogCounters>) {
-        let runtime = SimulatedRuntime::new(1);
-        let counters = Arc::new(LogCounters::default());
-        (ColdLane::new(LIMITS, Arc::new(SimulatedClock::new(&runtime)), counters.clone()), counters)
+    fn lane() -> Rc<ColdLane> {
+        ColdLane::new(LIMITS, Arc::new(SimulatedClock::new(&SimulatedRuntime::new(1))))
     }
 
     fn poll<F: Future>(future: Pin<&mut F>) -> Poll<F::Output> {
@@ -213,7 +204,7 @@ mod tests {
 
     #[test]
     fn what_a_reader_waits_for_goes_before_what_is_read_ahead() {
-        let (lane, _) = lane();
+        let lane = lane();
         let first = expect_turn(pin!(lane.enter(100, Urgency::Ahead)));
         let mut ahead = pin!(lane.enter(100, Urgency::Ahead));
         let mut demanded = pin!(lane.enter(100, Urgency::Demanded));
@@ -232,7 +223,7 @@ mod tests {
     // Others may never leave the lane without somebody who waits.
     #[test]
     fn what_is_read_ahead_keeps_its_place_once_a_reader_waits_for_it() {
-        let (lane, _) = lane();
+        let lane = lane();
         let first = expect_turn(pin!(lane.enter(100, Urgency::Demanded)));
         let urgency = Rc::new(Cell::new(Urgency::Ahead));
         let mut ahead = pin!(lane.enter_as(100, urgency.clone()));
@@ -250,7 +241,7 @@ mod tests {
 
     #[test]
     fn reader_that_went_away_holds_nobody_up() {
-        let (lane, _) = lane();
+        let lane = lane();
         let first = expect_turn(pin!(lane.enter(100, Urgency::Demanded)));
         {
             let mut gone = pin!(lane.enter(100, Urgency::Demanded));
@@ -266,9 +257,20 @@ mod tests {
     }
 
     #[test]
+    fn appends_of_long_ago_do_not_count_at_the_first_look() {
+        let runtime = SimulatedRuntime::new(1);
+        let lane = ColdLane::new(LIMITS, Arc::new(SimulatedClock::new(&runtime)));
+        lane.note_append(lane.clock.now().boottime);
+
+        runtime.run_for(2 * APPENDS_LINGER);
+
+        assert!(!lane.is_beside_appends());
+    }
+
+    #[test]
     fn lane_is_narrow_beside_appends() {
-        let (lane, counters) = lane();
-        counters.appends.add(1);
+        let lane = lane();
+        lane.note_append(lane.clock.now().boottime);
         let first = expect_turn(pin!(lane.enter(8, Urgency::Demanded)));
         let mut second = pin!(lane.enter(8, Urgency::Demanded));
 

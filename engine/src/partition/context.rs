@@ -160,7 +160,7 @@ impl<D: Disk> LogContext<D> {
         let journal = JournalId(random.u64(1..));
         let memory = arena_bytes / JOURNAL_MEMORY_SHARE;
         Rc::new(LogContext {
-            cold_lane: ColdLane::new(lane, environment.clock.clone(), counters.clone()),
+            cold_lane: ColdLane::new(lane, environment.clock.clone()),
             read_ahead: ReadAhead::new(
                 limits.read_ahead_bytes_max,
                 arena_bytes,
@@ -273,7 +273,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Has the shard's loop take a turn.
-    pub(super) fn wake(&self) {
+    pub(crate) fn wake(&self) {
         self.waker.wake();
     }
 

@@ -72,6 +72,8 @@ pub(crate) struct LogCounters {
     pub(crate) disk_full: Counter,
     /// Segments made shorter than due, because the disk is filling up.
     pub(crate) shortened_segments: Counter,
+    /// Segments made without zeros, because large groups came faster than those.
+    pub(crate) allocated_segments: Counter,
     /// Bytes of entries taken from owners, and sent to followers from disk.
     pub(crate) followed_bytes: Counter,
     pub(crate) caught_up_bytes: Counter,

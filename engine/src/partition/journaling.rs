@@ -10,7 +10,7 @@ use super::context::LogContext;
 use super::gather::GATHER_BYTES_MAX;
 use super::group_commit::{GROUP_BYTES_TARGET, GatheredBytes, GroupsInFlight};
 use super::journaled::JournaledGroup;
-use super::log::{LogState, PartitionLog, Phase};
+use super::log::{LogState, PartitionLog, Phase, WrittenSegment};
 use super::set_aside::SET_ASIDE;
 use super::way::{Situation, Way, choose};
 use super::writers::Work;
@@ -66,6 +66,9 @@ impl<D: Disk> PartitionLog<D> {
                 || context.has_dirty_beside(self)
                 || context.small_in_flight.get() > own_small
                 || journal.frames_in_flight() > 0,
+            // Not looked up where it decides nothing: with many partitions that is a miss of the cache.
+            is_allocated: !state.journaled.has_unstored()
+                && state.active.as_ref().is_some_and(WrittenSegment::is_allocated),
             has_journal: journal.is_made(),
             is_expecting: state
                 .callers
@@ -271,6 +274,7 @@ impl<D: Disk> LogContext<D> {
     fn write_frame(self: &Rc<Self>, frame: FrameBuilder<Content<D>>) {
         let now = self.clock.now().boottime;
         let sealed = self.journal.borrow_mut().seal(frame, now);
+        self.cold_lane.note_append(now);
         let counters = &self.counters;
         counters.journal_frames.add(1);
         counters.journal_groups.add(sealed.pieces.len() as u64);

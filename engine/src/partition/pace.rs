@@ -2,8 +2,11 @@
 //!
 //! Zeros go to the device in pieces, one after the other. While there are appends and time is left, the maker rests as
 //! long as its last piece took; when the active segment fills up faster than the next one is made, it does not rest.
+//! Where large groups fill it that fast, zeros would take half of the device: it writes no more of them (ADR-0035).
 
 use std::time::Duration;
+
+use crate::segment::NextPiece;
 
 /// The longest rest: a maker that always rests makes 64 MiB in half a second all the same, and others wait for it.
 const REST_MAX: Duration = Duration::from_millis(1);
@@ -17,6 +20,9 @@ const PIECE_BYTES: u64 = 1 << 20;
 /// The share of the active segment that may be filled by the time the next one is made, in percent.
 const FILLED_PERCENT_MAX: u64 = 75;
 
+/// Groups of this length lose less by blocks that are only allocated than by waiting for as many zeros. Source: ADR-0035.
+const LARGE_GROUP_BYTES: u64 = 128 << 10;
+
 /// Where the making of a segment stands.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Making {
@@ -27,7 +33,9 @@ pub(super) struct Making {
     pub(super) filled_bytes: u64,
     pub(super) filled_before: u64,
     pub(super) active_bytes: u64,
-    /// Whether appends of the shard wait for their acknowledgement.
+    /// How long the groups in the active segment are on average.
+    pub(super) group_bytes: u64,
+    /// Whether the shard has taken appends a moment ago, of callers or of owners.
     pub(super) is_appending: bool,
     /// Whether an append waits for this very segment.
     pub(super) is_awaited: bool,
@@ -37,15 +45,23 @@ pub(super) struct Making {
 
 /// Returns how long to rest before the next piece.
 pub(super) fn rest_after(making: Making) -> Duration {
-    if !making.is_appending || making.is_awaited || is_behind(making) {
-        return Duration::ZERO;
+    match making.is_appending && !is_hurried(making) {
+        true => making.last_piece.min(REST_MAX),
+        false => Duration::ZERO,
     }
-    making.last_piece.min(REST_MAX)
 }
 
-/// Returns how long the piece behind a rest is.
-pub(super) fn piece_behind(rest: Duration) -> u64 {
-    if rest.is_zero() { PIECE_BYTES } else { PIECE_BYTES_BESIDE_APPENDS }
+/// Returns what comes behind that rest.
+pub(super) fn next_piece(making: Making) -> NextPiece {
+    match (making.is_appending, is_hurried(making)) {
+        (true, false) => NextPiece::Zeros(PIECE_BYTES_BESIDE_APPENDS),
+        (true, true) if making.group_bytes >= LARGE_GROUP_BYTES => NextPiece::Allocated,
+        _ => NextPiece::Zeros(PIECE_BYTES),
+    }
+}
+
+fn is_hurried(making: Making) -> bool {
+    making.is_awaited || is_behind(making)
 }
 
 /// Tells whether the active segment is on its way to being full before the next one is made.
@@ -73,6 +89,7 @@ mod tests {
             filled_bytes: 31 * MIB,
             filled_before: 16 * MIB,
             active_bytes: 64 * MIB,
+            group_bytes: 4096,
             is_appending: true,
             is_awaited: false,
             last_piece: PIECE,
@@ -82,7 +99,20 @@ mod tests {
     #[test]
     fn maker_on_time_rests_as_long_as_it_works() {
         assert_eq!(rest_after(on_time()), PIECE);
-        assert!(piece_behind(PIECE) < piece_behind(Duration::ZERO));
+        assert_eq!(next_piece(on_time()), NextPiece::Zeros(PIECE_BYTES_BESIDE_APPENDS));
+    }
+
+    #[test]
+    fn zeros_are_left_out_only_where_large_groups_outrun_them() {
+        let large = Making { group_bytes: LARGE_GROUP_BYTES, ..on_time() };
+        let behind = |making| Making { made_bytes: MIB, ..making };
+
+        assert_eq!(next_piece(behind(large)), NextPiece::Allocated);
+        assert_eq!(next_piece(Making { is_awaited: true, ..large }), NextPiece::Allocated);
+        assert_eq!(next_piece(large), NextPiece::Zeros(PIECE_BYTES_BESIDE_APPENDS));
+        assert_eq!(next_piece(behind(on_time())), NextPiece::Zeros(PIECE_BYTES));
+        let quiet = Making { is_appending: false, ..behind(large) };
+        assert_eq!(next_piece(quiet), NextPiece::Zeros(PIECE_BYTES));
     }
 
     #[test]

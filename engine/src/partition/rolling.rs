@@ -10,7 +10,7 @@ use super::log::{PartitionLog, Phase, PreparedSegment, WrittenSegment};
 use super::starting::{Purpose, ROOM_RETRY_AFTER};
 use crate::format::{ClosedSegment, NextSegment, SegmentState};
 use crate::id::BLOCK_BYTES;
-use crate::io::disk::{Disk, DiskError, OpenMode};
+use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::segment::{CloseSegmentError, close_segment, segment_path};
 
 /// The share of the active segment that is filled before the next one is made: one in this many.
@@ -249,6 +249,17 @@ impl<D: Disk> WrittenSegment<D> {
     /// Tells whether every group framed for it is durable.
     pub(super) fn is_durable(&self) -> bool {
         self.durable == self.writer.point()
+    }
+
+    /// How long its groups are on average.
+    pub(super) fn group_bytes(&self) -> u64 {
+        let end = self.writer.point();
+        end.position.0 / end.group.max(1)
+    }
+
+    /// Tells whether its file has blocks that are only allocated.
+    pub(super) fn is_allocated(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| !file.is_prewritten())
     }
 
     /// The segment as a checkpoint names it once it is written no more.

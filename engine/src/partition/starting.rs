@@ -10,14 +10,14 @@ use super::authority::{LeaseRule, Ownership};
 use super::checkpointing::Intent;
 use super::disk_room::{WantedSegment, choose_bytes};
 use super::log::{LogState, NoRoom, PartitionLog, Phase, PreparedSegment, WrittenSegment};
-use super::pace::{Making, piece_behind, rest_after};
+use super::pace::{Making, next_piece, rest_after};
 use crate::format::{
     BatchStamp, Chain, ClosedSegment, Descriptor, FIRST_GROUP_POSITION, GROUP_HEADER_BYTES, Member,
     NextSegment, Policy, ReplicaSet, SegmentHeader,
 };
 use crate::id::{BLOCK_BYTES, Epoch, NodeId, Position, SegmentId};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
-use crate::segment::{MakeError, OpenSegmentError, make_segment_paced, segment_path};
+use crate::segment::{MakeError, NextPiece, OpenSegmentError, make_segment_paced, segment_path};
 
 /// How often a full disk is looked at again.
 pub(super) const ROOM_RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -320,8 +320,8 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Rests after each piece of a segment's file of `file_bytes`, as long as [`rest_after`] says, and tells how long the next one is.
-    fn maker_rest(&self, file_bytes: u64) -> impl AsyncFn(u64) -> u64 {
+    /// Rests after each piece of a segment's file of `file_bytes`, as long as [`rest_after`] says, and tells what the next one is.
+    fn maker_rest(&self, file_bytes: u64) -> impl AsyncFn(u64) -> NextPiece {
         let filled = |state: &LogState<D>| {
             let active = state.active.as_ref();
             active.map_or((0, 0), |active| (state.filled_bytes(active), active.writer.file_bytes()))
@@ -330,25 +330,28 @@ impl<D: Disk> PartitionLog<D> {
         let context = &self.context;
         let piece_began = Cell::new(context.clock.now());
         async move |made_bytes| {
-            let rest = {
+            let making = {
                 let state = self.state.borrow();
                 let (filled_bytes, active_bytes) = filled(&state);
-                rest_after(Making {
+                Making {
                     made_bytes,
                     file_bytes,
                     filled_bytes,
                     filled_before,
                     active_bytes,
-                    is_appending: context.appends_in_flight.get() > 0,
+                    group_bytes: state.active.as_ref().map_or(0, WrittenSegment::group_bytes),
+                    is_appending: context.appends_in_flight.get() > 0
+                        || context.cold_lane.is_beside_appends(),
                     is_awaited: !state.waiting.is_empty() || state.is_paused,
                     last_piece: context.clock.now().elapsed_for_holder(piece_began.get()),
-                })
+                }
             };
+            let rest = rest_after(making);
             if rest > Duration::ZERO {
                 context.runtime.sleep(rest).await;
             }
             piece_began.set(context.clock.now());
-            piece_behind(rest)
+            next_piece(making)
         }
     }
 
@@ -390,6 +393,7 @@ impl<D: Disk> PartitionLog<D> {
             self.context.sync_new(file.path(), alone).await
         };
         let file = make_segment_paced(disk, &self.directory, &header, rest, sync).await?;
+        self.context.counters.allocated_segments.add(u64::from(!file.is_prewritten()));
         Ok((file, file_bytes))
     }
 

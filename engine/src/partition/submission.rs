@@ -220,6 +220,7 @@ impl<D: Disk> PartitionLog<D> {
             bytes: reserved.bytes,
             is_small: kind.is_small,
         };
+        self.context.cold_lane.note_append(end.submitted);
         let after = LogPoint::new(kind.epoch, reserved.after.offset);
         // One out of the journal completes when it is durable, however that comes about.
         let mode = if kind.was_journaled { WriteMode::Durable } else { kind.mode };

@@ -24,6 +24,8 @@ pub struct Situation {
     pub must_be_direct: bool,
     /// Whether other partitions of the shard have something to write, or are writing.
     pub is_crowded: bool,
+    /// Whether the partition's segment is only allocated: a small write there takes twice as long as one to the journal.
+    pub is_allocated: bool,
     /// Whether the shard has a journal that takes groups.
     pub has_journal: bool,
     /// Whether most of those whose appends were just acknowledged have not come back yet, and may be about to.
@@ -76,7 +78,7 @@ pub fn choose(situation: Situation) -> Way {
         return Way::Expect;
     }
     let is_small = situation.gathered.0 < DIRECT_BYTES_MIN;
-    if is_small && is_shared && situation.has_journal {
+    if is_small && (is_shared || situation.is_allocated) && situation.has_journal {
         return Way::Journal;
     }
     direct()
@@ -92,6 +94,7 @@ mod tests {
         has_journaled: false,
         must_be_direct: false,
         is_crowded: false,
+        is_allocated: false,
         has_journal: true,
         is_expecting: false,
     };
@@ -101,6 +104,16 @@ mod tests {
     #[test]
     fn lone_small_group_goes_to_its_segment() {
         assert_eq!(choose(LONE), Way::Direct);
+    }
+
+    #[test]
+    fn small_group_stays_out_of_a_segment_that_is_only_allocated() {
+        let allocated = Situation { is_allocated: true, ..LONE };
+        assert_eq!(choose(allocated), Way::Journal);
+        assert_eq!(
+            choose(Situation { gathered: GatheredBytes(DIRECT_BYTES_MIN), ..allocated }),
+            Way::Direct
+        );
     }
 
     #[test]

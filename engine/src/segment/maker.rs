@@ -1,7 +1,8 @@
 //! Makes segment files: written with zeros from end to end, so that later durable writes change no size and
 //! no extent, then named by a random id that is never used again.
 //!
-//! Writing zeros in advance makes a durable 4 KiB append 71 us instead of 148-169 us.
+//! Writing zeros in advance makes a durable 4 KiB append 71 us instead of 148-169 us. Where they cost more than they
+//! save, the rest of the file is only allocated (ADR-0035).
 
 use std::path::{Path, PathBuf};
 
@@ -17,6 +18,19 @@ const EXTENSION: &str = ".segment";
 
 /// What a file that was a segment is called until it is one again.
 const RECYCLED_EXTENSION: &str = ".recycled";
+
+/// How the making of a file goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NextPiece {
+    /// With so many bytes of zeros.
+    Zeros(u64),
+    /// All that is left is allocated and not written, where the file system can.
+    Allocated,
+}
+
+impl NextPiece {
+    const ALL: NextPiece = NextPiece::Zeros(u64::MAX);
+}
 
 /// Why no segment was made. Nothing of it is left, unless removing it failed too; then its name is not in any
 /// checkpoint and the next open removes it.
@@ -113,10 +127,10 @@ pub async fn make_segment<D: Disk>(
         file.sync().await?;
         disk.sync_directory(directory).await
     };
-    make_segment_paced(disk, directory, header, async |_| u64::MAX, sync).await
+    make_segment_paced(disk, directory, header, async |_| NextPiece::ALL, sync).await
 }
 
-/// As [`make_segment`]; waits for `rest` after each piece of zeros, with how much of the file is written, which says how long the
+/// As [`make_segment`]; waits for `rest` after each piece of zeros, with how much of the file is written, which says what the
 /// next piece is, and leaves it to `sync` to make the file and its name durable.
 ///
 /// # Errors
@@ -126,7 +140,7 @@ pub(crate) async fn make_segment_paced<D: Disk>(
     disk: &D,
     directory: &Path,
     header: &SegmentHeader,
-    rest: impl AsyncFn(u64) -> u64,
+    rest: impl AsyncFn(u64) -> NextPiece,
     sync: impl AsyncFn(&D::File) -> Result<(), DiskError>,
 ) -> Result<D::File, MakeError> {
     assert!(header.file_bytes.is_multiple_of(BLOCK_BYTES as u64));
@@ -185,7 +199,7 @@ pub async fn reuse_segment<D: Disk>(
 async fn rewrite<D: Disk>(disk: &D, from: &Path, header: &SegmentHeader) -> Result<(), MakeError> {
     let file = disk.open(from, OpenMode::Write).await?;
     let length = file.length().await?.next_multiple_of(BLOCK_BYTES as u64);
-    fill(disk, &file, header, length, async |_| u64::MAX).await?;
+    fill(disk, &file, header, length, async |_| NextPiece::ALL).await?;
     Ok(file.sync().await?)
 }
 
@@ -219,18 +233,23 @@ async fn fill<D: Disk>(
     file: &D::File,
     header: &SegmentHeader,
     from: u64,
-    rest: impl AsyncFn(u64) -> u64,
+    rest: impl AsyncFn(u64) -> NextPiece,
 ) -> Result<(), MakeError> {
     let bytes = BLOCK_BYTES;
     if from < header.file_bytes {
         let zeros = zeros(disk.arena(), header.file_bytes - from);
         let zeros = zeros.ok_or(MakeError::ArenaFull { bytes })?;
-        let (mut made_bytes, mut piece_bytes) = (from, FIRST_PIECE_BYTES);
+        let (mut made_bytes, mut piece) = (from, NextPiece::Zeros(FIRST_PIECE_BYTES));
         while made_bytes < header.file_bytes {
+            let piece_bytes = match piece {
+                NextPiece::Zeros(piece_bytes) => piece_bytes,
+                NextPiece::Allocated if file.allocate(header.file_bytes).await? => break,
+                NextPiece::Allocated => u64::MAX,
+            };
             let end = header.file_bytes.min(made_bytes.saturating_add(piece_bytes));
             write_zeros(file, &zeros, Position(made_bytes), Position(end)).await?;
             made_bytes = end;
-            piece_bytes = rest(made_bytes).await;
+            piece = rest(made_bytes).await;
         }
     }
     let mut block = disk.arena().allocate(bytes).ok_or(MakeError::ArenaFull { bytes })?;

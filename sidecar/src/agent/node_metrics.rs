@@ -56,7 +56,7 @@ type Counter = fn(&ShardMetrics) -> u64;
 /// Sums over the shards; the slowest one for times.
 fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
     let sum = |of: fn(&ShardMetrics) -> u64| shards.iter().map(of).sum::<u64>();
-    let counters: [(&str, &str, Counter); 17] = [
+    let counters: [(&str, &str, Counter); 18] = [
         ("append_batches_total", "Batches given an offset", |s| s.appends),
         ("append_records_total", "Records given an offset", |s| s.records),
         ("append_bytes_total", "Bytes of batches given an offset", |s| s.append_bytes),
@@ -76,6 +76,7 @@ fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
         ("segments_shortened_total", "Segments shortened for lack of room", |s| {
             s.shortened_segments
         }),
+        ("segments_allocated_total", "Segments made without zeros", |s| s.allocated_segments),
     ];
     for (name, help, of) in counters {
         text.counter(name, help, sum(of));

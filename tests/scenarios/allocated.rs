@@ -1,0 +1,152 @@
+//! Segments that large groups fill faster than zeros are written: they are only allocated, and keep what is acknowledged all the same.
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use palisade_engine::Engine;
+use palisade_engine::engine::{Partition, ShardMetrics};
+use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::simulated::{Fault, FaultKind};
+use palisade_engine::partition::{AppendError, AppendOptions};
+use palisade_tests::world::name;
+use palisade_tests::{
+    Crash, RealWorld, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,
+};
+
+const LARGE_BYTES: usize = 250_000;
+const SMALL_BYTES: usize = 2_000;
+
+/// One partition, and what was acknowledged in it.
+struct Served {
+    engine: Engine,
+    partition: Partition,
+    workload: Workload,
+    acknowledged: Vec<Bytes>,
+}
+
+impl Served {
+    fn open(world: &impl World) -> Served {
+        let engine = world.open_as(|config| {
+            config.limits.journal_bytes = 256 << 10;
+            config.settings.first_segment_bytes = 1 << 20;
+            config.settings.segment_bytes = 4 << 20;
+        });
+        let engine = engine.expect("the engine opens");
+        let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+        Served { engine, partition, workload: Workload::new(1), acknowledged: Vec::new() }
+    }
+
+    fn metrics(&self) -> ShardMetrics {
+        self.engine.metrics().shards[0]
+    }
+
+    /// Appends `count` records at once; a full disk may refuse some.
+    async fn append(&mut self, count: usize, record_bytes: usize) {
+        let records: Vec<_> = (0..count).map(|_| self.workload.record(record_bytes)).collect();
+        let append = |one| self.partition.append(batch(one), AppendOptions::default());
+        let answers = join_all(records.chunks(1).map(append)).await;
+        for (record, answer) in records.into_iter().zip(answers) {
+            match answer {
+                Ok(_) => self.acknowledged.push(record),
+                Err(error) => assert!(matches!(error, AppendError::DiskFull { .. }), "{error}"),
+            }
+        }
+    }
+
+    /// Appends more than the first segment takes, so that the second one is waited for.
+    async fn outrun(&mut self) {
+        self.append(5, LARGE_BYTES).await;
+    }
+
+    async fn trickle(&mut self) {
+        for _ in 0..200 {
+            self.append(1, SMALL_BYTES).await;
+        }
+    }
+}
+
+fn assert_kept(world: &impl World, acknowledged: &[Bytes]) {
+    let reopened = Served::open(world);
+    let log = world.run(read_log(&reopened.partition)).expect("it is readable");
+    assert!(log.whole().starts_with(acknowledged));
+    world.close(reopened.engine);
+}
+
+#[test]
+fn crash_anywhere_around_an_allocated_segment_loses_nothing() {
+    crash_everywhere(|world, operation, crash| {
+        let mut served = Served::open(world);
+        crash_in(world, operation);
+
+        let has_crashed = world.run_to_crash(async {
+            served.outrun().await;
+            served.append(1, LARGE_BYTES).await;
+        });
+
+        assert!(has_crashed || served.metrics().allocated_segments > 0);
+        world.crash(crash);
+        assert_kept(world, &served.acknowledged);
+        has_crashed
+    });
+}
+
+#[test]
+fn small_groups_get_their_zeros() {
+    let world = SimulatedWorld::new(1);
+    let mut served = Served::open(&world);
+
+    while served.metrics().rolls < 2 {
+        world.run(served.trickle());
+    }
+
+    assert_eq!((served.metrics().allocated_segments, served.metrics().journal_frames), (0, 0));
+}
+
+/// The sync of another file does not make them durable in such a segment: not in the run that made it, and not in the next one.
+#[test]
+fn small_groups_behind_large_ones_take_the_journal_and_outlive_a_power_cut() {
+    for is_reopened in [false, true] {
+        let world = SimulatedWorld::new(2);
+        let mut served = Served::open(&world);
+        world.run(served.outrun());
+        if is_reopened {
+            world.close(served.engine);
+            served = Served { acknowledged: served.acknowledged, ..Served::open(&world) };
+        }
+
+        world.run(served.trickle());
+
+        assert!(served.metrics().stored_groups > 2, "{:?}", served.metrics());
+        world.crash(Crash::LoseUnsynced);
+        assert_kept(&world, &served.acknowledged);
+    }
+}
+
+#[test]
+fn allocation_that_finds_no_room_refuses_appends_until_there_is_some() {
+    let world = SimulatedWorld::new(3);
+    let mut served = Served::open(&world);
+    let fault = Fault::new(DiskOperation::Length, FaultKind::NoSpace);
+    world.storage().inject(fault.with_extension("segment"));
+
+    world.run(served.outrun());
+    let taken = served.acknowledged.len();
+    world.runtime().run_for(std::time::Duration::from_secs(2));
+    world.run(served.outrun());
+
+    assert_eq!((taken, served.acknowledged.len()), (4, 9));
+    world.crash(Crash::Mixed);
+    assert_kept(&world, &served.acknowledged);
+}
+
+#[test]
+fn real_files_keep_large_groups_and_small_ones_behind_them() {
+    let world = RealWorld::new(crate::TARGET);
+    let mut served = Served::open(&world);
+
+    world.run(served.append(20, LARGE_BYTES));
+    world.run(served.trickle());
+
+    assert!(served.metrics().allocated_segments > 0);
+    world.kill(served.engine);
+    assert_kept(&world, &served.acknowledged);
+}
