@@ -34,6 +34,7 @@ mod rolls;
 mod stopping;
 mod storing;
 mod tails;
+mod turns;
 mod unsynced;
 
 /// Where real files go.

@@ -132,7 +132,7 @@ impl AppendBatch {
     }
 
     /// Tells whether it becomes a group where it lies.
-    pub(super) fn is_in_place(&self) -> bool {
+    pub(crate) fn is_in_place(&self) -> bool {
         match self {
             AppendBatch::Callers(_) => false,
             AppendBatch::Reserved(_) => self.bytes() >= IN_PLACE_BYTES_MIN,

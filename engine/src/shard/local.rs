@@ -7,7 +7,7 @@ use super::request::Request;
 
 /// Takes requests on the shard's own thread.
 pub(crate) trait LocalShard {
-    /// Handles one request now; its answer may come later.
+    /// Handles one request, now or behind those that wait for the next turn.
     fn dispatch(self: Rc<Self>, request: Request);
 }
 

@@ -4,6 +4,7 @@ mod claims;
 mod copies;
 mod counters;
 mod creating;
+mod intake;
 mod local;
 mod mailbox;
 mod promising;

@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, oneshot};
 use super::claims::Claims;
 use super::copies::{Copies, FoundCopies};
 use super::counters::ShardCounters;
+use super::intake::Intake;
 use super::local::{LocalShard, Registration, ShardKey};
 use super::mailbox::Mailbox;
 use super::record::PartitionRecord;
@@ -105,6 +106,7 @@ pub(crate) struct Shard<D: Disk> {
     setup: ShardSetup,
     pub(super) context: Rc<LogContext<D>>,
     environment: Box<dyn Any>,
+    intake: Intake,
     /// By slot; `None` once deleted.
     partitions: RefCell<Vec<Option<OpenPartition<D>>>>,
     pub(super) slots: RefCell<BTreeMap<PartitionId, Slot>>,
@@ -150,6 +152,7 @@ impl<D: Disk> Shard<D> {
             setup,
             context,
             environment: Box::new(environment),
+            intake: Intake::default(),
             partitions: RefCell::default(),
             slots: RefCell::default(),
             refused: RefCell::default(),
@@ -230,11 +233,12 @@ impl<D: Disk> Shard<D> {
             }
         }));
         loop {
-            self.turn();
-            if self.setup.mailbox.is_close_asked() {
+            let is_last = self.setup.mailbox.is_close_asked();
+            self.turn(is_last);
+            if is_last {
                 break;
             }
-            let is_idle = self.setup.mailbox.is_empty() && !self.context.is_expecting();
+            let is_idle = !self.has_requests() && !self.context.is_expecting();
             if is_idle && !self.context.stays_awake() {
                 self.park().await;
             } else {
@@ -246,8 +250,9 @@ impl<D: Disk> Shard<D> {
         drop(registration);
     }
 
-    /// Takes what has come in, at most a mailbox full, and lets every partition it touched submit.
-    fn turn(self: &Rc<Self>) {
+    /// Takes what has come in, as much as fits a turn, and lets every partition it touched submit. The last one takes all that was
+    /// asked before the close.
+    fn turn(self: &Rc<Self>, is_last: bool) {
         self.setup.counters.turns.add(1);
         self.context.end_expecting();
         for _ in 0..self.setup.limits.mailbox_slots {
@@ -256,6 +261,12 @@ impl<D: Disk> Shard<D> {
                 None => break,
             }
         }
+        while (is_last || !self.intake.is_full())
+            && let Some(request) = self.intake.take_deferred()
+        {
+            self.clone().handle(request);
+        }
+        self.intake.end_turn();
         while let Some(log) = self.context.take_dirty() {
             log.submit();
         }
@@ -263,11 +274,15 @@ impl<D: Disk> Shard<D> {
         self.context.send_news();
     }
 
+    fn has_requests(&self) -> bool {
+        self.intake.has_deferred() || !self.setup.mailbox.is_empty()
+    }
+
     /// Waits until there is something to do.
     async fn park(&self) {
         std::future::poll_fn(|task| {
             self.setup.mailbox.register(task.waker());
-            let is_idle = self.setup.mailbox.is_empty()
+            let is_idle = !self.has_requests()
                 && !self.context.has_dirty()
                 && !self.setup.mailbox.is_close_asked();
             if is_idle { Poll::Pending } else { Poll::Ready(()) }
@@ -367,13 +382,27 @@ impl<D: Disk> Shard<D> {
 
 impl<D: Disk> LocalShard for Shard<D> {
     fn dispatch(self: Rc<Self>, request: Request) {
+        match self.intake.pass(request, self.setup.limits.mailbox_slots) {
+            Some(request) => self.handle(request),
+            None => self.context.wake(),
+        }
+    }
+}
+
+impl<D: Disk> Shard<D> {
+    fn handle(self: Rc<Self>, request: Request) {
         if self.is_closing.get() {
             request.refuse_closed();
             return;
         }
         match request {
             Request::Append { slot, batch, options, reply } => match self.log(slot) {
-                Some(log) => log.append(batch, options, reply),
+                Some(log) => {
+                    if !batch.is_in_place() {
+                        self.intake.note_batch(batch.bytes());
+                    }
+                    log.append(batch, options, reply);
+                }
                 None => reply.send(Err(AppendError::Closed)),
             },
             Request::Reserve { slot, payload_bytes, reply } => match self.log(slot) {
@@ -398,9 +427,7 @@ impl<D: Disk> LocalShard for Shard<D> {
             other => self.change(other),
         }
     }
-}
 
-impl<D: Disk> Shard<D> {
     /// Handles a request that is neither an append nor a read.
     fn change(self: Rc<Self>, request: Request) {
         match request {

@@ -1,0 +1,33 @@
+//! Long batches are taken in over several turns of the shard. Callers see nothing of that: no other order, and no refusal.
+
+use futures_util::future::join_all;
+use palisade_engine::partition::AppendOptions;
+use palisade_tests::world::name;
+use palisade_tests::{SimulatedWorld, Workload, World, batch};
+
+/// With few slots more calls are made than may wait; with many the close finds most of them waiting.
+#[test]
+fn calls_that_wait_for_a_turn_keep_their_order_and_go_before_the_close() {
+    for mailbox_slots in [4, 4_096] {
+        let world = SimulatedWorld::new(1);
+        let engine = world.open_as(|config| {
+            config.limits.mailbox_slots = mailbox_slots;
+            config.settings.first_segment_bytes = 8 << 20;
+            config.settings.segment_bytes = 8 << 20;
+        });
+        let engine = engine.expect("the engine opens");
+        let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+        let mut workload = Workload::new(1);
+        let mut append =
+            |bytes| partition.append(batch(&[workload.record(bytes)]), AppendOptions::default());
+        world.run(append(100)).expect("the log starts");
+
+        let appends: Vec<_> = [100_000, 100].repeat(15).into_iter().map(append).collect();
+        let admitted_at_once = partition.watermarks().log_end.0;
+        world.close(engine);
+
+        assert!(admitted_at_once < 31, "all were copied before the device had any");
+        let answers = world.run(join_all(appends)).into_iter();
+        assert!(answers.map(|answer| answer.expect("it was in time").base_offset.0).eq(1..31));
+    }
+}
