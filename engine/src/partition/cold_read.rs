@@ -155,6 +155,8 @@ impl<D: Disk> PartitionLog<D> {
                 break;
             }
         }
+        // What is read ahead goes to the device before a caller on this thread checks the answer (ADR-0036).
+        self.context.runtime.turn().await;
         let state = self.state.borrow();
         if state.cuts != cuts {
             return overtaken(&state, read);
@@ -261,6 +263,9 @@ impl<D: Disk> PartitionLog<D> {
         mut read: SegmentRead,
     ) -> Result<SegmentReadAnswer, ReadError> {
         let lane = &self.context.cold_lane;
+        if lane.is_beside_appends() {
+            read.bytes_max = read.bytes_max.min(self.context.limits.cold_bytes_beside_appends_max);
+        }
         let first_bytes = piece_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));
         let _passage = lane.enter(first_bytes, Urgency::Demanded).await;
         read.sharing = self.context.sharing(first_bytes);

@@ -16,9 +16,14 @@ use crate::id::{Position, SegmentId};
 use crate::io::arena::{Arena, SharedExtent};
 use crate::io::clock::Clock;
 use crate::io::disk::{Disk, DiskFile};
+use crate::io::runtime::Runtime;
 
 /// A piece nobody has come for by then gives way to another.
 const PIECE_AGE_MAX: Duration = Duration::from_secs(1);
+
+/// How long a piece keeps its place on the lane after it has arrived, while there are appends. A durable write is two operations of
+/// the device, and with reads back to back it waits for one before each. Source: ADR-0036.
+const GAP_BESIDE_APPENDS: Duration = Duration::from_micros(100);
 
 /// What has become of a piece.
 #[derive(Debug)]
@@ -125,9 +130,9 @@ impl ReadAhead {
         self.bytes.get()
     }
 
-    /// The most that is read ahead of one reader: a quarter, so that one scan leaves room for others.
+    /// The most that is read ahead of one reader: a third, so that one scan leaves room for others.
     pub(super) fn window_bytes_max(&self) -> usize {
-        self.bytes_max / 4
+        self.bytes_max / 3
     }
 
     /// Begins a piece, if the budget has room for it. Pieces that nobody came for make room.
@@ -182,6 +187,10 @@ impl ReadAhead {
             }
             None => slot.settle(PieceState::Gone),
         }
+        drop((slot, source.file, source.hold));
+        if source.lane.is_beside_appends() {
+            source.runtime.rest(GAP_BESIDE_APPENDS).await;
+        }
     }
 
     fn note_arrived(&self, slot: &Rc<PieceSlot>) {
@@ -206,9 +215,10 @@ impl ReadAhead {
 pub(super) struct PieceSource<D: Disk> {
     pub(super) file: D::File,
     pub(super) arena: Arena,
+    pub(super) runtime: Rc<dyn Runtime>,
     pub(super) lane: Rc<ColdLane>,
     /// Keeps the file from being recycled meanwhile.
-    pub(super) _hold: SegmentHold,
+    pub(super) hold: SegmentHold,
 }
 
 #[cfg(test)]

@@ -94,7 +94,8 @@ impl<D: Disk> PartitionLog<D> {
                 file: source.reader.file().clone(),
                 arena: context.disk.arena().clone(),
                 lane: context.cold_lane.clone(),
-                _hold: source.hold.clone(),
+                runtime: context.runtime.clone(),
+                hold: source.hold.clone(),
             };
             let slot = Rc::downgrade(&piece.slot);
             let load = context.read_ahead.clone().load(piece_source, positions, slot);

@@ -130,7 +130,7 @@ impl Default for ShardLimits {
             reads_in_flight_max: 64,
             cold_reads_in_flight_max: 32,
             cold_bytes_in_flight_max: 4 << 20,
-            cold_bytes_beside_appends_max: 512 << 10,
+            cold_bytes_beside_appends_max: 128 << 10,
             catch_up_bytes_per_second: 128 << 20,
             scrub_bytes_per_second: 0,
             scrub_every: Duration::from_secs(24 * 3600),
