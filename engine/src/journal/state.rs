@@ -201,7 +201,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         if self.has_failed {
             return None;
         }
-        let in_flight = self.frames.iter().find(|frame| !frame.is_written)?;
+        let in_flight = self.frames.get(self.frames.len() - self.frames_in_flight())?;
         Some(in_flight.hold.submitted)
     }
 
