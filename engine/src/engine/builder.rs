@@ -26,6 +26,13 @@ impl EngineBuilder {
         self
     }
 
+    /// Sets whether each shard keeps to one core; see [`EngineConfig::pin_shards`].
+    #[must_use]
+    pub fn pin_shards(mut self, pin_shards: bool) -> EngineBuilder {
+        self.config.pin_shards = pin_shards;
+        self
+    }
+
     /// Chooses between the ring and blocking calls.
     #[must_use]
     pub fn io(mut self, io: IoChoice) -> EngineBuilder {

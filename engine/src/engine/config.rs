@@ -40,6 +40,9 @@ pub struct EngineConfig {
     pub data_directory: PathBuf,
     /// How many pinned threads, at most [`SHARDS_MAX`].
     pub shards: usize,
+    /// Whether each shard keeps to one core. All engines of a machine choose the same ones, so where there are several, either give each
+    /// process cores of its own (`taskset`) or switch this off.
+    pub pin_shards: bool,
     /// Ring or blocking calls.
     pub io: IoChoice,
     /// The memory of one shard for groups, reads and tail readers, at least [`ARENA_BYTES_MIN`].
@@ -71,6 +74,7 @@ impl EngineConfig {
         EngineConfig {
             data_directory: data_directory.into(),
             shards: cores.min(SHARDS_MAX),
+            pin_shards: true,
             io: IoChoice::default(),
             arena_bytes: 64 << 20,
             limits: ShardLimits::default(),

@@ -282,13 +282,14 @@ impl Plan {
         let mailbox = self.shards[index].mailbox.clone();
         let counters = self.counters[index].clone();
         let (directory, lock) = (self.config.data_directory.clone(), lock.clone());
+        let is_pinned = self.config.pin_shards;
         let thread = std::thread::Builder::new()
             .name(format!("palisade-{index}"))
             .spawn(move || {
                 // Dropped last: until every shard has left, nobody else may open the directory.
                 let _lock = lock;
                 let _end = EndOnDrop(mailbox);
-                counters.note_core(pin_to_core(index, &directory));
+                counters.note_core(is_pinned.then(|| pin_to_core(index, &directory)).flatten());
                 let ended = match is_ring {
                     true => RingRuntime::run(options, main),
                     false => BlockingRuntime::run(options, main),

@@ -27,6 +27,8 @@ pub struct NodeConfig {
     pub rack: String,
     /// How many pinned threads serve partitions.
     pub shards: usize,
+    /// Whether each keeps to one core. Nodes that share a machine would all take the same ones.
+    pub pin_shards: bool,
     /// The ring or blocking calls.
     pub io: IoChoice,
     /// The memory of one shard.
@@ -52,6 +54,7 @@ impl NodeConfig {
             sidecars,
             rack: String::new(),
             shards: 1,
+            pin_shards: true,
             io: IoChoice::Auto,
             arena_bytes: 64 << 20,
             scrub_bytes_per_second: 8 << 20,

@@ -28,6 +28,7 @@ pub(super) async fn open_once(state: &Arc<NodeState>) -> Result<(), NodeError> {
         let coordinator = Coordinator { node, cluster: membership.cluster };
         Engine::builder(config.data_directory)
             .shards(config.shards)
+            .pin_shards(config.pin_shards)
             .io(config.io)
             .arena_bytes(config.arena_bytes)
             .limits(ShardLimits { scrub_bytes_per_second, ..ShardLimits::default() })

@@ -99,6 +99,9 @@ pub(crate) struct NodeRunArgs {
     /// Shards; one a core by default.
     #[arg(long, env = "PALISADE_SHARDS", value_name = "N")]
     pub(crate) shards: Option<usize>,
+    /// Let the system place the shards: for nodes that share a machine, which would all keep to the same cores.
+    #[arg(long, env = "PALISADE_UNPINNED")]
+    pub(crate) unpinned: bool,
     /// Bytes a second that each shard reads of closed segments, once a day, to find damage; 0: none [default: 8388608].
     #[arg(long, env = "PALISADE_SCRUB_BYTES_PER_SECOND", value_name = "N")]
     pub(crate) scrub_bytes_per_second: Option<usize>,
@@ -156,6 +159,7 @@ impl NodeRunArgs {
             voter_join: self.voter_join || file.voter_join,
             rack: self.rack.or(file.rack),
             shards: self.shards.or(file.shards),
+            unpinned: self.unpinned || file.unpinned,
             scrub_bytes_per_second: self.scrub_bytes_per_second.or(file.scrub_bytes_per_second),
             io: self.io.or(file.io),
             profile: self.profile.or(file.profile),

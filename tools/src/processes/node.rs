@@ -159,6 +159,7 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<NodeConfig> {
         Some(shards) => shards,
         None => std::thread::available_parallelism().context("counting cores")?.get(),
     };
+    config.pin_shards = !args.unpinned;
     if let Some(rate) = args.scrub_bytes_per_second {
         config.scrub_bytes_per_second = rate;
     }
