@@ -1,7 +1,7 @@
 //! Question: does the log stay as fast when its partitions are many?
 //!
 //! Workload: 100 B records, a batch each, 64 callers, every append acknowledged after its sync: in turn to 10,000 partitions
-//! of one shard, beside the same to one partition of the same shard. A good answer: ≥ 0.7 of one partition.
+//! of one shard, beside the same to the one partition of another engine. A good answer: ≥ 0.7 of one partition.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use criterion::{Criterion, Throughput};
 use futures_util::future::join_all;
 use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
-use palisade_benches::load::{AppendWork, Caller, append_across, batch_of, on_shard};
+use palisade_benches::load::{AppendWork, Caller, OpenLog, append_across, batch_of, on_shard};
 use palisade_benches::placement::Placed;
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking, scaled};
 use palisade_benches::scratch::Scratch;
@@ -39,7 +39,8 @@ fn small_settings() -> PartitionSettings {
 struct Logs {
     engine: Engine,
     many: Vec<Partition>,
-    one: Vec<Partition>,
+    /// On the shard of the many it would share the device with what they have left in the journal, and look slower than it is.
+    one: OpenLog,
 }
 
 impl Logs {
@@ -48,8 +49,12 @@ impl Logs {
         let engine = builder.settings(small_settings()).open();
         let engine = engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
         let many = create(&engine, "many", scaled(PARTITIONS));
-        let one = create(&engine, "one", 1);
+        let one = OpenLog::open(&directory.with_extension("one"), PartitionSettings::default());
         Logs { engine, many, one }
+    }
+
+    fn one(&self) -> &[Partition] {
+        std::slice::from_ref(&self.one.partition)
     }
 
     /// Runs the load and returns records a second, in thousands.
@@ -60,6 +65,7 @@ impl Logs {
     }
 
     fn elapsed(&self, caller: Caller, partitions: &[Partition], count: u64) -> Duration {
+        let engine = if partitions.len() == 1 { &self.one.engine } else { &self.engine };
         let partitions = partitions.to_vec();
         let load = move || {
             let work = AppendWork { count, window: CALLERS };
@@ -67,7 +73,7 @@ impl Logs {
         };
         match caller {
             Caller::OtherThread => block_on(load()),
-            Caller::Shard => on_shard(&self.engine, load),
+            Caller::Shard => on_shard(engine, load),
         }
     }
 }
@@ -105,7 +111,7 @@ fn compare(table: &mut RatioTable, logs: &Logs) {
         };
         let before = journal_counts(&logs.engine);
         let many = || logs.append(caller, &logs.many);
-        table.alternate(comparison, many, || logs.append(caller, &logs.one));
+        table.alternate(comparison, many, || logs.append(caller, logs.one()));
         let after = journal_counts(&logs.engine);
         let [frames, groups, stored] = [0, 1, 2].map(|at| after[at] - before[at]);
         table.note(format!(
@@ -119,7 +125,7 @@ fn compare(table: &mut RatioTable, logs: &Logs) {
 fn track(criterion: &mut Criterion, logs: &Logs) {
     let mut group = criterion.benchmark_group("partitions");
     group.throughput(Throughput::Elements(1));
-    for (name, partitions) in [("many", &logs.many), ("one", &logs.one)] {
+    for (name, partitions) in [("many", logs.many.as_slice()), ("one", logs.one())] {
         group.bench_function(name, |bencher| {
             bencher.iter_custom(|count| logs.elapsed(Caller::OtherThread, partitions, count));
         });
@@ -148,5 +154,6 @@ fn main() {
         criterion.final_summary();
     }
     drop(placed);
+    logs.one.close();
     block_on(logs.engine.close()).expect("an orderly close");
 }

@@ -8,6 +8,7 @@
 //! tail, ≥ 0.9 cold, p99 of appends at most twice as long beside a scan.
 
 use std::hint::black_box;
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,13 +21,14 @@ use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
     AppendWork, Caller, OpenLog, ScanWork, append_alone, append_many, batch_filling, batch_of, scan,
 };
-use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking, scaled};
+use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking, rounds, scaled};
 use palisade_benches::raw_ring::{RawFile, RawOperation, RawRing, RawWork};
 use palisade_benches::scratch::{Scratch, files_below};
 use palisade_benches::stopwatch::Stopwatch;
 use palisade_engine::engine::Partition;
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{PartitionSettings, Read, Verification};
+use palisade_engine::format::{FIRST_GROUP_POSITION, GROUP_HEADER_BYTES};
+use palisade_engine::id::{BLOCK_BYTES, Offset, PartitionId, PartitionIndex};
+use palisade_engine::partition::{PartitionSettings, PartitionSpec, Read, Verification};
 
 const READ_BYTES: usize = 1 << 20;
 const GROUP_BYTES: usize = 64 << 10;
@@ -125,11 +127,11 @@ impl RawSegments {
         let mut files: Vec<_> = files_below(log_directory)
             .into_iter()
             .filter(|(path, _)| path.extension().is_some_and(|extension| extension == "segment"))
+            .filter(|(path, _)| has_groups(path))
             .collect();
-        // The largest hold the log; one made ahead holds zeros, which read no differently.
         files.sort_by_key(|(_, length)| std::cmp::Reverse(*length));
         let total: u64 = files.iter().map(|(_, length)| length).sum();
-        assert!(total >= bytes, "the segments are shorter than the log");
+        assert!(total >= bytes / 100 * 99, "the segments are shorter than the log");
         RawSegments {
             ring: RawRing::new(READ_BYTES, 4).expect("a ring with 4 MiB of buffers"),
             files: files.into_iter().map(|(path, _)| path).collect(),
@@ -153,6 +155,14 @@ impl RawSegments {
         }
         (moved, elapsed)
     }
+}
+
+/// Tells whether a segment holds some of the log. One made ahead may be only allocated, and is read without the device then.
+fn has_groups(segment: &std::path::Path) -> bool {
+    let mut first = [0; GROUP_HEADER_BYTES];
+    let file = std::fs::File::open(segment).expect("a segment to read");
+    file.read_exact_at(&mut first, FIRST_GROUP_POSITION.0).expect("room for a group");
+    first != [0; GROUP_HEADER_BYTES]
 }
 
 fn compare_cold(table: &mut RatioTable, log: &OpenLog, raw: &mut RawSegments, whole: ScanWork) {
@@ -282,7 +292,16 @@ fn hot_p99(log: &OpenLog, hot: &Partition, scanned: Option<ScanWork>) -> f64 {
 
 fn compare_hot(table: &mut RatioTable, log: &OpenLog, whole: ScanWork) {
     let name = "bench/1".parse().expect("a valid name");
-    let hot = block_on(log.engine.open_partition(&name)).expect("a second partition");
+    // No next segment is made in any round: its zeros would be the p99 of whichever side they meet.
+    let segment_bytes = 10 * (rounds() as u64 + 1) * scaled(HOT_APPENDS) * BLOCK_BYTES as u64;
+    let settings = PartitionSettings {
+        segment_bytes,
+        first_segment_bytes: segment_bytes,
+        ..Default::default()
+    };
+    let id = PartitionId { index: PartitionIndex(1), ..log.partition.id() };
+    let hot = block_on(log.engine.create_partition(PartitionSpec { id, name, settings }))
+        .expect("a second partition");
     let comparison = Comparison {
         work: "p99 of a lone durable 1 KiB append beside a cold scan".into(),
         unit: "us",
@@ -328,6 +347,8 @@ fn main() {
     let filled = OpenLog::open(&scratch.join("cold"), settings);
     let from = filled.partition.watermarks().log_start;
     fill(&filled, cold_batches());
+    // Closed, a file ends with its groups: the ring reads what a scan does.
+    block_on(filled.partition.roll()).expect("a roll");
     filled.settle();
     filled.close();
     let cold = OpenLog::open(&scratch.join("cold"), settings);

@@ -6,6 +6,7 @@
 mod processes;
 mod trio;
 
+use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;
 
@@ -121,6 +122,30 @@ fn leave_behind(trio: &mut Trio) -> ScanWork {
     ScanWork { from, end: log.partition.watermarks().committed, bytes_max: 1 << 20 }
 }
 
+/// No copy catches up faster than its device makes bytes durable, however fast they are read.
+fn show_limit_of_catching_up(table: &mut RatioTable, scratch: &Path) {
+    const BLOCK_BYTES: usize = 512 << 10;
+    let comparison = Comparison {
+        work: "limit of a copy that was away: a ring that only writes, durably".into(),
+        unit: "MB/s",
+        beside: "the ring reading it",
+        relation: Relation::Ratio,
+        goal: None,
+    };
+    let file = RawFile::prewritten(&scratch.join("limit"), 256 << 20).expect("a file");
+    let raw = RefCell::new((RawRing::new(BLOCK_BYTES, 16).expect("a ring"), file));
+    let rate = |operation, depth| {
+        let (ring, file) = &mut *raw.borrow_mut();
+        let work = RawWork { operation, bytes: BLOCK_BYTES, depth, count: scaled(512) };
+        ring.run(file, work).expect("the ring works").mb_per_s()
+    };
+    table.alternate(
+        comparison,
+        || rate(RawOperation::WriteDurable, 16),
+        || rate(RawOperation::Read, 4),
+    );
+}
+
 /// How fast a copy that was away gets what it lacks, and what that does to appends.
 fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
     let work = "a copy that was away catches up";
@@ -129,7 +154,7 @@ fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
     }
     let (mut rates, mut reads, mut hot, mut alone) = (vec![], vec![], vec![], vec![]);
     let before = BusyTime::now();
-    for round in 0..2 * rounds().min(3) {
+    for round in 0..2 * rounds() {
         let behind = leave_behind(trio);
         let partition = trio.owner().partition;
         let clock = Stopwatch::start();
@@ -229,6 +254,7 @@ fn main() {
         latency(&mut table, &trio);
         throughput(&mut table, &trio, scratch.path());
         catch_up(&mut table, &mut trio);
+        show_limit_of_catching_up(&mut table, scratch.path());
         trio.close();
     }
     fail_over(&mut table, &scratch.join("few"), 60);
