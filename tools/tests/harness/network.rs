@@ -18,8 +18,6 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 const NAMES: &str = "/etc/netns";
 /// What the namespaces of tests are called, before the process id of the test.
 const PREFIX: &str = "palisade-";
-/// An Ethernet address that nobody has: what is sent to it is lost without a word.
-const NOBODY: &str = "02:ff:ff:ff:ff:ff";
 
 /// Where processes of one test run.
 pub struct Network {
@@ -53,12 +51,20 @@ impl Network {
         Network { kind, places: BTreeMap::new() }
     }
 
-    /// Tells whether links can be cut and names given, or prints that `what` is skipped.
+    /// Tells whether links can be cut and names given, or prints that `what` is skipped. Root under `CI=true` skips nothing
+    /// and fails: nobody reads what a green run prints.
     pub fn can_cut_or_skips(&self, what: &str) -> bool {
-        if let Kind::Loopback { reason } = &self.kind {
-            palisade_tests::skipped(&format!("{what}: {reason}"));
-        }
-        matches!(self.kind, Kind::Bridge(_))
+        let tried = match &self.kind {
+            // The program may be there, and the kernel without its tables.
+            Kind::Bridge(bridge) => filter(&bridge.name, 0, "accept"),
+            Kind::Loopback { reason } => Err(reason.clone()),
+        };
+        let Err(reason) = tried else { return true };
+        let is_ci = std::env::var("CI").is_ok_and(|value| value == "true");
+        let is_required = is_ci && rustix::process::geteuid().is_root();
+        assert!(!is_required, "{what}: CI needs network namespaces and nft: {reason}");
+        palisade_tests::skipped(&format!("{what}: {reason}"));
+        false
     }
 
     /// Makes a place for one process and returns `ports` addresses there, each free.
@@ -91,7 +97,7 @@ impl Network {
 
     /// Loses everything that `from` sends to `to`. The other way is left as it is.
     pub fn cut_one_way(&self, from: &str, to: &str) {
-        self.neighbour(from, to, NOBODY);
+        filter(&self.bridge().space_of(to), self.places[from], "drop").unwrap();
     }
 
     /// Loses everything between two places, both ways.
@@ -102,8 +108,9 @@ impl Network {
 
     /// Mends both ways between two places.
     pub fn mend(&self, one: &str, other: &str) {
-        self.neighbour(one, other, &ethernet_of(self.places[other]));
-        self.neighbour(other, one, &ethernet_of(self.places[one]));
+        for (from, to) in [(one, other), (other, one)] {
+            filter(&self.bridge().space_of(to), self.places[from], "accept").unwrap();
+        }
     }
 
     /// Cuts a place off from all others. The test still reaches it.
@@ -135,13 +142,6 @@ impl Network {
         }
         // The file itself is mounted over /etc/hosts, so it is written in place.
         fs::write(names_of(&self.bridge().space_of(place)).join("hosts"), text).unwrap();
-    }
-
-    fn neighbour(&self, from: &str, to: &str, ethernet: &str) {
-        let space = self.bridge().space_of(from);
-        let address = address_of(self.places[to]).to_string();
-        let entry = ["neigh", "replace", &address, "lladdr", ethernet, "dev", "eth0"];
-        run("ip", &[["-n", &space].as_slice(), &entry, &["nud", "permanent"]].concat()).unwrap();
     }
 
     fn bridge(&self) -> &Bridge {
@@ -214,6 +214,17 @@ impl Drop for Bridge {
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
         });
     }
+}
+
+/// Says what becomes of packets from one place in a namespace. They are dropped where they arrive: a sender whose own rules
+/// drop them is told so, and one behind a broken link is not.
+fn filter(space: &str, from: u8, verdict: &str) -> Result<(), String> {
+    let (chain, address) = (format!("ip cuts from{from}"), address_of(from));
+    let rules = format!(
+        "add table ip cuts; add chain {chain} {{ type filter hook input priority 0; }}; \
+         flush chain {chain}; add rule {chain} ip saddr {address} {verdict}"
+    );
+    run("ip", &["netns", "exec", space, "nft", &rules])
 }
 
 fn enter(space: &File) -> rustix::io::Result<()> {
