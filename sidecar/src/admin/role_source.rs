@@ -94,6 +94,8 @@ impl AdminSource for VoterAdmin {
         let help =
             "Streams that nodes have copies of and the metadata does not know; they are kept";
         text.gauge("streams_unclaimed", help, sessions.unclaimed_streams);
+        let help = "Partitions without an owner because too few replicas can say what they have";
+        text.gauge("partitions_stranded", help, sessions.stranded);
         let help = "Changes refused because too many waited";
         text.counter("changes_throttled_total", help, self.role.throttled());
     }

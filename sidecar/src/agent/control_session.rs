@@ -103,6 +103,7 @@ fn judge(
 ) -> Result<Duration, NodeError> {
     let reason = match &outcome {
         Ok(SessionEnd::Later { reason, .. }) => format!("{voter}: {reason}"),
+        Ok(SessionEnd::NotLeading(None)) => format!("{voter}: it knows no leader"),
         Ok(end) => format!("{voter}: {end:?}"),
         Err(error) => format!("{voter}: {error}"),
     };

@@ -48,25 +48,21 @@ impl AdminSource for NodeAdmin {
 
     fn readiness(&self) -> Readiness {
         let phase = self.state.phase().borrow().clone();
+        let majority = self.quorum().majority;
+        let (live, needed, missing) = (majority.live, majority.needed, majority.missing.join(", "));
+        let voters = format!("{live} of {needed} voters needed are live; missing {missing}");
         let data = match phase {
             Phase::Serving => Ready::Yes,
             // Without voters it goes on with what it owns: the loss of the metadata is no loss of the data.
             Phase::Waiting { .. } if self.serves() => Ready::Yes,
+            // What the last voter that was tried said is only a sign of this.
+            Phase::Waiting { reason } if live < needed => {
+                Ready::No { reason: format!("no metadata majority: {voters} ({reason})") }
+            }
             Phase::Waiting { reason } => Ready::No { reason },
             Phase::Failed(error) => Ready::No { reason: error.to_string() },
         };
-        let majority = self.quorum().majority;
-        let admin = match majority.held {
-            true => Ready::Yes,
-            false => Ready::No {
-                reason: format!(
-                    "{} of {} voters needed are live; missing {}",
-                    majority.live,
-                    majority.needed,
-                    majority.missing.join(", ")
-                ),
-            },
-        };
+        let admin = if majority.held { Ready::Yes } else { Ready::No { reason: voters } };
         Readiness { data, admin, voter: Ready::NotHere }
     }
 
