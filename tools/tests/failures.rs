@@ -2,78 +2,49 @@
 //!
 //! Every test ends with the judgement of `harness/history.rs` over everything that was written and read meanwhile.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use palisade_engine::id::Epoch;
-use serde_json::{Value, json};
+use palisade_sidecar::client::DataError;
 
 use crate::harness::Cluster;
 use crate::harness::history::Load;
+use crate::harness::partitions::{
+    NODES, VOTERS, assert_explained, change, create, owned, owner, partition, until_replaced,
+};
+use crate::harness::pinned::Pinned;
 
-const VOTERS: [&str; 3] = ["v1", "v2", "v3"];
-const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// The lease of the harness; whoever is away for longer has no right to anything.
 const LEASE: Duration = Duration::from_secs(2);
 
-fn create(cluster: &Cluster, name: &str, partitions: u32, policy: &str) {
-    let stream = json!({
-        "name": name, "partitions": partitions, "replicas": 3, "ack_quorum": 2, "policy": policy,
-    });
-    let answer = cluster.post("v1", "/v1/streams?deadline_ms=10000", &stream);
-    assert_eq!(answer.json["outcome"], "admitted", "{answer:?}");
+/// Why an owner that nobody asked to leave is replaced.
+const REPLACED: [&str; 4] = ["created", "owner-gone", "owner-failed", "new-incarnation"];
+
+/// Every append on the connection is refused as a replaced owner's, or ends in doubt. That none of them is in the log is
+/// for the judge to find.
+fn assert_none_acknowledged(pinned: &mut Pinned) -> Vec<DataError> {
+    let refusals = pinned.refusals();
+    eprintln!("the old owner answered {refusals:?}");
+    let is_of_replaced = |refusal: &DataError| is_fenced(refusal) || *refusal == DataError::Unknown;
+    assert!(refusals.iter().all(is_of_replaced), "{refusals:?}");
+    refusals
 }
 
-/// What a voter knows of the first partition of a stream.
-fn partition(cluster: &Cluster, asked: &str, stream: &str) -> Value {
-    cluster.get(asked, &format!("/v1/partitions?stream={stream}&index=0")).json[0].clone()
+/// An owner that has given up its epoch already says that it is none.
+fn is_fenced(refusal: &DataError) -> bool {
+    matches!(refusal, DataError::Fenced { .. } | DataError::NotOwner)
 }
 
-fn owner(cluster: &Cluster, asked: &str, stream: &str) -> String {
-    cluster.until("the partition has an owner", || {
-        partition(cluster, asked, stream)["owner"].is_string()
-    });
-    partition(cluster, asked, stream)["owner"].as_str().unwrap().to_owned()
+/// What is appended from now on is refused before anything is written.
+fn assert_fenced(pinned: &mut Pinned) {
+    pinned.send_appends();
+    let refusals = assert_none_acknowledged(pinned);
+    assert!(refusals.iter().all(is_fenced), "{refusals:?}");
 }
 
-/// The epoch of a stream's first partition that a node says it owns.
-fn owned(cluster: &Cluster, node: &str, stream: &str) -> Value {
-    let status = cluster.get(node, "/v1/node").json;
-    let mut partitions = status["partitions"].as_array().into_iter().flatten();
-    let name = format!("{stream}/0");
-    partitions.find(|found| found["name"] == name).map_or(Value::Null, |it| it["epoch"].clone())
-}
-
-/// The history of a stream's first partition explains every epoch in which it was written, by one of these reasons and
-/// with evidence. Of those who elected themselves in one term, one after the other, the majority learns the last.
-fn assert_explained(cluster: &Cluster, stream: &str, written: &BTreeSet<Epoch>, reasons: &[&str]) {
-    let history = partition(cluster, "v1", stream)["history"].clone();
-    let elections: Vec<&Value> = history.as_array().into_iter().flatten().collect();
-    for election in &elections {
-        let reason = election["reason"].as_str().unwrap_or_default();
-        assert!(reasons.contains(&reason), "{reason:?} is no reason here: {history}");
-        assert!(election["evidence"].as_str().is_some_and(|text| !text.is_empty()), "{history}");
-    }
-    let epochs: Vec<&str> = elections.iter().filter_map(|found| found["epoch"].as_str()).collect();
-    for epoch in written {
-        let of_term = format!("{}.", epoch.term());
-        let is_told = epochs.contains(&epoch.to_string().as_str())
-            || epoch.ballot() > 0
-                && elections.iter().any(|later| {
-                    later["reason"] == "self-elected"
-                        && later["epoch"].as_str().is_some_and(|found| found.starts_with(&of_term))
-                });
-        assert!(is_told, "nobody says why {epoch} came about: {history}");
-    }
-}
-
-// M17: an owner loses the voters, not its clients. Its lease ends, another owns the partition, and nothing the old one
-// still tries counts.
-// M18: an owner stands still for three leases and goes on with what it had in hand.
-// Another one loses its copies, and neither the voters nor its clients.
-// And a machine is gone without a goodbye: its cable is pulled.
+// M17: an owner loses the voters, not its clients. The next one loses its copies as well, so that it is certain to know
+// nothing while it appends; then it gets back the copies alone, and only they can fence it.
 #[test]
-fn who_was_replaced_unawares_gets_nothing_acknowledged() {
+fn an_owner_without_voters_is_fenced_by_its_copies() {
     let cluster = Cluster::formed(3, 3);
     if !cluster.network.can_cut_or_skips("an owner without voters") {
         return;
@@ -81,26 +52,64 @@ fn who_was_replaced_unawares_gets_nothing_acknowledged() {
     create(&cluster, "orders", 1, "serve-settled");
     let load = Load::start(&cluster, "orders", 1);
 
-    let cut_off = owner(&cluster, "v1", "orders");
-    let epoch = owned(&cluster, &cut_off, "orders");
-    VOTERS.iter().for_each(|voter| cluster.network.cut(&cut_off, voter));
-    cluster.until("another owner is named", || {
-        let named = partition(&cluster, "v1", "orders")["owner"].clone();
-        named.is_string() && named != cut_off.as_str()
-    });
-    eprintln!("M17: {cut_off} was cut off; clients went on after {:?}", load.goes_on(&cluster));
-    VOTERS.iter().for_each(|voter| cluster.network.mend(&cut_off, voter));
-    cluster.until("it gives up what it owned", || owned(&cluster, &cut_off, "orders") != epoch);
+    for is_unaware in [false, true] {
+        let old = owner(&cluster, "v1", "orders");
+        let epoch = owned(&cluster, &old, "orders");
+        let mut pinned = Pinned::to(&cluster, &old, "orders");
+        let copies = || NODES.into_iter().filter(|node| is_unaware && *node != old);
+        copies().chain(VOTERS).for_each(|other| cluster.network.cut(&old, other));
+        until_replaced(&cluster, "orders", &old);
+        eprintln!("M17: {old} was cut off; clients went on after {:?}", load.goes_on(&cluster));
+
+        pinned.send_appends();
+        pinned.until_taken();
+        copies().for_each(|copy| cluster.network.mend(&old, copy));
+
+        let refusals = assert_none_acknowledged(&mut pinned);
+        assert!(!is_unaware || refusals.contains(&DataError::Unknown), "it wrote none of them");
+        assert_fenced(&mut pinned);
+        VOTERS.iter().for_each(|voter| cluster.network.mend(&old, voter));
+        cluster.until("it gives up what it owned", || owned(&cluster, &old, "orders") != epoch);
+        cluster.until_serving();
+        load.goes_on(&cluster);
+    }
+
+    let written = load.finish_and_judge();
+    assert!(written.len() >= 3, "two owners were replaced: {written:?}");
+    assert_explained(&cluster, "orders", &written, &REPLACED);
+}
+
+// M18: an owner stands still for three leases, with writes in flight that no copy got and requests queued behind them.
+// Another one loses its copies, and neither the voters nor its clients.
+// And a machine is gone without a goodbye: its cable is pulled.
+#[test]
+fn who_was_replaced_unawares_gets_nothing_acknowledged() {
+    let cluster = Cluster::formed(3, 3);
+    if !cluster.network.can_cut_or_skips("an owner that stands still") {
+        return;
+    }
+    create(&cluster, "orders", 1, "serve-settled");
+    let load = Load::start(&cluster, "orders", 1);
 
     let stopped = owner(&cluster, "v1", "orders");
     let epoch = owned(&cluster, &stopped, "orders");
-    let stopped_at = Instant::now();
+    let mut pinned = Pinned::to(&cluster, &stopped, "orders");
+    let copies = || NODES.into_iter().filter(|node| *node != stopped);
+    copies().for_each(|copy| cluster.network.cut_one_way(&stopped, copy));
+    pinned.send_appends();
+    pinned.until_taken();
     cluster.pause(&stopped);
-    let served = load.goes_on(&cluster);
-    eprintln!("M18: {stopped} was stopped; served again after {served:?}");
+    let stopped_at = Instant::now();
+    eprintln!("M18: {stopped} was stopped; served again after {:?}", load.goes_on(&cluster));
+    copies().for_each(|copy| cluster.network.mend(&stopped, copy));
+    pinned.send_appends();
     cluster.until("three leases have passed", || stopped_at.elapsed() > LEASE * 3);
     cluster.resume(&stopped);
+    let refusals = assert_none_acknowledged(&mut pinned);
+    assert!(refusals.contains(&DataError::Unknown), "no write was in flight");
+    assert_fenced(&mut pinned);
     cluster.until("it gives up what it owned", || owned(&cluster, &stopped, "orders") != epoch);
+    cluster.until_serving();
     load.goes_on(&cluster);
 
     // It keeps the voters and its clients, and has nobody to acknowledge with.
@@ -119,90 +128,58 @@ fn who_was_replaced_unawares_gets_nothing_acknowledged() {
     cluster.until_serving();
 
     let written = load.finish_and_judge();
-    assert!(written.len() >= 5, "four owners were replaced: {written:?}");
-    assert_explained(&cluster, "orders", &written, &["created", "owner-gone", "owner-failed"]);
+    assert!(written.len() >= 4, "three owners were replaced: {written:?}");
+    assert_explained(&cluster, "orders", &written, &REPLACED);
 }
 
-// M20: a metadata leader is deposed with changes in its hands; what it pushes when it is back counts for nothing.
-// L25: a replica has a damaged record when the owner changes; nobody cuts it from the others for that.
+// M20: a leader takes a partition from a node that it does not reach, and is deposed with that push on its way. The next
+// one gives the partition back. A node reads one session at a time, so the late push finds its connection closed and is not
+// even counted; `sidecar/tests/push_order.rs` has one that gets through.
 #[test]
-fn neither_late_pushes_nor_a_damaged_replica_cost_a_record() {
-    let mut cluster = Cluster::formed(3, 3);
+fn what_a_deposed_leader_had_queued_changes_nothing() {
+    let cluster = Cluster::formed(3, 3);
+    if !cluster.network.can_cut_or_skips("pushes of a deposed leader") {
+        return;
+    }
     create(&cluster, "orders", 1, "serve-settled");
     let load = Load::start(&cluster, "orders", 1);
-
-    let deposed = cluster.until_held();
+    let (deposed, node) = (cluster.until_held(), owner(&cluster, "v1", "orders"));
     let others: Vec<&str> = VOTERS.into_iter().filter(|voter| *voter != deposed).collect();
+    let status = || cluster.get(&node, "/v1/node").json;
+    let first = status();
+
+    cluster.network.cut(&deposed, &node);
+    let to = NODES.into_iter().find(|other| *other != node).unwrap();
+    change(&cluster, &VOTERS, &["partition", "move", "orders/0", "--to", to]);
+    until_replaced(&cluster, "orders", &node);
     cluster.pause(&deposed);
-    let leader = cluster.until_led(&others);
-    // A partition cannot be moved to a node that the new leader has not heard of.
-    cluster.until("the nodes follow the new leader", || {
-        NODES.iter().all(|node| cluster.get(node, "/v1/node").json["voter"] == leader.as_str())
+    cluster.until_led(&others);
+    cluster.until("the node has left its session for another", || {
+        status()["sessions"].as_u64() > first["sessions"].as_u64()
     });
-    let from = owner(&cluster, others[0], "orders");
-    let to = NODES.into_iter().find(|node| *node != from).unwrap();
-    let moved = cluster.palisade(&others, &["partition", "move", "orders/0", "--to", to]);
-    assert_eq!(moved.code, 0, "{moved:?}");
-    cluster.until("it has moved", || owned(&cluster, to, "orders").is_string());
+    cluster.until_serving();
+    change(&cluster, &others, &["partition", "move", "orders/0", "--to", &node]);
+    cluster.until("it owns the partition again", || {
+        let epoch = owned(&cluster, &node, "orders");
+        epoch.is_string() && epoch == partition(&cluster, others[0], "orders")["epoch"]
+    });
+    let before = status();
+
+    cluster.network.mend(&deposed, &node);
     cluster.resume(&deposed);
+    cluster.until("the deposed leader has ended its sessions, or leads anew", || {
+        cluster.metric(&deposed, "sessions") == Some(0) || cluster.until_held() == deposed
+    });
     cluster.until_held();
     load.goes_on(&cluster);
-    assert!(owned(&cluster, to, "orders").is_string(), "the deposed leader has changed nothing");
 
-    let damaged = NODES.into_iter().find(|node| ![to, &from].contains(node)).unwrap();
-    cluster.kill(damaged);
-    let places = damage_record(&cluster.directory(damaged), b"20");
-    assert!(places > 0, "the record is somewhere on the disk of {damaged}");
-    load.goes_on(&cluster);
-    cluster.start(damaged);
-    cluster.until_serving();
-    // If the damaged copy cannot say what it has, there is no new owner before the old one is back.
-    cluster.kill(to);
-    cluster.start(to);
-    eprintln!("L25: {to} was killed; served again after {:?}", load.goes_on(&cluster));
-    cluster.until_serving();
-
-    // Everything is read where the record was lost: another copy has it.
-    if owner(&cluster, "v1", "orders") != damaged {
-        let moved = cluster.palisade(&VOTERS, &["partition", "move", "orders/0", "--to", damaged]);
-        assert_eq!(moved.code, 0, "{moved:?}");
-        cluster.until("it has moved", || owned(&cluster, damaged, "orders").is_string());
-    }
-    let written = load.finish_and_judge();
-    cluster.until("it says that it mended a segment", || {
-        cluster.get(damaged, "/v1/node").json["shards"][0]["repaired_segments"].as_u64() > Some(0)
-    });
-    // Who is started again at once may register before the voters miss the run that was killed.
-    let reasons =
-        ["created", "requested", "new-incarnation", "owner-gone", "owner-failed", "returned"];
-    assert_explained(&cluster, "orders", &written, &reasons);
-}
-
-/// Flips a bit of a record in every file below `directory` that holds it, and returns how many places that were.
-fn damage_record(directory: &std::path::Path, record: &[u8]) -> usize {
-    // As it lies in a batch: its length before it.
-    let length = u32::try_from(record.len()).unwrap().to_le_bytes();
-    let wanted = [&length[..], record].concat();
-    let mut damaged = 0;
-    for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {
-        let path = entry.path();
-        if path.is_dir() {
-            damaged += damage_record(&path, record);
-            continue;
-        }
-        let mut bytes = std::fs::read(&path).unwrap();
-        let places = bytes.windows(wanted.len()).enumerate();
-        let places: Vec<usize> =
-            places.filter(|(_, found)| *found == wanted).map(|(at, _)| at).collect();
-        for at in &places {
-            bytes[at + length.len()] ^= 0x10;
-        }
-        if !places.is_empty() {
-            std::fs::write(&path, bytes).unwrap();
-        }
-        damaged += places.len();
-    }
-    damaged
+    let after = status();
+    assert_eq!(after["pushes_dropped"], 0, "{after}");
+    let applied = |status: &serde_json::Value| status["applied"]["index"].as_u64().unwrap();
+    assert!(applied(&after) >= applied(&before), "{before} went back to {after}");
+    assert_eq!(after["partitions"][0]["epoch"], before["partitions"][0]["epoch"]);
+    let reasons = [&REPLACED[..], &["requested"]].concat();
+    assert_explained(&cluster, "orders", &load.finish_and_judge(), &reasons);
 }
 
 // Two voters are killed, then the owner: the stream was told beforehand what to do. M21: then everything dies, and comes
@@ -212,13 +189,17 @@ fn a_self_elect_stream_outlives_majority_owner_and_power_cut() {
     let mut cluster = Cluster::formed(3, 3);
     create(&cluster, "elects", 1, "self-elect");
     create(&cluster, "settled", 1, "serve-settled");
+    create(&cluster, "closed", 1, "fail-closed");
     let load = Load::start(&cluster, "elects", 1);
+    let closed = Load::start(&cluster, "closed", 1);
     let settled = Load::start(&cluster, "settled", 1);
 
     cluster.kill("v1");
     cluster.kill("v2");
     cluster.until("the majority is lost", || cluster.status("v3")["majority"]["held"] == false);
     load.goes_on(&cluster);
+    settled.goes_on(&cluster);
+    assert_stops_with_its_lease(&cluster, "closed");
     let first = owner(&cluster, "v3", "elects");
     cluster.kill(&first);
     eprintln!("{first} was killed; a successor served after {:?}", load.goes_on(&cluster));
@@ -231,24 +212,49 @@ fn a_self_elect_stream_outlives_majority_owner_and_power_cut() {
         cluster.start(name);
     }
     eprintln!("M21: after a power cut, without a majority: {:?}", load.goes_on(&cluster));
-    for node in NODES {
-        let epoch = owned(&cluster, node, "settled");
-        assert!(epoch.is_null(), "{node} owns {epoch}: nobody may before the majority is back");
-    }
-    let serving = NODES.map(|node| cluster.get(node, "/ready/data"));
-    assert!(serving.iter().any(|ready| ready.status == 200), "{serving:?}");
-    assert!(serving.iter().all(|ready| !ready.text.trim().is_empty()), "others say why");
+    NODES.iter().for_each(|node| assert_serves_or_says_why(&cluster, node));
 
     cluster.start("v1");
     cluster.start("v2");
     cluster.until_held();
     load.goes_on(&cluster);
     settled.goes_on(&cluster);
-    let reasons = ["created", "self-elected", "owner-gone", "owner-failed", "new-incarnation"];
+    closed.goes_on(&cluster);
+    let reasons = [&REPLACED[..], &["self-elected"]].concat();
     let written = load.finish_and_judge();
     assert!(written.iter().any(|epoch| epoch.ballot() > 0), "a successor wrote: {written:?}");
     assert_explained(&cluster, "elects", &written, &reasons);
-    assert_explained(&cluster, "settled", &settled.finish_and_judge(), &reasons);
+    assert_explained(&cluster, "settled", &settled.finish_and_judge(), &REPLACED);
+    assert_explained(&cluster, "closed", &closed.finish_and_judge(), &REPLACED);
+}
+
+fn assert_stops_with_its_lease(cluster: &Cluster, stream: &str) {
+    let node = owner(cluster, "v3", stream);
+    cluster.until("the lease has run out", || {
+        cluster.get(&node, "/v1/node").json["lease"]["is_usable"] == false
+    });
+    let mut pinned = Pinned::to(cluster, &node, stream);
+    pinned.send_appends();
+    assert_eq!(pinned.refusals(), [DataError::LeaseExpired]);
+}
+
+/// A node that was started without v1 and v2 serves what elects itself, or names them. It serves no other stream.
+fn assert_serves_or_says_why(cluster: &Cluster, node: &str) {
+    cluster.until(&format!("{node} serves, or says that the majority is lost"), || {
+        let ready = cluster.get(node, "/ready/data");
+        if owned(cluster, node, "elects").is_string() {
+            return ready.status == 200;
+        }
+        let why = "no metadata majority: 1 of 2 voters needed are live; missing v1, v2";
+        ready.status == 503 && ready.text.contains(why)
+    });
+    for stream in ["settled", "closed"] {
+        let epoch = owned(cluster, node, stream);
+        assert!(epoch.is_null(), "{node} owns {epoch}: nobody may before the majority is back");
+        let mut pinned = Pinned::to(cluster, node, stream);
+        pinned.send_appends();
+        assert_eq!(pinned.refusals(), [DataError::NotOwner], "{stream} at {node}");
+    }
 }
 
 // The directory of a follower's copy is removed while the node is down: an empty one must not vote in its place. It comes

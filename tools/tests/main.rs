@@ -14,6 +14,7 @@ mod failures;
 mod full_disk;
 mod harness;
 mod log_commands;
+mod lost_copies;
 mod lost_majority;
 mod majority;
 mod recovery;

@@ -84,23 +84,47 @@ impl Load {
         })
     }
 
+    /// The offset and the record that the first partition acknowledged last.
+    pub fn last_acknowledged(&self) -> (u64, String) {
+        let histories = self.shared.histories.lock().unwrap();
+        let (offset, (_, record)) = histories[&0].acknowledged.last_key_value().unwrap();
+        (*offset, record.clone())
+    }
+
     /// Ends writers and readers, reads what is there, and judges. Returns the epochs in which it was written.
     pub fn finish_and_judge(mut self) -> BTreeSet<Epoch> {
         self.shared.is_over.store(true, Ordering::Relaxed);
         self.thread.take().unwrap().join().unwrap();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let histories = std::mem::take(&mut *self.shared.histories.lock().unwrap());
         assert_eq!(histories.len(), usize::try_from(self.partitions).unwrap());
         let mut epochs = BTreeSet::new();
         for (partition, history) in histories {
-            // A client that knows nothing yet.
-            let client = client_of(&self.nodes);
-            let log = runtime.block_on(read_all(&client, &self.stream, partition));
+            let log = log_of(&self.nodes, &self.stream, partition);
             history.judge(&format!("{}/{partition}", self.stream), &log);
             epochs.extend(log.values().map(|(epoch, _)| Epoch::from_packed(*epoch)));
         }
         epochs
     }
+}
+
+/// Epoch and record by offset, as a client reads them that knows nothing yet but these addresses.
+pub fn log_of(nodes: &[String], stream: &str, partition: u32) -> BTreeMap<u64, (u64, String)> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(read_all(&client_of(nodes), stream, partition))
+}
+
+/// Appends one record to the first partition, whoever owns it, and returns its offset.
+pub fn append_one(nodes: &[String], stream: &str, record: &str) -> u64 {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut producer = ProducerClient::new(client_of(nodes), stream, 0);
+    let appended = runtime.block_on(producer.append(batch_of(record), AppendOptions::default()));
+    appended.unwrap().base_offset
+}
+
+pub fn batch_of(record: &str) -> RecordBatch {
+    let mut batch = RecordBatch::builder(record.len());
+    batch.push(record.as_bytes()).unwrap();
+    batch.finish()
 }
 
 impl History {
@@ -128,7 +152,10 @@ impl History {
         }
         let refused = log.values().find(|(_, record)| self.refused.contains(record));
         assert_eq!(refused, None, "{partition}: refused, and there all the same");
-        let numbers: Vec<u64> = log.values().map(|(_, record)| record.parse().unwrap()).collect();
+        let number = |(_, record): &(u64, String)| {
+            record.parse().unwrap_or_else(|_| panic!("{partition}: {record:?} is of no writer"))
+        };
+        let numbers: Vec<u64> = log.values().map(number).collect();
         let once: BTreeSet<u64> = numbers.iter().copied().collect();
         assert_eq!(once.len(), numbers.len(), "{partition}: a record is there twice");
         assert!(numbers.is_sorted(), "{partition}: records are out of order");
@@ -150,9 +177,7 @@ async fn write(client: &DataClient, stream: &str, partition: u32, shared: &Share
             return;
         }
         let record = number.to_string();
-        let mut batch = RecordBatch::builder(record.len());
-        batch.push(record.as_bytes()).unwrap();
-        match producer.append(batch.finish(), AppendOptions::default()).await {
+        match producer.append(batch_of(&record), AppendOptions::default()).await {
             Ok(appended) => {
                 let said = (appended.epoch, record);
                 let mut histories = shared.histories.lock().unwrap();

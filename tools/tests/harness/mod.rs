@@ -15,6 +15,8 @@
 pub mod history;
 mod http;
 mod network;
+pub mod partitions;
+pub mod pinned;
 mod process;
 
 use std::cell::Cell;
@@ -138,6 +140,12 @@ impl Cluster {
         self.processes.get_mut(name).unwrap().terminate(name)
     }
 
+    /// Waits until a process has ended by itself; returns how, and the last it said.
+    pub fn until_ended(&mut self, name: &str) -> (ExitStatus, String) {
+        let process = self.processes.get_mut(name).unwrap();
+        (process.until_ended(name), process.last_words())
+    }
+
     /// Stops a process where it stands; its connections stay open.
     pub fn pause(&self, name: &str) {
         self.processes[name].signal(rustix::process::Signal::STOP);
@@ -192,6 +200,12 @@ impl Cluster {
     /// What `GET /v1/status` answers; null if there is no answer.
     pub fn status(&self, name: &str) -> Value {
         self.get(name, "/v1/status").json
+    }
+
+    /// A number of `/metrics`, by its name without `palisade_`; `None` if there is no answer.
+    pub fn metric(&self, name: &str, metric: &str) -> Option<u64> {
+        let (text, begins) = (self.get(name, "/metrics").text, format!("palisade_{metric} "));
+        text.lines().find_map(|line| line.strip_prefix(&begins)?.parse().ok())
     }
 
     /// Runs a command of `palisade` that asks the named processes in turn.

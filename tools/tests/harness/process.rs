@@ -96,6 +96,10 @@ impl Process {
 
     pub fn terminate(&mut self, name: &str) -> ExitStatus {
         self.signal(Signal::TERM);
+        self.until_ended(name)
+    }
+
+    pub fn until_ended(&mut self, name: &str) -> ExitStatus {
         let started = Instant::now();
         loop {
             if let Some(status) = self.child.as_mut().unwrap().try_wait().unwrap() {

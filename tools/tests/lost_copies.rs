@@ -1,0 +1,232 @@
+//! Copies that are damaged, given up or taken out of the cluster, with real nodes and three real voters.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::harness::history::{Load, append_one, log_of};
+use crate::harness::partitions::{
+    NODES, VOTERS, assert_explained, change, create, owned, owner, partition,
+};
+use crate::harness::{Cluster, Finished};
+
+/// Why owners change where nodes are killed and started again.
+const REASONS: [&str; 6] =
+    ["created", "requested", "new-incarnation", "owner-gone", "owner-failed", "returned"];
+
+/// A cluster under load whose owner is dead, and in which one other copy has the last records.
+struct LastCopy {
+    load: Load,
+    cluster: Cluster,
+    owner: String,
+    /// It runs.
+    holder: &'static str,
+    /// It was killed before `record` was written.
+    behind: &'static str,
+    /// An acknowledged record with more behind it, and its offset.
+    record: (u64, String),
+}
+
+impl LastCopy {
+    fn new() -> LastCopy {
+        let mut cluster = Cluster::formed(3, 3);
+        create(&cluster, "orders", 1, "serve-settled");
+        let load = Load::start(&cluster, "orders", 1);
+        // Shorter records are found by chance in headers.
+        cluster.until("records have three digits", || load.last_acknowledged().0 >= 100);
+        let owner = owner(&cluster, "v1", "orders");
+        let [holder, behind] = followers(&owner);
+        cluster.kill(behind);
+        load.goes_on(&cluster);
+        let record = load.last_acknowledged();
+        cluster.until("more records follow", || load.last_acknowledged().0 > record.0 + 20);
+        cluster.kill(&owner);
+        LastCopy { load, cluster, owner, holder, behind, record }
+    }
+
+    /// Brings the owner back, and reads everything from the copy that was damaged.
+    fn restore_and_judge(self) -> Cluster {
+        let LastCopy { load, mut cluster, owner, holder, .. } = self;
+        cluster.start(&owner);
+        eprintln!("L25: {owner} is back; served again after {:?}", load.goes_on(&cluster));
+        cluster.until_serving();
+        change(&cluster, &VOTERS, &["partition", "move", "orders/0", "--to", holder]);
+        cluster.until("it has moved", || owned(&cluster, holder, "orders").is_string());
+        load.goes_on(&cluster);
+        assert_explained(&cluster, "orders", &load.finish_and_judge(), &REASONS);
+        cluster
+    }
+}
+
+// L25: the copy knows where its log ends, and cannot supply a record below that. Whoever is named owner waits for it.
+#[test]
+fn a_record_that_no_live_copy_can_read_is_not_cut() {
+    let mut last = LastCopy::new();
+    let LastCopy { cluster, load, holder, behind, record: (offset, record), .. } = &mut last;
+    cluster.kill(holder);
+    let files = damage(&cluster.directory(holder), record, |bytes, at| bytes[at] ^= 0x10);
+    assert!(files > 0, "the record is somewhere on the disk of {holder}");
+
+    cluster.start(holder);
+    cluster.start(behind);
+    cluster.until_serving();
+    let acknowledged = load.last_acknowledged();
+    // The one that lacks the record is made owner: it has to ask the damaged copy for it.
+    change(cluster, &VOTERS, &["partition", "move", "orders/0", "--to", behind]);
+    cluster.until("a new owner has given up", || {
+        let history = partition(cluster, "v1", "orders")["history"].clone();
+        let reasons = history.as_array().into_iter().flatten().map(|past| &past["reason"]);
+        reasons.skip_while(|reason| *reason != "requested").any(|reason| reason == "owner-failed")
+    });
+    cluster.until("the damaged copy is tried", || owned(cluster, holder, "orders").is_string());
+
+    assert_eq!(load.last_acknowledged(), acknowledged, "nobody goes on without the record");
+    assert!(log_end(cluster, holder) > acknowledged.0, "nothing is cut");
+    assert!(log_end(cluster, behind) <= *offset, "nothing is skipped");
+    let holder = *holder;
+    let cluster = last.restore_and_judge();
+    cluster.until("it says that it mended a segment", || {
+        cluster.get(holder, "/v1/node").json["shards"][0]["repaired_segments"].as_u64() > Some(0)
+    });
+}
+
+// L25: the damage takes the end of the log along. Had the copy answered with what is left, two of three would seal without
+// the acknowledged records.
+#[test]
+fn a_copy_that_lost_its_end_answers_unknown_and_nobody_is_elected() {
+    let mut last = LastCopy::new();
+    let LastCopy { cluster, load, holder, behind, record: (offset, record), .. } = &mut last;
+    cluster.terminate(holder);
+    let files = damage(&cluster.directory(holder), record, Vec::truncate);
+    assert!(files > 0, "the record is somewhere on the disk of {holder}");
+
+    cluster.start(holder);
+    cluster.start(behind);
+    cluster.until_serving();
+    let acknowledged = load.last_acknowledged();
+    cluster.until("the election waits for another copy", || {
+        VOTERS.iter().any(|voter| cluster.metric(voter, "partitions_stranded") == Some(1))
+    });
+
+    assert!(log_end(cluster, holder) <= *offset, "acknowledged records are missing");
+    assert_eq!(partition(cluster, &cluster.until_held(), "orders")["owner"], Value::Null);
+    assert_eq!(load.last_acknowledged(), acknowledged, "nobody goes on without them");
+    last.restore_and_judge();
+}
+
+// Two of three copies are gone with a record that the third lacks. Later they turn up after all.
+#[test]
+fn partition_recover_gives_up_what_only_the_lost_copies_had_and_says_so() {
+    let mut cluster = Cluster::formed(3, 3);
+    create(&cluster, "orders", 1, "serve-settled");
+    let nodes = NODES.map(|node| cluster.address(node));
+    assert_eq!(append_one(&nodes, "orders", "kept"), 0);
+    let first = owner(&cluster, "v1", "orders");
+    let [second, survivor] = followers(&first);
+    let epoch = |cluster: &Cluster| partition(cluster, "v1", "orders")["epoch"].clone();
+    let recover = |cluster: &Cluster, epoch: Value| {
+        let epoch = epoch.as_str().unwrap();
+        let flags = ["--from", survivor, "--expected-epoch", epoch, "--deadline", "30s"];
+        cluster.palisade(&VOTERS, &[&["partition", "recover", "orders/0"][..], &flags].concat())
+    };
+    assert_refused(&cluster, "nothing_lost", || recover(&cluster, epoch(&cluster)));
+    cluster.until("the survivor has the first record", || log_end(&cluster, survivor) == 1);
+    cluster.kill(survivor);
+    assert_eq!(append_one(&nodes, "orders", "given up"), 1);
+    cluster.kill(&first);
+    cluster.kill(second);
+    cluster.start(survivor);
+    cluster.until_serving();
+
+    assert_refused(&cluster, "epoch_mismatch", || recover(&cluster, json!("99.0.1")));
+    assert_eq!(partition(&cluster, "v1", "orders")["loss_generation"], 0);
+    cluster.until("the loss is accepted", || recover(&cluster, epoch(&cluster)).code == 0);
+    assert_eq!(append_one(&nodes, "orders", "anew"), 1);
+
+    cluster.start_all();
+    cluster.until_serving();
+    change(&cluster, &VOTERS, &["partition", "replicas", "orders/0", "--nodes", "n1,n2,n3"]);
+    cluster.until("it has three copies again", || {
+        partition(&cluster, "v1", "orders")["replicas"] == json!(NODES)
+    });
+    change(&cluster, &VOTERS, &["partition", "move", "orders/0", "--to", &first]);
+    cluster.until("it has moved", || owned(&cluster, &first, "orders").is_string());
+    assert_eq!(append_one(&nodes, "orders", "last"), 2);
+    let records = log_of(&nodes, "orders", 0).into_values().map(|(_, record)| record);
+    assert_eq!(records.collect::<Vec<_>>(), ["kept", "anew", "last"]);
+    let shown = partition(&cluster, "v1", "orders");
+    assert_eq!((&shown["loss_generation"], &shown["ack_quorum"]), (&json!(1), &json!(2)));
+    let mut history = shown["history"].as_array().into_iter().flatten();
+    assert!(history.any(|past| past["reason"] == "loss-accepted"), "{shown}");
+}
+
+#[test]
+fn a_node_is_retired_only_when_emptied_and_never_comes_back() {
+    let mut cluster = Cluster::formed(3, 4);
+    create(&cluster, "orders", 2, "serve-settled");
+    let load = Load::start(&cluster, "orders", 2);
+    let leaving = owner(&cluster, "v1", "orders");
+    let retire = ["node", "retire", &leaving];
+    assert_refused(&cluster, "node_in_use", || cluster.palisade(&VOTERS, &retire));
+
+    change(&cluster, &VOTERS, &["node", "drain", &leaving, "--replicas"]);
+    change(&cluster, &VOTERS, &retire);
+    cluster.kill(&leaving);
+    load.goes_on(&cluster);
+    cluster.start(&leaving);
+
+    let (status, said) = cluster.until_ended(&leaving);
+    assert_eq!(status.code(), Some(1), "{said}");
+    assert!(said.contains("retired"), "{said}");
+    let admit = ["node", "admit", &leaving];
+    assert_refused(&cluster, "node_retired", || cluster.palisade(&VOTERS, &admit));
+    // There are three copies without it: one more may fail.
+    cluster.kill(&owner(&cluster, "v1", "orders"));
+    load.goes_on(&cluster);
+    load.finish_and_judge();
+}
+
+/// A command is never admitted, and refused for this reason: on a busy machine its deadline may pass first.
+fn assert_refused(cluster: &Cluster, reason: &str, command: impl Fn() -> Finished) {
+    cluster.until(&format!("it is refused with {reason}"), || {
+        let finished = command();
+        assert_ne!(finished.code, 0, "{finished:?}");
+        finished.json["reason"] == reason
+    });
+}
+
+fn followers(owner: &str) -> [&'static str; 2] {
+    let others: Vec<&str> = NODES.into_iter().filter(|node| *node != owner).collect();
+    others.try_into().unwrap()
+}
+
+/// Where the synced log of a node's only copy ends.
+fn log_end(cluster: &Cluster, node: &str) -> u64 {
+    let status = cluster.get(node, "/v1/node").json;
+    status["partitions"][0]["watermarks"]["durable"].as_u64().unwrap_or_default()
+}
+
+/// Does harm wherever a record begins in the files below `directory`, and returns how many files that were.
+fn damage(directory: &Path, record: &str, harm: fn(&mut Vec<u8>, usize)) -> usize {
+    // As it lies in a batch: its length before it.
+    let length = u32::try_from(record.len()).unwrap().to_le_bytes();
+    let wanted = [&length[..], record.as_bytes()].concat();
+    let mut files = 0;
+    for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {
+        let path = entry.path();
+        if path.is_dir() {
+            files += damage(&path, record, harm);
+            continue;
+        }
+        let mut bytes = std::fs::read(&path).unwrap();
+        let places = bytes.windows(wanted.len()).enumerate();
+        let places: Vec<usize> =
+            places.filter(|(_, found)| *found == wanted).map(|(at, _)| at).collect();
+        places.iter().for_each(|at| harm(&mut bytes, at + length.len()));
+        if !places.is_empty() {
+            std::fs::write(&path, bytes).unwrap();
+            files += 1;
+        }
+    }
+    files
+}
