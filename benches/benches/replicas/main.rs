@@ -22,6 +22,8 @@ use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::{Stopwatch, pause, quantile};
 use palisade_engine::engine::Partition;
 use palisade_engine::partition::{AppendOptions, Durability, PartitionSettings};
+use palisade_sidecar::role::Timings;
+use palisade_sidecar::state::Policy;
 use processes::{Failure, Processes};
 use trio::Trio;
 
@@ -202,38 +204,55 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, partitions: u64) {
     let (killed, stopped) =
         (work("owner killed, served again: p99"), work("owner silent, served again: p99"));
     let moved = work("planned move, longest gap");
-    if ![&killed, &stopped, &moved].into_iter().any(|work| is_wanted(work)) {
-        return;
-    }
+    let closed = work("fail-closed, silent owner replaced: p99");
+    let of_one = format!("owner of all {partitions} partitions killed, served again: p99");
+    // What many partitions add is in the rows of the large stream, and the wait for a lease in that of the small one.
+    let is_large = partitions == scaled(MANY);
+    let is_of_one_wanted = is_large && is_wanted(&of_one);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.expect("a runtime");
     let count = u32::try_from(partitions).expect("a count of this bench");
-    let mut cluster = runtime.block_on(Processes::start(scratch, count));
-    let goal = |work: String, bound| Comparison {
-        work,
+    let goal = |work: &str, bound| Comparison {
+        work: work.to_owned(),
         unit: "ms",
         beside: "",
         relation: Relation::Ratio,
         goal: Some(Goal::AtMost(bound)),
     };
-    for (work, failure, bound) in
-        [(killed, Failure::Killed, 1_000.0), (stopped, Failure::Stopped, 3_000.0)]
-    {
-        if !is_wanted(&work) {
-            continue;
+    let fail = |table: &mut RatioTable, cluster: &mut Processes, work: &str, failure, bound| {
+        if !is_wanted(work) {
+            return;
         }
         let before = BusyTime::now();
         let mut samples = Vec::new();
         for _ in 0..rounds() {
+            if work == of_one {
+                runtime.block_on(cluster.gather_on_first(count as usize));
+                pause(rest());
+            }
             let (mut gaps, owned) = runtime.block_on(cluster.fail_owner(failure));
             samples.push(millis(quantile(&mut gaps, 0.99)));
             runtime.block_on(cluster.until_settled(count as usize));
             println!("{work}: {:?} ms for {owned} partitions", samples.last());
-            pause(rest());
+            if work != of_one {
+                pause(rest());
+            }
         }
         table.gathered(goal(work, bound), samples, before);
+    };
+    if !is_large && is_wanted(&closed) {
+        let directory = scratch.join("closed");
+        let mut cluster = runtime.block_on(Processes::start(&directory, count, Policy::FailClosed));
+        let bound = millis(Timings::default().lease) + 2_000.0;
+        fail(table, &mut cluster, &closed, Failure::Stopped, bound);
     }
-    table.alone(goal(moved, 50.0), || {
+    if !is_of_one_wanted && ![&killed, &stopped, &moved].into_iter().any(|work| is_wanted(work)) {
+        return;
+    }
+    let mut cluster = runtime.block_on(Processes::start(scratch, count, Policy::ServeSettled));
+    fail(table, &mut cluster, &killed, Failure::Killed, 1_000.0);
+    fail(table, &mut cluster, &stopped, Failure::Stopped, 3_000.0);
+    table.alone(goal(&moved, 50.0), || {
         let moves = (0..MOVES).map(|_| {
             let slowest = runtime.block_on(cluster.move_first());
             runtime.block_on(cluster.until_settled(count as usize));
@@ -241,6 +260,9 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, partitions: u64) {
         });
         millis(moves.max().unwrap_or_default())
     });
+    if is_of_one_wanted {
+        fail(table, &mut cluster, &of_one, Failure::Killed, 1_000.0);
+    }
 }
 
 fn main() {

@@ -15,6 +15,7 @@ use palisade_sidecar::agent::NodeStatus;
 use palisade_sidecar::client::{
     AppendOptions, DataClient, DataClientConfig, ProducerClient, RecordBatch,
 };
+use palisade_sidecar::state::{Duty, Policy};
 use rustix::process::{Pid, Signal, kill_process};
 
 pub(crate) const STREAM: &str = "bench";
@@ -110,7 +111,7 @@ fn process(role: &str, place: usize, ports: &[String], cluster: [&str; 2], at: &
 
 impl Processes {
     /// Starts everything below `directory`, with a stream of so many partitions.
-    pub(crate) async fn start(directory: &Path, partitions: u32) -> Processes {
+    pub(crate) async fn start(directory: &Path, partitions: u32, policy: Policy) -> Processes {
         let ports = free_ports(12);
         let ports: Vec<&[String]> = ports.chunks(2).collect();
         let peers: Vec<String> =
@@ -134,6 +135,7 @@ impl Processes {
             partitions,
             replicas: 3,
             ack_quorum: Some(2),
+            policy,
             segment_bytes: 64 << 10,
             ..CreateStreamRequest::default()
         };
@@ -179,6 +181,36 @@ impl Processes {
             nodes.len() == 3 && owned == partitions && first.len() == partitions && is_same
         })
         .await;
+    }
+
+    /// Makes the first node the owner of all partitions, by draining the others for a while. A stream three times as large
+    /// would do as well, at three times the disk.
+    pub(crate) async fn gather_on_first(&self, partitions: usize) {
+        let (key, value) = ("owners.return".to_owned(), "never".to_owned());
+        self.change(AdminChange::SetConfig { key, value, expected_version: None }).await;
+        self.set_duty_of_others(Duty::Drained).await;
+        let owned = |nodes: &[NodeStatus]| {
+            let first = nodes.iter().filter(|node| node.name == "n1");
+            first.flat_map(|node| &node.partitions).filter(|copy| copy.epoch.is_some()).count()
+        };
+        // They move some hundreds at a time: each quarter gets the whole patience.
+        for quarters in 1..=4 {
+            let due = partitions * quarters / 4;
+            self.until("one node owns all partitions", |nodes| owned(nodes) >= due).await;
+        }
+        self.set_duty_of_others(Duty::Serving).await;
+        self.until_settled(partitions).await;
+    }
+
+    async fn set_duty_of_others(&self, duty: Duty) {
+        for node in ["n2", "n3"].map(str::to_owned) {
+            self.change(AdminChange::SetDuty { node, duty, expected_version: None }).await;
+        }
+    }
+
+    async fn change(&self, change: AdminChange) {
+        let answer = self.admin.change(&ChangeRequest::new(change), PATIENCE).await;
+        assert!(matches!(answer, Ok(AdminAnswer::Admitted { .. })), "{answer:?}");
     }
 
     /// Has the owner of the first partition fail. Returns how long each of its partitions was not served, as far as they are
@@ -232,8 +264,7 @@ impl Processes {
         let change = AdminChange::MovePartition { partition, to: to.clone(), expected_epoch: None };
         let is_over = Cell::new(false);
         let moving = async {
-            let moved = self.admin.change(&ChangeRequest::new(change), PATIENCE).await;
-            assert!(matches!(moved, Ok(AdminAnswer::Admitted { .. })), "{moved:?}");
+            self.change(change).await;
             loop {
                 let found = self.admin.partition(STREAM, 0, PATIENCE).await.expect("an answer");
                 if found.and_then(|found| found.owner).as_ref() == Some(&to) {
