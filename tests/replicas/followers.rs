@@ -46,6 +46,40 @@ fn follower_that_was_away_catches_up_from_the_segments() {
     });
 }
 
+/// The rate for catching up limits what a copy gains on the log. Else one of a stream that grows faster would stay behind for good.
+#[test]
+fn follower_catches_up_with_a_stream_that_is_faster_than_the_rate_for_that() {
+    let cluster = Cluster::new(21, 3);
+    cluster.kill(0);
+    cluster.start_as(0, |config| {
+        config.limits.catch_up_bytes_per_second = 512 << 10;
+        config.limits.tail_bytes_max = 64 << 10;
+    });
+    cluster.run(cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)));
+    // Twice that rate, for so many fiftieths of a second.
+    let produce = async |count| {
+        for _ in 0..count {
+            let records = batch(&[Bytes::from(vec![7; 20 << 10])]);
+            let appended = cluster.copy(0).append(records, AppendOptions::default());
+            join(appended, cluster.sleep(Duration::from_millis(20)))
+                .await
+                .0
+                .expect("two are there");
+        }
+    };
+    let durable = |node| cluster.copy(node).watermarks().durable.0;
+    cluster.kill(2);
+    cluster.run(produce(100));
+    cluster.start(2);
+
+    cluster.run(produce(50));
+    let behind_at_first = durable(0) - durable(2);
+    cluster.run(produce(450));
+
+    assert!(behind_at_first > 25, "it gained too fast: {behind_at_first}");
+    assert!(durable(0) - durable(2) < 5, "{} of {}", durable(2), durable(0));
+}
+
 /// A node that ends while it is cut off says no goodbye: its connections look well to those who hold the other end.
 #[test]
 fn follower_that_ended_while_it_was_cut_off_is_met_again() {

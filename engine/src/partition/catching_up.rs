@@ -1,5 +1,6 @@
 //! Sends a follower what is not in memory any more, piece by piece from the segments, until it can follow.
 
+use std::ops::Range;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use futures_util::future::select;
 use super::entries::{NoEntries, Piece};
 use super::log::PartitionLog;
 use crate::format::Member;
+use crate::id::Offset;
 use crate::io::disk::Disk;
 use crate::replica::LogPoint;
 use crate::replica::message::{Body, Reset};
@@ -31,6 +33,24 @@ struct Sent {
     to: LogPoint,
 }
 
+/// By how many records a copy has been behind at the least. Only what it gains beyond that is held to a rate: what comes in
+/// meanwhile it must be sent anyway, or it would never catch up with a stream that is faster.
+#[derive(Default)]
+struct Lag(Option<u64>);
+
+impl Lag {
+    /// Notes that `offsets` were sent, in `bytes`; returns how many of those have brought the copy nearer than it was before.
+    fn gained_bytes(&mut self, offsets: Range<Offset>, bytes: usize, log_end: Offset) -> usize {
+        let records = offsets.end.0.saturating_sub(offsets.start.0);
+        let behind = log_end.0.saturating_sub(offsets.end.0);
+        let least = self.0.unwrap_or(u64::MAX);
+        self.0 = Some(least.min(behind));
+        let gained = least.saturating_sub(behind).min(records);
+        let share = bytes as u128 * u128::from(gained) / u128::from(records.max(1));
+        usize::try_from(share).expect("no more than all of them")
+    }
+}
+
 /// What the task does next.
 enum Next {
     Send(Sent),
@@ -47,6 +67,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Feeds a copy until the memory has what it needs next, or it is not to be caught up any more.
     async fn catch_up(self: &Rc<Self>, member: Member) {
         let mut pause = LOOK_AGAIN_AFTER;
+        let mut lag = Lag::default();
         loop {
             let progress = self.progress.notified();
             match self.next_for(member) {
@@ -55,7 +76,7 @@ impl<D: Disk> PartitionLog<D> {
                     select(pin!(progress), self.context.runtime.sleep(LOOK_AGAIN_AFTER)).await;
                     continue;
                 }
-                Next::Send(sent) => match self.send_piece(sent).await {
+                Next::Send(sent) => match self.send_piece(sent, &mut lag).await {
                     Ok(()) => pause = LOOK_AGAIN_AFTER,
                     Err(error) => {
                         if pause == LOOK_AGAIN_AFTER {
@@ -92,7 +113,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Sends one piece.
-    async fn send_piece(self: &Rc<Self>, sent: Sent) -> Result<(), NoEntries> {
+    async fn send_piece(self: &Rc<Self>, sent: Sent, lag: &mut Lag) -> Result<(), NoEntries> {
         let piece = match self.entries_after(sent.to, None, PIECE_BYTES).await {
             Err(NoEntries::Trimmed { first }) => {
                 self.reset_copy(sent, first);
@@ -105,8 +126,10 @@ impl<D: Disk> PartitionLog<D> {
             self.context.runtime.sleep(LOOK_AGAIN_AFTER).await;
             return Ok(());
         }
+        let offsets = sent.to.end..piece.after.end;
         if let Some(bytes) = self.hand_over(sent, piece) {
-            self.rest_after(bytes).await;
+            let log_end = self.state.borrow().watermarks.log_end;
+            self.rest_after(lag.gained_bytes(offsets, bytes, log_end)).await;
         }
         Ok(())
     }
@@ -131,7 +154,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Leaves the device and the network to appends, if there are any.
     pub(super) async fn rest_after(&self, sent_bytes: usize) {
         let context = &self.context;
-        if context.cold_lane.is_beside_appends() {
+        if sent_bytes > 0 && context.cold_lane.is_beside_appends() {
             let rate = context.limits.catch_up_bytes_per_second.max(1) as u64;
             let microseconds = sent_bytes as u64 * 1_000_000 / rate;
             context.runtime.sleep(Duration::from_micros(microseconds)).await;
