@@ -53,11 +53,12 @@ pub(super) struct LaneLoad {
 }
 
 impl LaneLoad {
-    /// The rule: one read may always go; more while they fit.
-    fn admits(self, bytes: usize, limits: &LaneLimits, is_beside_appends: bool) -> bool {
-        let bytes_max = match is_beside_appends {
-            true => limits.bytes_beside_appends_max,
-            false => limits.bytes_max,
+    /// The rule: one read may always go; more while they fit. Beside appends that have `append_bytes` in flight as many fit: that
+    /// at most doubles their wait, and with less the readers of a busy device would starve.
+    fn admits(self, bytes: usize, limits: &LaneLimits, append_bytes: Option<usize>) -> bool {
+        let bytes_max = match append_bytes {
+            Some(appended) => appended.min(limits.bytes_max).max(limits.bytes_beside_appends_max),
+            None => limits.bytes_max,
         };
         self.reads == 0
             || (self.reads < limits.reads_max && self.bytes.saturating_add(bytes) <= bytes_max)
@@ -84,6 +85,8 @@ pub(super) struct ColdLane {
     clock: Arc<dyn Clock>,
     /// When the last group went to the device, on CLOCK_BOOTTIME.
     appended_at: Cell<Option<Duration>>,
+    /// About how many bytes of groups were in flight then.
+    append_bytes: Cell<usize>,
     state: RefCell<LaneState>,
 }
 
@@ -95,7 +98,13 @@ pub(super) struct Passage {
 
 impl ColdLane {
     pub(super) fn new(limits: LaneLimits, clock: Arc<dyn Clock>) -> Rc<ColdLane> {
-        Rc::new(ColdLane { limits, clock, appended_at: Cell::default(), state: RefCell::default() })
+        Rc::new(ColdLane {
+            limits,
+            clock,
+            appended_at: Cell::default(),
+            append_bytes: Cell::new(0),
+            state: RefCell::default(),
+        })
     }
 
     /// Waits for the turn of a read of `bytes`.
@@ -118,14 +127,14 @@ impl ColdLane {
     /// Lets go whoever may. Those who have given up waiting are passed over.
     fn grant(self: &Rc<Self>) {
         loop {
-            let is_beside_appends = self.is_beside_appends();
+            let append_bytes = self.is_beside_appends().then(|| self.append_bytes.get());
             let waiter = {
                 let mut state = self.state.borrow_mut();
                 state.waiting.retain(|waiter| !waiter.turn.is_closed());
                 let is_demanded = |waiter: &Waiter| waiter.urgency.get() == Urgency::Demanded;
                 let next = state.waiting.iter().position(is_demanded).unwrap_or(0);
                 let admitted = state.waiting.get(next).is_some_and(|waiter| {
-                    state.load.admits(waiter.bytes, &self.limits, is_beside_appends)
+                    state.load.admits(waiter.bytes, &self.limits, append_bytes)
                 });
                 if !admitted {
                     return;
@@ -141,7 +150,8 @@ impl ColdLane {
     }
 
     /// Notes that a group goes to the device `now`: of a caller, or of an owner that this shard follows.
-    pub(super) fn note_append(&self, now: Duration) {
+    pub(super) fn note_append(&self, now: Duration, in_flight_bytes: usize) {
+        self.append_bytes.set(in_flight_bytes);
         self.appended_at.set(Some(now));
     }
 
@@ -194,12 +204,14 @@ mod tests {
     fn one_read_may_always_go_and_more_while_they_fit() {
         let load = |reads, bytes| LaneLoad { reads, bytes };
 
-        assert!(load(0, 0).admits(1000, &LIMITS, true));
-        assert!(load(1, 60).admits(40, &LIMITS, false));
-        assert!(!load(1, 60).admits(41, &LIMITS, false));
-        assert!(!load(1, 6).admits(5, &LIMITS, true));
-        assert!(!load(3, 3).admits(1, &LIMITS, false));
-        assert!(!load(1, 1).admits(usize::MAX, &LIMITS, false));
+        assert!(load(0, 0).admits(1000, &LIMITS, Some(1)));
+        assert!(load(1, 60).admits(40, &LIMITS, None));
+        assert!(!load(1, 60).admits(41, &LIMITS, None));
+        assert!(!load(1, 6).admits(5, &LIMITS, Some(1)));
+        assert!(load(1, 6).admits(44, &LIMITS, Some(50)));
+        assert!(!load(1, 60).admits(41, &LIMITS, Some(500)));
+        assert!(!load(3, 3).admits(1, &LIMITS, None));
+        assert!(!load(1, 1).admits(usize::MAX, &LIMITS, None));
     }
 
     #[test]
@@ -260,7 +272,7 @@ mod tests {
     fn appends_of_long_ago_do_not_count_at_the_first_look() {
         let runtime = SimulatedRuntime::new(1);
         let lane = ColdLane::new(LIMITS, Arc::new(SimulatedClock::new(&runtime)));
-        lane.note_append(lane.clock.now().boottime);
+        lane.note_append(lane.clock.now().boottime, 1);
 
         runtime.run_for(2 * APPENDS_LINGER);
 
@@ -270,7 +282,7 @@ mod tests {
     #[test]
     fn lane_is_narrow_beside_appends() {
         let lane = lane();
-        lane.note_append(lane.clock.now().boottime);
+        lane.note_append(lane.clock.now().boottime, 1);
         let first = expect_turn(pin!(lane.enter(8, Urgency::Demanded)));
         let mut second = pin!(lane.enter(8, Urgency::Demanded));
 

@@ -274,7 +274,7 @@ impl<D: Disk> LogContext<D> {
     fn write_frame(self: &Rc<Self>, frame: FrameBuilder<Content<D>>) {
         let now = self.clock.now().boottime;
         let sealed = self.journal.borrow_mut().seal(frame, now);
-        self.cold_lane.note_append(now);
+        self.cold_lane.note_append(now, sealed.bytes.len());
         let counters = &self.counters;
         counters.journal_frames.add(1);
         counters.journal_groups.add(sealed.pieces.len() as u64);

@@ -92,9 +92,10 @@ pub struct ShardLimits {
     pub cold_reads_in_flight_max: usize,
     /// Their bytes, at most an eighth of the arena.
     pub cold_bytes_in_flight_max: usize,
-    /// Their bytes while there are appends: what is in flight stands before an append at the device.
+    /// Their bytes while there are appends: what is in flight stands before an append at the device. Where the appends
+    /// have more than this in flight themselves, reads may have as much.
     pub cold_bytes_beside_appends_max: usize,
-    /// Bytes a second sent to a replica that catches up from the segments, while there are appends.
+    /// Bytes a second by which a replica that catches up from the segments gains on the log, while there are appends.
     pub catch_up_bytes_per_second: usize,
     /// Bytes a second read of closed segments that nobody reads, to find damage while other copies have what is lost; 0 for
     /// none.

@@ -220,7 +220,6 @@ impl<D: Disk> PartitionLog<D> {
             bytes: reserved.bytes,
             is_small: kind.is_small,
         };
-        self.context.cold_lane.note_append(end.submitted);
         let after = LogPoint::new(kind.epoch, reserved.after.offset);
         // One out of the journal completes when it is durable, however that comes about.
         let mode = if kind.was_journaled { WriteMode::Durable } else { kind.mode };
@@ -242,6 +241,9 @@ impl<D: Disk> PartitionLog<D> {
         counters.groups.add(1);
         counters.group_bytes.add(reserved.bytes as u64);
         counters.groups_in_flight.add(1);
+        // As if the others were as long as this one.
+        let groups = usize::try_from(counters.groups_in_flight.get()).expect("each holds memory");
+        self.context.cold_lane.note_append(end.submitted, groups.saturating_mul(reserved.bytes));
         GroupWrite { file, extent, position: reserved.position, number, kind }
     }
 
