@@ -42,7 +42,7 @@ impl NodeProcess {
         }
         command
             .args(["node", "run", "--ends-with-parent", "--shards", "1", "--name", &self.name])
-            .args(["--sidecars", &self.sidecars])
+            .args(["--unpinned", "--sidecars", &self.sidecars])
             .args(["--listen", &self.listen.to_string()])
             .args(["--admin-listen", &self.admin.to_string()])
             .args(["--io", self.io.word()])
