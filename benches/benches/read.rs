@@ -266,8 +266,9 @@ fn per_s((count, elapsed): (u64, Duration)) -> f64 {
 }
 
 /// The p99 of lone durable 1 KiB appends, in microseconds; with a scan of the same shard's cold log that starts again
-/// until they are done.
-fn hot_p99(log: &OpenLog, hot: &Partition, scanned: Option<ScanWork>) -> f64 {
+/// until they are done, and what that read in GB/s.
+fn hot_p99(log: &OpenLog, hot: &Partition, scanned: Option<ScanWork>) -> (f64, f64) {
+    let clock = Stopwatch::start();
     let is_done = Arc::new(AtomicBool::new(false));
     let scanner = scanned.map(|work| {
         let (partition, is_done) = (log.partition.clone(), is_done.clone());
@@ -283,17 +284,16 @@ fn hot_p99(log: &OpenLog, hot: &Partition, scanned: Option<ScanWork>) -> f64 {
     let batch = batch_of(1, 1024);
     let mut latencies = block_on(append_alone(hot.clone(), batch, scaled(HOT_APPENDS)));
     is_done.store(true, Ordering::Relaxed);
-    if let Some(scanner) = scanner {
-        scanner.join().expect("the scan goes on until it is told to end");
-    }
+    let bytes =
+        scanner.map_or(0, |it| it.join().expect("the scan goes on until it is told to end"));
     latencies.sort();
-    latencies[latencies.len() * 99 / 100].as_secs_f64() * 1e6
+    (latencies[latencies.len() * 99 / 100].as_secs_f64() * 1e6, gb_per_s((bytes, clock.elapsed())))
 }
 
 fn compare_hot(table: &mut RatioTable, log: &OpenLog, whole: ScanWork) {
     let name = "bench/1".parse().expect("a valid name");
     // No next segment is made in any round: its zeros would be the p99 of whichever side they meet.
-    let segment_bytes = 10 * (rounds() as u64 + 1) * scaled(HOT_APPENDS) * BLOCK_BYTES as u64;
+    let segment_bytes = 13 * (rounds() as u64 + 1) * scaled(HOT_APPENDS) * BLOCK_BYTES as u64;
     let settings = PartitionSettings {
         segment_bytes,
         first_segment_bytes: segment_bytes,
@@ -310,7 +310,9 @@ fn compare_hot(table: &mut RatioTable, log: &OpenLog, whole: ScanWork) {
         goal: Some(Goal::RelationAtMost(2.0)),
     };
     let engine = || hot_p99(log, &hot, Some(whole));
-    table.alternate(comparison, engine, || hot_p99(log, &hot, None));
+    table.alternate(comparison.clone(), || engine().0, || hot_p99(log, &hot, None).0);
+    let work = "what is left of a cold scan beside those appends".into();
+    table.alone(Comparison { work, unit: "GB/s", goal: None, ..comparison }, || engine().1);
 }
 
 fn track(criterion: &mut Criterion, hot: &OpenLog, cold: &OpenLog, whole: ScanWork) {

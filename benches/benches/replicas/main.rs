@@ -32,7 +32,7 @@ const GROUP_BYTES: usize = 64 << 10;
 const GROUPS: u64 = 4_096;
 /// Owners that fail one after the other for one sample.
 const MOVES: usize = 5;
-/// Partitions of the large stream: a third of them is owned by each node.
+/// Partitions of the large stream.
 const MANY: u64 = 10_000;
 
 fn settings() -> PartitionSettings {
@@ -100,7 +100,13 @@ fn throughput(table: &mut RatioTable, trio: &Trio, scratch: &Path) {
     let raw = RawWork { operation, bytes: GROUP_BYTES, depth: 16, count };
     let append = || {
         let (batch, work) = (batch.clone(), AppendWork { count, window: 64 });
-        let took = log.run(Caller::OtherThread, move |own| append_many(own, batch, work));
+        let clock = Stopwatch::start();
+        log.run(Caller::OtherThread, move |own| append_many(own, batch, work));
+        // Two acknowledge; the third has its share of the device, too.
+        while !trio.have_all(log.partition.watermarks().committed.0) {
+            pause(Duration::from_millis(1));
+        }
+        let took = clock.elapsed();
         log.reset();
         #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
         let megabytes = count as f64 * GROUP_BYTES as f64 / 1e6;
@@ -167,14 +173,14 @@ fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
         #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
         let rate = |took: Duration| bytes as f64 / 1e6 / took.as_secs_f64();
         if round % 2 == 0 {
-            while trio.end_of_last() < behind.end.0 {
+            while !trio.have_all(behind.end.0) {
                 pause(Duration::from_millis(1));
             }
             rates.push(rate(clock.elapsed()));
             reads.push(rate(read));
         } else {
             let mut latencies = Vec::new();
-            while trio.end_of_last() < behind.end.0 {
+            while !trio.have_all(behind.end.0) {
                 latencies.extend(lone_appends(&partition, Durability::Committed, 20));
             }
             let count = latencies.len().max(LONE_APPENDS);

@@ -104,7 +104,7 @@ fn process(role: &str, place: usize, ports: &[String], cluster: [&str; 2], at: &
         arguments.extend([flag.to_owned(), value.to_owned()]);
     }
     if role == "node" {
-        arguments.extend(["--shards", "1"].map(str::to_owned));
+        arguments.extend(["--shards", "1", "--unpinned"].map(str::to_owned));
     }
     Process { arguments, listen, admin: format!("http://{admin}"), child: None }
 }

@@ -116,10 +116,10 @@ impl Trio {
         OpenLog::of(node.engine().clone(), partition, &node.directory)
     }
 
-    /// Where the log of the last node ends, on its disk.
-    pub(crate) fn end_of_last(&self) -> u64 {
-        let partition = self.nodes[2].engine().partition(&PARTITION);
-        partition.map_or(0, |partition| partition.watermarks().durable.0)
+    /// Tells whether every node has the log up to `end` on its disk.
+    pub(crate) fn have_all(&self, end: u64) -> bool {
+        let mut copies = self.nodes.iter().map(|node| node.engine().partition(&PARTITION));
+        copies.all(|copy| copy.is_some_and(|copy| copy.watermarks().durable.0 >= end))
     }
 
     /// Has the last node go; the others go on.
