@@ -11,15 +11,19 @@ use palisade_engine::partition::{
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::real::run_real;
 use palisade_tests::world::{name, small_segments};
-use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
+use palisade_tests::{Neighbours, RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;
 
 /// Appends until the disk is full; returns how many records were acknowledged.
 async fn fill(partition: &Partition, workload: &mut Workload) -> u64 {
+    fill_with(partition, workload, 50_000).await
+}
+
+async fn fill_with(partition: &Partition, workload: &mut Workload, record_bytes: usize) -> u64 {
     loop {
         let end = partition.watermarks().log_end;
-        let records = [workload.record(50_000)];
+        let records = [workload.record(record_bytes)];
         match partition.append(batch(&records), AppendOptions::default()).await {
             Ok(appended) => assert_eq!(appended.base_offset, end),
             Err(AppendError::DiskFull { path, needed_bytes, .. }) => {
@@ -330,18 +334,33 @@ fn full_xfs_refuses_appends_until_there_is_room() {
 }
 
 fn full_real_disk_refuses_appends_until_there_is_room(kind: FileSystem, ballast_bytes: u64) {
+    for is_crowded in [false, true] {
+        fill_real_disk_and_make_room(kind, ballast_bytes, is_crowded);
+    }
+}
+
+fn fill_real_disk_and_make_room(kind: FileSystem, ballast_bytes: u64, is_crowded: bool) {
     let Some(mounted) = Mounted::make(kind, TARGET) else { return };
     let at = mounted.path();
     let ballast = std::fs::File::create(at.join("ballast")).expect("it takes files");
     let flags = rustix::fs::FallocateFlags::empty();
     rustix::fs::fallocate(&ballast, flags, 0, ballast_bytes).expect("there is room for it");
-    let config = RealWorld::config(&at.join("data"));
+    let mut config = RealWorld::config(&at.join("data"));
+    config.limits.journal_bytes = Neighbours::JOURNAL_BYTES;
     let engine = palisade_engine::Engine::open(config.clone()).expect("the engine opens");
     let partition = run_real(engine.open_partition(&name("s/0"))).expect("there is room");
     let mut workload = Workload::new(19);
 
-    let end = run_real(fill(&partition, &mut workload));
+    let end = match is_crowded {
+        true => {
+            // Short enough for the journal.
+            let filling = fill_with(&partition, &mut workload, 20_000);
+            run_real(run_real(Neighbours::start(&engine)).beside(filling))
+        }
+        false => run_real(fill(&partition, &mut workload)),
+    };
 
+    assert_eq!(engine.metrics().shards[0].journal_frames > 0, is_crowded);
     assert!(end > 20, "{end}");
     let log = run_real(read_log(&partition)).expect("reads go on");
     assert_eq!(log.whole().len() as u64, end);

@@ -5,7 +5,7 @@ use palisade_engine::Partition;
 use palisade_engine::format::{SlotWrite, believe_slots, place_checkpoint};
 use palisade_engine::id::Offset;
 use palisade_engine::partition::{AppendOptions, PartitionSettings, Read};
-use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
+use palisade_tests::{Neighbours, RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;
 
@@ -27,17 +27,18 @@ fn begin_at(world: &impl World, start: u64) {
     }
 }
 
-fn look_ups_are_exact(world: &impl World, start: u64) {
+fn look_ups_are_exact(world: &impl World, start: u64, is_crowded: bool) {
     let engine = world.open();
     drop(world.partition(&engine));
     world.close(engine);
     begin_at(world, start);
-    let engine = world.open();
+    let engine = world.open_as(|config| config.limits.journal_bytes = Neighbours::JOURNAL_BYTES);
+    let engine = engine.expect("the engine opens");
     let partition = world.partition(&engine);
     assert_eq!(partition.watermarks().log_end, Offset(start));
     let mut workload = Workload::new(32);
     let mut records = Vec::new();
-    world.run(async {
+    let appends = async {
         for round in 0..40 {
             let more: Vec<_> = (0..3).map(|_| workload.record(2_000)).collect();
             let append = partition.append(batch(&more), AppendOptions::default());
@@ -48,8 +49,13 @@ fn look_ups_are_exact(world: &impl World, start: u64) {
                 partition.roll().await.expect("nothing is wrong");
             }
         }
-    });
+    };
+    match is_crowded {
+        true => world.run(world.run(Neighbours::start(&engine)).beside(appends)),
+        false => world.run(appends),
+    }
 
+    assert_eq!(engine.metrics().shards[0].journal_frames > 0, is_crowded);
     world.run(assert_exact(&partition, start, &records));
     world.kill(engine);
     // Once from what recovery found, once from what a clean close left.
@@ -74,10 +80,12 @@ async fn assert_exact(partition: &Partition, start: u64, records: &[Bytes]) {
 
 #[test]
 fn l32_look_ups_around_powers_of_two_are_exact() {
-    for start in [(1 << 31) - 50, (1 << 32) - 50, (1 << 40) + 7, u64::MAX - 1_000] {
-        look_ups_are_exact(&SimulatedWorld::new(32), start);
+    for is_crowded in [false, true] {
+        for start in [(1 << 31) - 50, (1 << 32) - 50, (1 << 40) + 7, u64::MAX - 1_000] {
+            look_ups_are_exact(&SimulatedWorld::new(32), start, is_crowded);
+        }
+        look_ups_are_exact(&RealWorld::new(TARGET), (1 << 32) - 50, is_crowded);
     }
-    look_ups_are_exact(&RealWorld::new(TARGET), (1 << 32) - 50);
 }
 
 /// A file never gets long enough for a position that does not fit 32 bits.

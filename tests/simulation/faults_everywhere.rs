@@ -85,12 +85,24 @@ fn full_device_refuses_and_resumes() {
         let world = World::new(seed);
         world.run(async {
             let opened = world.open().await.expect("an empty device");
+            let mut workload = Workload::new(&world, &opened).expecting(FaultKind::NoSpace);
+            // A journal that is not there by now will hardly find room.
+            let has_journal = seed.is_multiple_of(2);
+            if has_journal {
+                workload.crowd(&opened).await;
+            }
+            let frames = opened.journal_frames();
             let storage = world.machine.storage();
             let space = storage.space();
             let used_bytes = space.total_bytes - space.available_bytes;
             let more_bytes = world.random.borrow_mut().u64(0..400 << 10);
             storage.set_capacity_bytes(used_bytes + more_bytes);
-            Workload::new(&world, &opened).expecting(FaultKind::NoSpace).run(STEPS).await;
+            if has_journal {
+                workload.take_steps(STEPS, false).await;
+                assert!(opened.journal_frames() > frames, "seed {seed}: not by the journal");
+            } else {
+                workload.run(STEPS).await;
+            }
             world.check(&opened.partition).await;
 
             storage.set_capacity_bytes(space.total_bytes);

@@ -15,10 +15,13 @@ use palisade_engine::partition::{
 use palisade_engine::{Engine, Partition};
 
 use crate::model::Model;
-use crate::world::{NEIGHBOURS_RECORD, Opened, World, boundaries, read_all};
+use crate::world::{NEIGHBOURS_RECORD, Opened, World, boundaries, read_all, seeds};
 
 /// How long virtual time may pass before an append that has no answer counts as forgotten.
 const PATIENCE: Duration = Duration::from_secs(600);
+
+/// How long neighbours may append before the journal takes their groups.
+const JOURNAL_PATIENCE: Duration = Duration::from_secs(5);
 
 /// How long a neighbour pauses between two appends.
 const NEIGHBOURS_PAUSE: Duration = Duration::from_micros(100);
@@ -73,6 +76,22 @@ impl<'a> Workload<'a> {
         if self.random.u8(..3) > 0 {
             self.start_neighbours();
         }
+        self.take_steps(steps, cuts).await;
+    }
+
+    /// Starts a tail reader and the neighbours, and waits until the journal takes their groups.
+    pub(crate) async fn crowd(&self, opened: &Opened) {
+        self.start_tail_reader();
+        self.start_neighbours();
+        let deadline = self.world.runtime.now() + JOURNAL_PATIENCE;
+        while opened.journal_frames() == 0 {
+            assert!(self.world.runtime.now() < deadline, "the journal is not used");
+            self.runtime.sleep(NEIGHBOURS_PAUSE).await;
+        }
+    }
+
+    /// The steps of a run, beside whoever was started. A tail reader goes with no `cuts`.
+    pub(crate) async fn take_steps(&mut self, steps: usize, cuts: bool) {
         for _ in 0..steps {
             match self.random.u8(..100) {
                 0..60 => self.append(),
@@ -325,5 +344,26 @@ fn serve<'a>(
     for (offset, record) in records.filter(|(offset, _)| *offset >= from) {
         let noted = model.borrow_mut().serve(offset.0, Bytes::copy_from_slice(record));
         noted.expect("what was served before stays");
+    }
+}
+
+/// L11.
+#[test]
+fn tail_is_read_without_a_gap_while_groups_move_from_journal_to_segment() {
+    for seed in seeds(0..10) {
+        let world = World::new(seed);
+        world.run(async {
+            let opened = world.open().await.expect("an empty device");
+            let mut workload = Workload::new(&world, &opened);
+            workload.crowd(&opened).await;
+            let frames = opened.journal_frames();
+
+            workload.take_steps(100, false).await;
+
+            let shards = opened.engine.metrics().shards;
+            assert!(opened.journal_frames() > frames, "seed {seed}: {shards:?}");
+            assert!(shards.iter().any(|shard| shard.stored_groups > 0), "seed {seed}: {shards:?}");
+            world.check(&opened.partition).await;
+        });
     }
 }

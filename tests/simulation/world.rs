@@ -68,6 +68,13 @@ pub(crate) struct Opened {
     pub(crate) partition: Partition,
 }
 
+impl Opened {
+    /// How many frames the journals of all shards have taken in this run.
+    pub(crate) fn journal_frames(&self) -> u64 {
+        self.engine.metrics().shards.iter().map(|shard| shard.journal_frames).sum()
+    }
+}
+
 /// A simulated machine with an engine's directory, and what that directory must hold.
 pub(crate) struct World {
     pub(crate) runtime: SimulatedRuntime,

@@ -1,0 +1,71 @@
+//! Partitions that append beside the one a scenario is about, on an engine with one shard: a lone one never uses the journal.
+
+use std::cell::Cell;
+
+use futures_util::future::{join, join_all};
+use palisade_engine::engine::{Engine, Partition};
+use palisade_engine::partition::{AppendError, AppendOptions};
+
+use crate::workload::batch;
+use crate::world::name;
+
+/// Two busy partitions: enough to have the journal made before the scenario begins.
+#[derive(Debug)]
+pub struct Neighbours {
+    engine: Engine,
+    partitions: Vec<Partition>,
+    /// No more groups of the journal than these are theirs.
+    groups_max: Cell<u64>,
+}
+
+impl Neighbours {
+    /// A journal that is made in a moment, and goes round.
+    pub const JOURNAL_BYTES: u64 = 1 << 20;
+
+    /// Opens them, and appends until the journal has taken a frame.
+    pub async fn start(engine: &Engine) -> Neighbours {
+        let mut partitions = Vec::new();
+        for text in ["s/1", "s/2"] {
+            partitions.push(engine.open_partition(&name(text)).await.expect("there is room"));
+        }
+        let neighbours =
+            Neighbours { engine: engine.clone(), partitions, groups_max: Cell::new(0) };
+        while engine.metrics().shards[0].journal_frames == 0 {
+            neighbours.append().await;
+        }
+        neighbours.groups_max.set(engine.metrics().shards[0].journal_groups);
+        neighbours
+    }
+
+    /// Keeps them appending until `work` is done.
+    ///
+    /// # Panics
+    ///
+    /// If the journal has taken no group but theirs.
+    pub async fn beside<T>(&self, work: impl Future<Output = T>) -> T {
+        let is_done = Cell::new(false);
+        let busy = async { while !is_done.get() && self.append().await {} };
+        let working = async {
+            let output = work.await;
+            is_done.set(true);
+            output
+        };
+        let ((), output) = join(busy, working).await;
+        let shard = self.engine.metrics().shards[0];
+        assert!(shard.journal_groups > self.groups_max.get(), "not by the journal: {shard:?}");
+        output
+    }
+
+    /// Returns whether any of them had room.
+    async fn append(&self) -> bool {
+        let append = |it: &Partition| it.append(batch(&["busy".into()]), AppendOptions::default());
+        let before = self.groups_max.get();
+        for answer in join_all(self.partitions.iter().map(append)).await {
+            match answer {
+                Ok(_) => self.groups_max.set(self.groups_max.get() + 1),
+                Err(error) => assert!(matches!(error, AppendError::DiskFull { .. }), "{error}"),
+            }
+        }
+        self.groups_max.get() > before
+    }
+}
