@@ -81,6 +81,37 @@ fn follower_begins_anew_with_the_batch_that_holds_the_log_start() {
     });
 }
 
+/// A copy ends at the offset where that batch begins, and lacks the markers in front of it. It follows, or is elected.
+#[test]
+fn copy_catches_up_when_the_log_starts_inside_the_first_batch_of_an_epoch() {
+    for (end, owner) in [(0, 0), (30, 0), (0, 2), (30, 2)] {
+        let cluster = Cluster::new(38, 3);
+        let set = cluster.set(&[0, 1, 2], 2);
+        cluster.run(async {
+            cluster.elect_and_wait(0, &set).await;
+            append_threes(&cluster.copy(0), end).await;
+            cluster.sleep(Duration::from_secs(1)).await;
+            cluster.kill(2);
+            cluster.elect_and_wait(0, &set).await;
+            cluster.elect_and_wait(0, &set).await;
+            append_threes(&cluster.copy(0), 60).await;
+            cluster.copy(0).trim(Offset(end + 1)).await.expect("it is committed");
+            cluster.sleep(Duration::from_secs(1)).await;
+        });
+        // A new run has nothing in memory.
+        (0..2).for_each(|node| cluster.kill(node));
+        (0..3).for_each(|node| cluster.start(node));
+
+        cluster.run(async {
+            cluster.elect_and_wait(owner, &set).await;
+            append_threes(&cluster.copy(owner), 90).await;
+            cluster.committed_on(&[0, 1, 2], 90).await;
+            cluster.copy(owner).trim(Offset(end + 2)).await.expect("it is committed");
+            expect_same_logs(&cluster, &[0, 1, 2], end + 2).await;
+        });
+    }
+}
+
 /// The table of producers is not in what is left of the log, so it comes with the reset.
 #[test]
 fn producers_of_what_is_gone_are_known_to_who_begins_anew() {

@@ -81,9 +81,13 @@ impl<D: Disk> PartitionLog<D> {
                 after: point,
             });
         }
-        // The log start may lie inside a batch: who ends in front of that one lacks nothing.
+        // The log start may lie inside a batch: who ends in front of that one lacks nothing, or only markers. Those are
+        // kept at offset 0 alone.
         match piece.entries.before {
-            before if before.end <= point.end => Ok(piece),
+            before if before.end <= point.end && before.epoch <= point.epoch => Ok(piece),
+            before if before.end == Offset::ZERO => {
+                Ok(self.stored_entries(point, until, bytes_max).await?)
+            }
             first => Err(NoEntries::Trimmed { first }),
         }
     }

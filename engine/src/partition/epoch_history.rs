@@ -87,7 +87,10 @@ impl EpochHistory {
     /// and ask for the markers that follow at `start`.
     pub fn trim(&mut self, start: Offset) {
         let covering = self.starts.partition_point(|entry| entry.start < start).max(1) - 1;
-        self.starts.drain(..covering);
+        // Who began anew at offset 0 could not tell markers that were dropped from markers that differ: it is sent them all.
+        if self.starts.get(covering).is_some_and(|entry| entry.start > Offset::ZERO) {
+            self.starts.drain(..covering);
+        }
     }
 
     /// The epoch of the record at `offset`.
