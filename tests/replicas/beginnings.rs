@@ -76,3 +76,22 @@ fn owner_without_room_to_begin_says_so() {
         check_log(&cluster, 0, 0..20).await;
     });
 }
+
+/// No copy has stopped there, so nobody would tell of it or restart the node, and its connections stay.
+#[test]
+fn copy_that_a_failed_write_kept_from_being_made_is_made_later() {
+    let cluster = Cluster::new(44, 3);
+    cluster.run(async {
+        cluster.storage(2).inject(Fault::new(DiskOperation::Write, FaultKind::Io));
+        let set = cluster.set(&[0, 1, 2], 2);
+        let outcome = cluster.elect(0, &set, &[0, 1]).await.expect("the grant is the newest");
+        cluster.ready(0, outcome.epoch).await;
+        append_all(&cluster.copy(0), 0..10).await;
+        assert!(cluster.engine(2).partition(&PARTITION).is_none());
+
+        cluster.until(|| cluster.engine(2).partition(&PARTITION).is_some()).await;
+
+        cluster.committed_on(&[2], 10).await;
+        check_log(&cluster, 2, 0..10).await;
+    });
+}

@@ -32,6 +32,9 @@ const MAILBOX_PAUSE: Duration = Duration::from_micros(200);
 /// How long to pause after the system refused to accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
+/// How long a device that failed to make a copy is left alone.
+const MAKE_AGAIN_AFTER: Duration = Duration::from_secs(5);
+
 /// Takes the connections of other replicas. `Clone` counts a reference; does not keep the engine open.
 #[derive(Clone, Debug)]
 pub struct ReplicaPort {
@@ -134,8 +137,12 @@ impl ReplicaPort {
             }
         }
         if !beginning.is_empty() {
-            let (engine, outbox) = (engine.clone(), outbox.clone());
-            runtime.spawn(Box::pin(async move { begin(&engine, beginning, &outbox).await }));
+            runtime.spawn(Box::pin(begin(
+                engine.clone(),
+                runtime.clone(),
+                beginning,
+                outbox.clone(),
+            )));
         }
         for (shard, messages) in by_shard {
             let mut request = Request::Replicate { messages, outbox: outbox.clone() };
@@ -154,9 +161,16 @@ fn request(partition: PartitionId, epoch: Epoch, begin: Begin) -> PromiseRequest
 }
 
 /// Has epochs promised, and answers each.
-async fn begin(engine: &EngineShared, requests: Vec<PromiseRequest>, outbox: &Outbox) {
+async fn begin(
+    engine: Arc<EngineShared>,
+    runtime: Rc<dyn Runtime>,
+    requests: Vec<PromiseRequest>,
+    outbox: Arc<Outbox>,
+) {
     let asked: Vec<_> = requests.iter().map(|asked| (asked.partition, asked.epoch)).collect();
     let answers = engine.promise(requests).await;
+    let is_here = |id| engine.catalog(|catalog| catalog.get(&id).is_some());
+    let mut unmade = Vec::new();
     for ((partition, epoch), answer) in asked.into_iter().zip(answers) {
         let body = match answer {
             Ok(Promised { last, committed, log_start, has_lost_end, .. }) => {
@@ -166,12 +180,23 @@ async fn begin(engine: &EngineShared, requests: Vec<PromiseRequest>, outbox: &Ou
                 Body::Refused { promised, descriptor }
             }
             Err(PromiseError::Busy { .. } | PromiseError::DiskFull) => Body::Unable(Unable::Busy),
+            // No copy has stopped, so none is listed as failed: an owner that gave up would leave the set short unnoticed.
+            Err(PromiseError::Stopped { error }) if !is_here(partition) => {
+                tracing::warn!(%partition, %epoch, %error, "a copy cannot be made now");
+                unmade.push(Message { partition, epoch, body: Body::Unable(Unable::Busy) });
+                continue;
+            }
             Err(error) => {
                 tracing::warn!(%partition, %epoch, %error, "this replica takes no part in an epoch");
                 Body::Unable(Unable::Out)
             }
         };
         outbox.send(Message { partition, epoch, body });
+    }
+    drop(engine);
+    if !unmade.is_empty() {
+        runtime.sleep(MAKE_AGAIN_AFTER).await;
+        unmade.into_iter().for_each(|message| outbox.send(message));
     }
 }
 
