@@ -114,6 +114,27 @@ fn owner_tells_of_a_member_that_refuses_it() {
     });
 }
 
+/// Only the newest event of an epoch is kept, and whoever listens may be away for long.
+#[test]
+fn refusal_that_came_before_the_owner_was_ready_is_still_told() {
+    let cluster = Cluster::new(28, 3);
+    cluster.run(async {
+        (1..3).for_each(|node| cluster.isolate(node, true));
+        let set = cluster.set(&[0, 1, 2], 2);
+        cluster.elect(0, &set, &[0, 1, 2]).await.expect("the grant is the newest");
+        assert!(self_elect(&cluster, 2).await.is_err());
+
+        for node in [2, 1] {
+            cluster.isolate(node, false);
+            cluster.sleep(Duration::from_secs(5)).await;
+        }
+
+        append_all(&cluster.copy(0), 0..10).await;
+        let told = cluster.engine(0).gate().events().next().await;
+        assert!(matches!(told, Some(GateEvent::Refused { .. })), "{told:?}");
+    });
+}
+
 /// A deposed owner that knows nothing of it may still say what it knows to be committed, but not that it is the latest.
 #[test]
 fn fresh_read_of_a_deposed_owner_has_no_answer() {

@@ -247,9 +247,26 @@ impl<D: Disk> PartitionLog<D> {
         self.heal(state, point.epoch, durable);
         let leading = state.leading.as_mut().expect("just seen");
         if !std::mem::replace(&mut leading.is_ready, true) {
+            if leading.progress.refused_by().is_some() {
+                self.tell_refused_later(leading.epoch);
+            }
             self.tell_ready(state);
         }
         self.context.tell_committed(self);
+    }
+
+    /// Tells again that a member refuses: only the newest event of an epoch is kept, and that it is ready comes between.
+    fn tell_refused_later(self: &Rc<Self>, epoch: Epoch) {
+        let log = self.clone();
+        self.context.runtime.spawn(Box::pin(async move {
+            log.context.runtime.sleep(LOOK_AGAIN_AFTER).await;
+            let state = log.state.borrow();
+            let leading = state.leading.as_ref().filter(|leading| leading.epoch == epoch);
+            if let Some(promised) = leading.and_then(|leading| leading.progress.refused_by()) {
+                let refused = GateEvent::Refused { partition: log.id, epoch, promised };
+                log.context.gate.events.post(refused);
+            }
+        }));
     }
 
     fn tell_ready(&self, state: &LogState<D>) {
