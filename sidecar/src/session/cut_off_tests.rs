@@ -136,3 +136,21 @@ fn who_misses_only_the_owner_that_is_cut_off_can_take_its_place() {
     let elected = cluster.look().elect;
     assert_eq!(elected.iter().map(|elect| elect.partition).collect::<Vec<_>>(), [id]);
 }
+
+/// A node keeps only the newest of what it has to tell, so that it was ready may never be heard.
+#[test]
+fn a_successor_that_a_member_refuses_before_it_is_recorded_gets_a_new_term() {
+    for told in [&[News::Ready, News::Fenced][..], &[News::Fenced]] {
+        let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
+        let (id, node) = (cluster.id(0), 1 + cluster.owner(0).unwrap() % 3);
+        let epoch = Epoch(Epoch::named(1, NodeId(node)).0 | 1 << 24);
+
+        for news in told {
+            cluster.elector.tell(Run { node, incarnation: 1 }, id, epoch, *news);
+        }
+        cluster.look();
+        cluster.look();
+
+        assert_eq!(cluster.partition(0).descriptor.term, 2, "{told:?}");
+    }
+}

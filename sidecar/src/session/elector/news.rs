@@ -43,13 +43,18 @@ impl Elector {
             epoch.ballot() > 0
         });
         self.failed.retain(|id, epoch| {
-            let partition = view.partition(*id).filter(|partition| partition.epoch == *epoch);
+            // Also of a successor that elected itself and is not recorded yet: it does not tell twice.
+            let is_current = |found: Epoch| {
+                found == *epoch
+                    || epoch.ballot() > 0 && found.term() == epoch.term() && found < *epoch
+            };
+            let partition = view.partition(*id).filter(|partition| is_current(partition.epoch));
             let Some(partition) = partition else { return false };
             // A lone replica may have been meant to start from what another one has.
             let has_others =
                 partition.descriptor.replica_set.len() > 1 || partition.open_sets().len() > 1;
-            if has_others && propose(proposed, *id, *epoch, sight) {
-                let (partition, expected_epoch) = (*id, *epoch);
+            if has_others && propose(proposed, *id, partition.epoch, sight) {
+                let (partition, expected_epoch) = (*id, partition.epoch);
                 let reason = Reason::OwnerFailed;
                 decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
             }
