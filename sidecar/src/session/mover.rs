@@ -26,7 +26,9 @@ pub(super) fn next_moves(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<M
         let newcomers = joining.iter().filter(|node| !partition.has_replica(**node));
         let leaving = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
         let leaving = leaving.filter(|node| !joining.contains(node)).find(is_emptied);
-        if let Some(from) = leaving.filter(|_| newcomers.clone().any(is_gone)) {
+        // One that is gone and is to have no copies will never follow, whoever asked for it.
+        let given_up = newcomers.clone().copied().find(|node| is_gone(node) && is_emptied(node));
+        if let Some(from) = leaving.filter(|_| newcomers.clone().any(is_gone)).or(given_up) {
             // It goes elsewhere once this is taken back, which is what naming the present set means.
             moves.push(Moved { partition: id, expected_epoch: partition.epoch, from, to: from });
             continue;

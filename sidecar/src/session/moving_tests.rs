@@ -102,6 +102,25 @@ fn copies_on_their_way_to_a_node_that_is_gone_go_to_another_one() {
 }
 
 #[test]
+fn a_node_that_is_gone_is_emptied_of_a_copy_that_was_on_its_way_to_it() {
+    let mut cluster = Cluster::new(3, 2, 2, 1, Policy::ServeSettled);
+    let replicas: Vec<_> = (1..=3).map(NodeId).collect();
+    let node = *replicas.iter().find(|node| !cluster.partition(0).has_replica(**node)).unwrap();
+    let partition = cluster.id(0);
+    cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
+    cluster.apply(Command::NodeGone { node, incarnation: 1 });
+    cluster.pass(501);
+    assert!(cluster.look().moved.is_empty(), "it may come back");
+
+    cluster.apply(Command::SetDuty { node, duty: Duty::Emptying, expected_version: None });
+    cluster.pass(501);
+    cluster.look();
+
+    assert_eq!(cluster.partition(0).joining, None);
+    assert_eq!(cluster.view.replica_count(node), 0);
+}
+
+#[test]
 fn partitions_return_to_their_preferred_owners_sixteen_at_a_time() {
     let mut cluster = Cluster::new(3, 3, 2, 60, Policy::ServeSettled);
     let set = |cluster: &mut Cluster, value: &str| {
