@@ -1,7 +1,8 @@
 //! A handful of seeds of the simulated cluster; `simulate` runs as many as asked for.
 
-use palisade_tests::simulation::mutations::{Rule, leave_out};
-use palisade_tests::simulation::simulate;
+use palisade_engine::replica::rules::Rule as EngineRule;
+use palisade_tests::simulation::mutations::{Rule, leave_out, switch_off};
+use palisade_tests::simulation::{COPIED, Reached, simulate};
 
 use crate::world::seeds;
 
@@ -9,19 +10,34 @@ use crate::world::seeds;
 fn cluster_under_faults_breaks_no_invariant() {
     for seed in seeds(1..5) {
         // On every other one partitions have several copies.
-        let outcome = simulate(seed, if seed.is_multiple_of(2) { 4 } else { 0 });
+        let outcome = simulate(seed, if seed.is_multiple_of(2) { COPIED } else { 0 });
 
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
         assert!(outcome.operations > 0, "seed {seed} asked for nothing");
     }
 }
 
+/// Takes as many seeds as that needs, which is a few.
+#[test]
+fn successors_elect_themselves_and_wiped_copies_are_replaced() {
+    let mut reached = Reached::default();
+
+    let is_reached = (5..45).any(|seed| {
+        let outcome = simulate(seed, COPIED);
+        assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
+        reached.add(outcome.reached);
+        reached.self_elections > 0 && reached.fresh_reads > 0 && reached.replaced_copies > 0
+    });
+
+    assert!(is_reached, "{reached:?}");
+}
+
 #[test]
 fn same_seed_gives_the_same_history() {
-    let first = simulate(3, 0).fingerprint;
+    let first = simulate(3, COPIED).fingerprint;
 
-    assert_eq!(first, simulate(3, 0).fingerprint);
-    assert_ne!(first, simulate(4, 0).fingerprint);
+    assert_eq!(first, simulate(3, COPIED).fingerprint);
+    assert_ne!(first, simulate(4, COPIED).fingerprint);
 }
 
 #[test]
@@ -30,5 +46,16 @@ fn every_rule_left_out_is_caught_and_none_is_missed_when_kept() {
         let mutation = leave_out(rule);
 
         assert!(mutation.is_caught(), "{mutation:#?}");
+    }
+}
+
+#[test]
+fn every_switch_of_the_engine_is_caught_and_none_is_missed_when_on() {
+    for seed in seeds(0..3) {
+        for rule in EngineRule::ALL {
+            let mutation = switch_off(rule, seed);
+
+            assert!(mutation.is_caught(), "seed {seed}: {mutation:#?}");
+        }
     }
 }

@@ -320,6 +320,16 @@ impl Cluster {
         set: &ReplicaSet,
         asked: &[usize],
     ) -> Result<GrantOutcome, GrantError> {
+        let (descriptor, start) = self.seal(set, asked).await;
+        self.grant(owner, descriptor, start).await
+    }
+
+    /// The first half of an election: a new term, and the point that wins among the nodes `asked`.
+    pub(crate) async fn seal(
+        &self,
+        set: &ReplicaSet,
+        asked: &[usize],
+    ) -> (Descriptor, Option<LogPoint>) {
         let descriptor = self.next_term(set);
         let seal_sets = descriptor.seal_sets.clone();
         let answers = join_all(asked.iter().map(|node| self.promise(*node, &descriptor))).await;
@@ -335,7 +345,7 @@ impl Cluster {
         assert!(start.is_some() || seal_sets.is_empty(), "too few answers to seal {seal_sets:?}");
         // Every set is settled before the next change in these tests.
         self.decided.borrow_mut().seal_sets = vec![set.clone()];
-        self.grant(owner, descriptor, start).await
+        (descriptor, start)
     }
 
     /// Takes a new term with that set, and asks one node to promise it.
@@ -377,7 +387,7 @@ impl Cluster {
         self.decided.borrow().last.clone().expect("a term was taken")
     }
 
-    async fn grant(
+    pub(crate) async fn grant(
         &self,
         owner: usize,
         descriptor: Descriptor,

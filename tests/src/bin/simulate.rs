@@ -1,12 +1,14 @@
 //! Runs the simulated cluster for many seeds and says what was broken, with the seed and the story of each failure.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use palisade_tests::simulation::mutations::{Mutation, Rule, leave_out};
-use palisade_tests::simulation::{FaultCounts, Outcome, simulate};
+use palisade_engine::replica::rules::Rule as EngineRule;
+use palisade_tests::simulation::mutations::{Mutation, Rule, leave_out, switch_off};
+use palisade_tests::simulation::{COPIED, FaultCounts, Outcome, Reached, simulate};
 use serde_json::{Value, json};
 
 /// One seed of so many is run twice, to see that it gives the same trace.
@@ -21,8 +23,8 @@ struct Arguments {
     /// The first of them.
     #[arg(long, default_value_t = 1)]
     first_seed: u64,
-    /// Partitions with a copy on every node, beside four that have one copy.
-    #[arg(long, default_value_t = 0, value_name = "N")]
+    /// Partitions with a copy on every node, beside four that have one copy: self-elect, fail-closed and serve-settled in turn.
+    #[arg(long, default_value_t = COPIED, value_name = "N")]
     copied: u32,
     /// Also leaves out each rule of the protocol, and sees whether the checkers notice.
     #[arg(long)]
@@ -42,7 +44,25 @@ struct Total {
     failures: Vec<(u64, String, Vec<String>)>,
     replayed: u64,
     differed: Vec<u64>,
-    mutations: Vec<Mutation>,
+    reached: Reached,
+    on_paper: Tally,
+    on_engines: Tally,
+}
+
+/// How many rules were left out, and how many of them were missed then and only then.
+#[derive(Debug, Default)]
+struct Tally {
+    played: usize,
+    caught: usize,
+}
+
+impl Tally {
+    /// Counts them, and prints those that were not caught.
+    fn of(mutations: &[Mutation<impl Debug>]) -> Tally {
+        let missed: Vec<_> = mutations.iter().filter(|mutation| !mutation.is_caught()).collect();
+        missed.iter().for_each(|missed| eprintln!("not caught: {missed:?}"));
+        Tally { played: mutations.len(), caught: mutations.len() - missed.len() }
+    }
 }
 
 impl Total {
@@ -50,6 +70,7 @@ impl Total {
         self.seeds += 1;
         self.virtual_time += outcome.virtual_time;
         self.operations += outcome.operations;
+        self.reached.add(outcome.reached);
         for (fault, count) in outcome.faults {
             *self.faults.entry(fault).or_default() += count;
         }
@@ -57,9 +78,13 @@ impl Total {
         self.failures.extend(failures.map(|(what, story)| (outcome.seed, what, story)));
     }
 
-    /// Rules whose absence nobody noticed, or that are missed although they were kept.
-    fn missed(&self) -> impl Iterator<Item = &Mutation> {
-        self.mutations.iter().filter(|mutation| !mutation.is_caught())
+    /// The plays on paper and on engines together.
+    fn mutations(&self) -> Tally {
+        let Total { on_paper, on_engines, .. } = self;
+        Tally {
+            played: on_paper.played + on_engines.played,
+            caught: on_paper.caught + on_engines.caught,
+        }
     }
 
     fn to_json(&self) -> Value {
@@ -69,12 +94,19 @@ impl Total {
             "virtual_s": self.virtual_time.as_secs(),
             "operations": self.operations,
             "faults": self.faults.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect::<BTreeMap<_, _>>(),
+            "self_elections": self.reached.self_elections,
+            "fresh_reads": self.reached.fresh_reads,
+            "replaced_copies": self.reached.replaced_copies,
             "violations": self.failures.len(),
             "failures": self.failures.iter().map(failure).collect::<Vec<_>>(),
             "replayed": self.replayed,
             "replayed_equal": self.differed.is_empty(),
-            "mutations": self.mutations.len(),
-            "caught": self.mutations.len() - self.missed().count(),
+            "mutations": self.mutations().played,
+            "caught": self.mutations().caught,
+            "paper_mutations": self.on_paper.played,
+            "paper_caught": self.on_paper.caught,
+            "engine_mutations": self.on_engines.played,
+            "engine_caught": self.on_engines.caught,
         })
     }
 }
@@ -99,23 +131,27 @@ fn main() -> ExitCode {
         total.add(outcome);
     }
     if arguments.mutations {
-        total.mutations = Rule::ALL.into_iter().map(leave_out).collect();
-        total.missed().for_each(|missed| eprintln!("not caught: {missed:?}"));
+        total.on_paper = Tally::of(&Rule::ALL.map(leave_out));
+        total.on_engines =
+            Tally::of(&EngineRule::ALL.map(|rule| switch_off(rule, arguments.first_seed)));
     }
     if arguments.json {
         println!("{}", total.to_json());
     } else {
         println!(
-            "{} seeds, {} s of virtual time, {} operations, {} violations, {} of {} broken rules caught",
+            "{} seeds, {} s of virtual time, {} operations, {} self-elections, {} violations; broken rules caught: {} of {} on engines, {} of {} on paper",
             total.seeds,
             total.virtual_time.as_secs(),
             total.operations,
+            total.reached.self_elections,
             total.failures.len(),
-            total.mutations.len() - total.missed().count(),
-            total.mutations.len(),
+            total.on_engines.caught,
+            total.on_engines.played,
+            total.on_paper.caught,
+            total.on_paper.played,
         );
     }
-    let is_sound =
-        total.failures.is_empty() && total.differed.is_empty() && total.missed().count() == 0;
+    let Tally { played, caught } = total.mutations();
+    let is_sound = total.failures.is_empty() && total.differed.is_empty() && caught == played;
     if is_sound { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -1,4 +1,4 @@
-//! The invariants of docs/ARCHITECTURE.md as pure functions over a history. Each says what it found broken, and where.
+//! The invariants of docs/FENCING.md as pure functions over a history. Each says what it found broken, and where.
 //!
 //! I11 is about cost and is measured elsewhere.
 
@@ -34,7 +34,7 @@ pub enum Invariant {
     I9,
     /// No cut below committed.
     I10,
-    /// Once everything works again, every partition is served.
+    /// Once everything works again, every partition is served, and all members of its set follow.
     Served,
 }
 
@@ -269,16 +269,26 @@ fn fail_closed(findings: &Findings<'_>) -> BTreeSet<Log> {
 fn one_authority_at_a_time(findings: &mut Findings<'_>) {
     let fail_closed = fail_closed(findings);
     let mut served: BTreeMap<Log, (Epoch, Duration, NodeRun)> = BTreeMap::new();
+    let mut unbounded: BTreeMap<u32, Duration> = BTreeMap::new();
     for (index, at, event) in findings.events() {
+        // Only a deposed owner's own clocks excuse it, and no stale read: a fresh one asks the replicas.
+        let is_excused = |run: &NodeRun| unbounded.get(&run.node).is_some_and(|until| at < *until);
         match event {
+            Event::ClocksStand { node, until } => drop(unbounded.insert(*node, *until)),
             Event::Rivals { log, owners } if fail_closed.contains(log) => {
+                let newest = owners.iter().map(|(_, epoch)| epoch).max();
+                let counts =
+                    |(run, epoch): &&(NodeRun, Epoch)| Some(epoch) == newest || !is_excused(run);
+                if owners.iter().filter(counts).count() < 2 {
+                    continue;
+                }
                 let what = format!("{log} has several owners at once: {owners:?}");
                 findings.report(Invariant::I5, index, *log, what);
             }
             Event::Acknowledged { log, by, placed, .. } if fail_closed.contains(log) => {
                 let Some(epoch) = findings.owned_at(*log, *by, at) else { continue };
                 let newest = served.entry(*log).or_insert((epoch, at, *by));
-                if epoch < newest.0 && newest.1 < at && newest.2 != *by {
+                if epoch < newest.0 && newest.1 < at && newest.2 != *by && !is_excused(by) {
                     let what = format!("{log}: {by} acknowledges {placed} after {}", newest.2);
                     findings.report_at(Invariant::I5, index, (*log, placed.start), what);
                 } else if epoch > newest.0 {

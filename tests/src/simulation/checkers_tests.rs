@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::simulation::history::BatchName;
+use crate::simulation::mutations::{Rule, leave_out, switch_off};
+use palisade_engine::replica::rules::Rule as EngineRule;
 
 const LOG: Log = Log(0);
 const OWNER: NodeRun = NodeRun { node: 1, storage: 0, incarnation: 1 };
@@ -84,4 +86,40 @@ fn partition_that_is_never_served_again_is_noticed() {
     let unserved = Event::Unserved { log: LOG, last: String::new() };
 
     assert_eq!(found_in([unserved]), [Invariant::Served]);
+}
+
+#[test]
+fn stopped_clocks_excuse_only_the_deposed_owner_that_has_them_and_only_for_their_time() {
+    let next = NodeRun { node: 2, ..OWNER };
+    let rivals = || Event::Rivals { log: LOG, owners: vec![(OWNER, epoch(1)), (next, epoch(2))] };
+    let stand = |of: NodeRun, until| Event::ClocksStand {
+        node: of.node,
+        until: Duration::from_millis(until),
+    };
+    let began = Duration::from_millis(4);
+    let found = Found { log: LOG, by: OWNER, began, committed: 0, batches: vec![] };
+    let stale = Event::Read { kind: ReadKind::Fresh, found };
+
+    assert_eq!(found_in([stand(OWNER, 9), rivals()]), []);
+    assert_eq!(found_in([stand(OWNER, 2), rivals()]), [Invariant::I5]);
+    assert_eq!(found_in([stand(next, 9), rivals()]), [Invariant::I5]);
+    assert_eq!(found_in([stand(OWNER, 9), owns(1, 3), acknowledged(0), stale]), [Invariant::I5]);
+}
+
+#[test]
+fn every_invariant_is_broken_by_a_mutation_or_a_case() {
+    use Invariant::{I1, I2, I3, I4, I5, I6, I7, I8, I9, I10};
+    let cases = [
+        vec![owns(1, 2)],
+        vec![Event::Applied { by: OWNER, point: (0, 5) }, owns(1, 4)],
+        vec![owns(1, 3), Event::Released { log: LOG, by: OWNER, epoch: epoch(1) }, acknowledged(0)],
+    ];
+
+    let played = Rule::ALL.into_iter().flat_map(|rule| leave_out(rule).left_out);
+    let played =
+        played.chain(EngineRule::ALL.into_iter().flat_map(|rule| switch_off(rule, 1).left_out));
+    let mut broken: BTreeSet<_> = played.map(|violation| violation.invariant).collect();
+    broken.extend(cases.into_iter().flat_map(found_in));
+
+    assert_eq!(broken, BTreeSet::from([I1, I2, I3, I4, I5, I6, I7, I8, I9, I10]));
 }

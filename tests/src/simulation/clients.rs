@@ -9,7 +9,7 @@ use futures_util::future::{Either, select};
 use palisade_engine::format::Producer;
 use palisade_engine::id::Offset;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::partition::{AppendError, AppendOptions, Read, ReadError, Wait};
+use palisade_engine::partition::{AppendError, AppendOptions, Freshness, Read, ReadError, Wait};
 
 use super::content;
 use super::history::{BatchName, Event, Found, Log, Placed, ReadKind};
@@ -156,10 +156,14 @@ pub(super) async fn read(cluster: Rc<Cluster>, known: KnownLog, mut random: Rng)
         let Some(copy) = cluster.choose_copy(log) else { continue };
         cluster.travel().await;
         let watermarks = copy.partition.watermarks();
-        // Of several copies the owner alone does not know whether it still is the owner.
-        let is_owner = copy.partition.epoch().is_some() && !known.is_copied;
+        let is_owner = copy.partition.epoch().is_some();
         let (kind, read) = match random.u8(..3) {
             0 => (ReadKind::Committed, Read { wait: Wait::UpTo(PATIENCE / 4), ..Read::from(next) }),
+            // Of several copies the owner alone does not know whether it still is the owner.
+            1 if known.is_copied => {
+                let freshness = Freshness::Latest;
+                (ReadKind::Fresh, Read { freshness, ..Read::from(watermarks.committed) })
+            }
             1 if is_owner => (ReadKind::Fresh, Read::from(watermarks.committed)),
             _ => {
                 let from = random.u64(watermarks.log_start.0..=watermarks.committed.0);

@@ -37,7 +37,7 @@ impl Cluster {
     }
 
     fn act(self: &Rc<Self>, decisions: Decisions) {
-        let Decisions { elect, ask, record, settle, .. } = decisions;
+        let Decisions { elect, ask, record, settle, moved, join, .. } = decisions;
         for (node, partitions) in ask {
             self.ask(node, &partitions);
         }
@@ -54,6 +54,8 @@ impl Cluster {
             (!elect.is_empty()).then_some(Command::ElectOwners(elect)),
             (!record.is_empty()).then_some(Command::RecordOwners(record)),
             (!settle.is_empty()).then_some(Command::SettleTerms(settle)),
+            (!moved.is_empty()).then_some(Command::MoveReplicas(moved)),
+            (!join.is_empty()).then_some(Command::JoinReplicas(join)),
         ];
         // What has no effect is decided again.
         let propose = |command| self.metadata().propose(command).is_ok();
@@ -75,7 +77,8 @@ impl Cluster {
         let cluster = self.clone();
         self.outside.spawn(Box::pin(async move {
             cluster.travel().await;
-            if let Some(running) = node.running().filter(|_| !node.is_cut.get()) {
+            let is_reached = !node.is_cut.get() && node.id() == Some(id);
+            if let Some(running) = node.running().filter(|_| is_reached) {
                 cluster.gather(&node, &running, terms).await;
             }
         }));
@@ -132,7 +135,9 @@ impl Cluster {
     pub(super) fn heard(self: &Rc<Self>, node: &Rc<Node>, by: NodeRun, event: &GateEvent) {
         let id = event.partition();
         let Some(log) = self.log_of(&id).filter(|log| self.is_copied(*log)) else { return };
-        self.happened(format!("{by} of {log}: {event:?}"));
+        if !matches!(event, GateEvent::Ready { .. }) {
+            self.happened(format!("{by} of {log}: {event:?}"));
+        }
         let (epoch, news) = match event {
             GateEvent::Ready { epoch, .. } => {
                 let point = self.metadata().point();
@@ -144,6 +149,7 @@ impl Cluster {
             GateEvent::Fenced { epoch, .. } | GateEvent::Refused { epoch, .. } => {
                 (epoch, News::Fenced)
             }
+            GateEvent::CutOff { epoch, .. } => (epoch, News::CutOff),
             GateEvent::NoSource { epoch, .. } | GateEvent::NotBegun { epoch, .. } => {
                 (epoch, News::Failed)
             }

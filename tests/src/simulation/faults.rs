@@ -1,23 +1,37 @@
 //! What goes wrong: one fault at a time, drawn by the seed, each counted by name. Knows how to mend everything.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 use fastrand::Rng;
 use palisade_engine::engine::PartitionStatus;
+use palisade_engine::format::Policy;
 use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{
     Fault, FaultKind, PowerLoss, SimulatedClockKind, SimulatedRuntime,
 };
-use palisade_sidecar::state::{Command, ElectOwner, Reason};
+use palisade_sidecar::state::{Command, Duty, ElectOwner, NodeId, Reason, ReplicaSet};
 
 use super::grants;
+use super::history::Event;
+use super::metadata::RULES;
 use super::node::Node;
 use super::world::Cluster;
 
 /// How many polls of tasks may pass before a fault that strikes within an instant does.
 const POLLS_MAX: u64 = 400;
+
+/// How long frames are on their way once a link is mended.
+const SHORT_DELAY: Range<Duration> = Duration::from_micros(30)..Duration::from_micros(500);
+
+/// The drift of a clock that stands still.
+const STOPPED_PPM: i32 = -1_000_000;
+
+/// How long an operator takes to give an order, or to give it again.
+const OPERATOR_PAUSE: Duration = Duration::from_millis(300);
 
 /// How often each fault was caused, by name.
 pub type FaultCounts = BTreeMap<&'static str, u64>;
@@ -38,7 +52,7 @@ impl Faults<'_> {
         if !node.is_up.get() {
             return self.start(&node);
         }
-        match self.random.u8(..125) {
+        match self.random.u8(..148) {
             0..12 => self.kill(&node),
             12..22 => self.lose_power(&node),
             22..34 => self.pause_or_resume(&node),
@@ -51,6 +65,10 @@ impl Faults<'_> {
             86..96 => self.elect(),
             96..100 => self.cluster.push_stale(),
             100..113 => self.part(&node),
+            113..120 => self.delay(&node),
+            120..126 => self.stop_clocks(&node),
+            126..132 => self.wipe(),
+            132..136 => self.orphan(),
             _ => self.disturb_copies(),
         }
     }
@@ -60,7 +78,7 @@ impl Faults<'_> {
         self.cluster.happened("everything is mended".to_owned());
         self.cluster.is_mended.set(true);
         self.cluster.metadata().set_majority(true);
-        self.cluster.nodes[0].machine().network().heal_all();
+        self.heal_network();
         for node in self.cluster.nodes.clone() {
             node.is_cut.set(false);
             node.machine().storage().clear_faults();
@@ -170,7 +188,7 @@ impl Faults<'_> {
         let (network, from) = (machine.network(), machine.host());
         let what = match self.random.u8(..4) {
             0 => {
-                network.heal_all();
+                self.heal_network();
                 return self.cluster.happened("the nodes reach each other again".to_owned());
             }
             1 => {
@@ -187,6 +205,73 @@ impl Faults<'_> {
             }
         };
         self.count("network_faults", format!("{} {what} {}", node.name, other.name));
+    }
+
+    /// Makes the way to another node slow, at times so much that its connections are given up.
+    fn delay(&mut self, node: &Node) {
+        let others: Vec<_> = self.cluster.nodes.iter().filter(|it| it.name != node.name).collect();
+        let other = others[self.random.usize(..others.len())].clone();
+        let longest = Duration::from_millis(3 << self.random.u8(..11));
+        let (machine, to) = (node.machine(), other.machine().host());
+        machine.network().set_delay(machine.host(), to, SHORT_DELAY.start..longest);
+        self.count("delays", format!("{} takes up to {longest:?} to {}", node.name, other.name));
+    }
+
+    fn heal_network(&self) {
+        let machines: Vec<_> = self.cluster.nodes.iter().map(|node| node.machine()).collect();
+        let network = machines[0].network();
+        for from in &machines {
+            machines.iter().for_each(|to| network.set_delay(from.host(), to.host(), SHORT_DELAY));
+        }
+        network.heal_all();
+    }
+
+    /// Gives a node an empty disk, if there is one that every partition can do without. An operator then has the copies of
+    /// what it was moved elsewhere.
+    fn wipe(&mut self) {
+        let cluster = self.cluster.clone();
+        let mut known = cluster.nodes.iter().filter_map(|node| Some((node, node.id()?)));
+        let spare = known.find(|(node, id)| node.is_up.get() && self.is_spare(*id));
+        let Some((node, id)) = spare else { return };
+        self.count("wipes", format!("{} is wiped", node.name));
+        kill(&cluster, node);
+        node.wipe(self.runtime);
+        self.cluster.outside.spawn(Box::pin(async move {
+            loop {
+                cluster.outside.sleep(OPERATOR_PAUSE).await;
+                let empty =
+                    Command::SetDuty { node: id, duty: Duty::Emptying, expected_version: None };
+                if cluster.metadata().propose(empty).is_ok() {
+                    return;
+                }
+            }
+        }));
+    }
+
+    /// Whether every set that could commit, or is to, can still be sealed and acknowledge without a node.
+    fn is_spare(&self, id: NodeId) -> bool {
+        let goes_on = |(set, ack_quorum): &ReplicaSet| {
+            let left = set.iter().filter(|(node, _)| *node != id && !self.cluster.is_wiped(*node));
+            let ack_quorum = usize::from(*ack_quorum);
+            left.count() >= ack_quorum.max(set.len() + 1 - ack_quorum)
+        };
+        let metadata = self.cluster.metadata();
+        let mut partitions = metadata.view().partitions();
+        partitions.all(|(_, _, it)| it.open_sets().iter().chain(&it.joining).all(goes_on))
+    }
+
+    /// Takes the majority away, and then the owner of a partition whose successors may elect themselves.
+    fn orphan(&mut self) {
+        let cluster = self.cluster.clone();
+        let mut logs = cluster.logs();
+        logs.retain(|(_, known)| known.policy == Policy::SelfElect);
+        let Some((id, _)) = self.random.choice(logs) else { return };
+        let owned = |node: &Node| node.running()?.engine.partition(&id)?.epoch();
+        let Some(owner) = cluster.nodes.iter().find(|node| owned(node).is_some()) else { return };
+        if cluster.metadata().has_majority() {
+            self.lose_or_regain_majority();
+        }
+        self.kill(owner);
     }
 
     /// Another owner, or another set, for a partition with several copies.
@@ -254,6 +339,31 @@ impl Faults<'_> {
             }
         };
         self.count("clock_faults", format!("the clock of {} {what}", node.name));
+    }
+
+    /// Stops one lease clock for a while, which must cost no invariant, or both. Half of the time no renewal comes through
+    /// either: only then could the node keep a lease that the others take for over.
+    fn stop_clocks(&mut self, node: &Rc<Node>) {
+        let Some(id) = node.id().filter(|_| !node.has_stopped_clock.replace(true)) else { return };
+        let both = [SimulatedClockKind::Boottime, SimulatedClockKind::MonotonicRaw];
+        let stopped = [&both[..1], &both[1..], &both[..]][self.random.usize(..3)];
+        let time = Duration::from_millis(self.random.u64(1..8_000));
+        self.count("stopped_clocks", format!("{stopped:?} of {} stands for {time:?}", node.name));
+        let clock = node.machine().clock().clone();
+        stopped.iter().for_each(|kind| clock.set_drift(*kind, STOPPED_PPM));
+        if stopped == both {
+            let until = self.cluster.now() + time + RULES.wait();
+            self.cluster.note(Event::ClocksStand { node: id.0, until });
+        }
+        if self.random.bool() && !node.is_cut.get() {
+            self.cut_or_heal(node);
+        }
+        let (node, over) = (node.clone(), self.cluster.outside.sleep(time));
+        self.cluster.outside.spawn(Box::pin(async move {
+            over.await;
+            both.iter().for_each(|kind| clock.set_drift(*kind, 0));
+            node.has_stopped_clock.set(false);
+        }));
     }
 
     /// A new term for some partition, without need.

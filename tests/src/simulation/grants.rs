@@ -1,6 +1,7 @@
 //! What the metadata says about ownership, in the engine's words.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
 use palisade_engine::id::{
@@ -83,6 +84,19 @@ pub(super) fn revoked(
 /// The partition and epoch of a grant.
 pub(super) fn id_and_epoch(view: &GrantView) -> (PartitionId, Epoch) {
     (id_of(view.partition), Epoch::from_packed(view.epoch.packed()))
+}
+
+/// Those who are to be members and are not.
+pub(super) fn newcomers(view: &GrantView) -> Vec<Member> {
+    let (mut joining, ack_quorum) = view.joining.clone().unwrap_or_default();
+    joining.retain(|member| !view.descriptor.replica_set.contains(member));
+    set_of(&joining, ack_quorum).members
+}
+
+/// Where the nodes reach each other. One that was wiped keeps its address, at which another answers now.
+pub(super) fn peers_of(view: &state::View) -> BTreeMap<NodeId, SocketAddr> {
+    let address = |node: &state::Node| node.data_address.parse().expect("no host has a name");
+    view.nodes().map(|node| (node_of(node.id), address(node))).collect()
 }
 
 /// What a node needs to make a partition it is granted.

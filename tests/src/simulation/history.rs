@@ -202,6 +202,13 @@ pub enum Event {
         /// Those that would.
         owners: Vec<(NodeRun, Epoch)>,
     },
+    /// Both lease clocks of a node stand still from now on: their drift is outside the bound.
+    ClocksStand {
+        /// The node's id.
+        node: u32,
+        /// When they run again, and the last lease that was counted by them meanwhile is over.
+        until: Duration,
+    },
     /// A copy was asked to cut below its committed end.
     Halted {
         /// The partition.
@@ -209,7 +216,7 @@ pub enum Event {
         /// Whose copy.
         by: NodeRun,
     },
-    /// Everything was mended, and still a client got no answer in time.
+    /// Everything was mended, and still a client got no answer in time, or a member lacks what is committed.
     Unserved {
         /// The partition.
         log: Log,
@@ -265,7 +272,10 @@ impl Event {
     #[must_use]
     pub fn log(&self) -> Option<Log> {
         match self {
-            Event::Happened(_) | Event::Listed { .. } | Event::Applied { .. } => None,
+            Event::Happened(_)
+            | Event::Listed { .. }
+            | Event::Applied { .. }
+            | Event::ClocksStand { .. } => None,
             Event::Admitted { log, .. }
             | Event::Owns { log, .. }
             | Event::Promised { log, .. }
@@ -356,6 +366,9 @@ impl fmt::Display for Event {
             Event::Released { log, by, epoch } => write!(f, "{by} releases {log} in {epoch}"),
             Event::Stopped { log, by } => write!(f, "{log} has stopped on {by}"),
             Event::Rivals { log, owners } => write!(f, "{log} would be served by {owners:?}"),
+            Event::ClocksStand { node, until } => {
+                write!(f, "the leases of n{node} may last too long until {until:?}")
+            }
             Event::Halted { log, by } => write!(f, "{by} is asked to cut {log} below committed"),
             Event::Unserved { log, last } => write!(f, "{log} is not served again: {last}"),
         }

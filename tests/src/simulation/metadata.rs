@@ -3,10 +3,11 @@
 //! A majority admits every change in one history. What is simulated is who believes to lead it: a deposed leader keeps
 //! the view it had and goes on pushing it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use palisade_engine::id::{Epoch, PartitionId};
+use palisade_engine::id::{self, Epoch, PartitionId};
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::simulated::{SimulatedClock, SimulatedClockKind, SimulatedRuntime};
 use palisade_sidecar::session::{
@@ -24,7 +25,7 @@ use super::history::NodeRun;
 
 /// The timings of an ordinary cluster.
 pub(super) const LEASE: Duration = Duration::from_secs(4);
-const RULES: LeaseRules = LeaseRules {
+pub(super) const RULES: LeaseRules = LeaseRules {
     lease: LEASE,
     node_silent: Duration::from_millis(1500),
     tick_gap_max: Duration::from_secs(1),
@@ -50,10 +51,14 @@ const DEPOSED_MAX: usize = 2;
 /// Everything one node is granted, as of one point of the metadata.
 #[derive(Clone, Debug)]
 pub(super) struct Push {
+    /// The node.
+    pub(super) to: NodeId,
     /// Lineage and index.
     pub(super) point: (u64, u64),
     /// All its grants.
     pub(super) grants: Vec<GrantView>,
+    /// Where all nodes are.
+    pub(super) peers: BTreeMap<id::NodeId, SocketAddr>,
 }
 
 /// One voter that leads, or believes to.
@@ -189,10 +194,19 @@ impl Metadata {
         self.elector.answer(run_of(by), partition, term, promise, now);
     }
 
-    /// Takes what a node says of an epoch.
+    /// Takes what a node says of an epoch. A run that has not registered has no session to say it in.
     pub(super) fn told(&mut self, by: NodeRun, id: PartitionId, epoch: Epoch, news: News) {
+        let known = self.view().node(NodeId(by.node));
+        if known.is_none_or(|node| node.incarnation < u64::from(by.incarnation)) {
+            return;
+        }
         let epoch = state::Epoch(epoch.packed());
         self.elector.tell(run_of(by), grants::listed(id), epoch, news);
+    }
+
+    /// Takes what the owner of a grant says of the copies that follow it.
+    pub(super) fn follow(&mut self, grant: &GrantView, following: BTreeSet<NodeId>) {
+        self.elector.follow(grant.partition, grant.epoch, following);
     }
 
     /// Lineage and index of what the majority has admitted.
@@ -253,7 +267,8 @@ fn run_of(by: NodeRun) -> Run {
 }
 
 fn push_of(view: &View, node: NodeId) -> Push {
-    Push { point: (view.lineage, view.index), grants: view.grants_for(node) }
+    let (point, peers) = ((view.lineage, view.index), grants::peers_of(view));
+    Push { to: node, point, grants: view.grants_for(node), peers }
 }
 
 fn reading(clock: &SimulatedClock) -> Reading {

@@ -11,10 +11,12 @@ mod grants;
 pub mod history;
 mod metadata;
 pub mod mutations;
+mod newcomers;
 mod node;
 mod run;
 pub mod story;
+mod succession;
 mod world;
 
 pub use faults::FaultCounts;
-pub use run::{Outcome, simulate};
+pub use run::{COPIED, Outcome, Reached, simulate};

@@ -15,7 +15,7 @@ use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
 use palisade_engine::partition::GrantError;
 use palisade_sidecar::session::{News, NotRenewed, Run};
-use palisade_sidecar::state::{self, RegisterNode};
+use palisade_sidecar::state::{self, GrantView, RegisterNode};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use uuid::Uuid;
 
@@ -47,7 +47,7 @@ pub(super) struct Node {
     pub(super) name: String,
     host: IpAddr,
     machine: RefCell<SimulatedMachine>,
-    /// Known once it has registered; kept over restarts.
+    /// Known once it has registered; kept until it is wiped.
     id: Cell<Option<state::NodeId>>,
     storage: Cell<u32>,
     incarnation: Cell<u32>,
@@ -57,6 +57,7 @@ pub(super) struct Node {
     /// Nothing passes between it and the metadata.
     pub(super) is_cut: Cell<bool>,
     pub(super) is_paused: Cell<bool>,
+    pub(super) has_stopped_clock: Cell<bool>,
     /// Whether a process runs, ready or not.
     pub(super) is_up: Cell<bool>,
 }
@@ -83,6 +84,7 @@ impl Node {
             standing: RefCell::default(),
             is_cut: Cell::new(false),
             is_paused: Cell::new(false),
+            has_stopped_clock: Cell::new(false),
             is_up: Cell::new(false),
         }
     }
@@ -105,8 +107,13 @@ impl Node {
         let group = machine.group();
         let (node, cluster) = (self.clone(), cluster.clone());
         group.clone().spawn(Box::pin(async move {
-            let agent =
-                Agent { node: node.clone(), cluster: cluster.clone(), runtime: Rc::new(group) };
+            let agent = Agent {
+                node: node.clone(),
+                cluster: cluster.clone(),
+                runtime: Rc::new(group),
+                renewed: Rc::new(Cell::new(cluster.now())),
+                granted: Rc::default(),
+            };
             let id = agent.first_registration().await;
             let config = node.config(&cluster, id);
             match Engine::open_on(environments, config).await {
@@ -126,6 +133,15 @@ impl Node {
         self.standing.borrow_mut().clear();
         let running = self.running.take();
         running.map(|running| running.run)
+    }
+
+    /// Puts an empty machine in the place of one whose process has ended. The metadata refuses a known name with another
+    /// storage, so it registers under a new one, and is given a new id.
+    pub(super) fn wipe(&self, runtime: &SimulatedRuntime) {
+        let empty = SimulatedMachine::new(runtime, self.machine().network(), self.host);
+        self.machine.replace(empty);
+        self.storage.set(self.storage.get() + 1);
+        self.id.set(None);
     }
 
     /// Hands a push to the run that is there now.
@@ -171,11 +187,11 @@ impl Node {
 
     fn registration(&self) -> RegisterNode {
         RegisterNode {
-            name: self.name.clone(),
+            name: format!("{}-{}", self.name, self.storage.get()),
             rack: String::new(),
             incarnation: u64::from(self.incarnation.get()),
             storage: state::StorageId(Uuid::from_u128(self.storage_id())),
-            data_address: format!("{}:7001", self.host),
+            data_address: self.replica_address().to_string(),
             admin_address: format!("{}:7002", self.host),
             known_as: None,
         }
@@ -184,10 +200,14 @@ impl Node {
 
 /// What stands between the engine and the metadata in one run.
 #[derive(Clone, Debug)]
-struct Agent {
-    node: Rc<Node>,
-    cluster: Rc<Cluster>,
-    runtime: Rc<dyn Runtime>,
+pub(super) struct Agent {
+    pub(super) node: Rc<Node>,
+    pub(super) cluster: Rc<Cluster>,
+    pub(super) runtime: Rc<dyn Runtime>,
+    /// When a renewal was last answered, in true time.
+    pub(super) renewed: Rc<Cell<Duration>>,
+    /// What the last push that was taken up grants.
+    pub(super) granted: Rc<RefCell<Vec<GrantView>>>,
 }
 
 impl Agent {
@@ -235,9 +255,12 @@ impl Agent {
         let renewals = self.clone();
         let renewed = engine.clone();
         self.runtime.spawn(Box::pin(async move { renewals.renew(run, &renewed).await }));
+        self.runtime.spawn(Box::pin(self.clone().succeed(run, engine.clone())));
+        self.runtime.spawn(Box::pin(self.clone().bring_up(engine.clone())));
         self.register().await;
         let (node, cluster) = (self.node.clone(), self.cluster.clone());
-        Applier { node, cluster, runtime: self.runtime.clone(), run, engine }.follow(pushes).await;
+        let (runtime, granted) = (self.runtime.clone(), self.granted.clone());
+        Applier { node, cluster, runtime, granted, run, engine }.follow(pushes).await;
     }
 
     /// Lets the other nodes in, says where they are, and hands on what the engine says by itself.
@@ -246,7 +269,7 @@ impl Agent {
         if let Err(error) = engine.listen_for_replicas(address).await {
             self.cluster.happened(format!("{run} takes no replicas: {error}"));
         }
-        engine.gate().set_peers(self.cluster.peers());
+        engine.gate().set_peers(grants::peers_of(self.cluster.metadata().view()));
         let (node, cluster, events) =
             (self.node.clone(), self.cluster.clone(), engine.gate().events());
         self.runtime.spawn(Box::pin(async move {
@@ -283,6 +306,7 @@ impl Agent {
             Err(NotRenewed::NotLeading | NotRenewed::Condemned) => return,
         };
         self.cluster.travel().await;
+        self.renewed.set(self.cluster.now());
         engine.gate().renew(Lease { sent, duration: LEASE, lineage, index });
     }
 }
@@ -292,16 +316,22 @@ struct Applier {
     node: Rc<Node>,
     cluster: Rc<Cluster>,
     runtime: Rc<dyn Runtime>,
+    granted: Rc<RefCell<Vec<GrantView>>>,
     run: NodeRun,
     engine: Engine,
 }
 
 impl Applier {
     async fn follow(&self, mut pushes: UnboundedReceiver<Push>) {
-        let mut applied = (0, 0);
+        let (mut applied, mut peers) = ((0, 0), 0);
         let mut held: BTreeMap<PartitionId, Epoch> = BTreeMap::new();
         while let Some(push) = pushes.recv().await {
             let is_late = push.point < applied;
+            // Nodes only come.
+            if push.peers.len() > peers {
+                peers = push.peers.len();
+                self.engine.gate().set_peers(push.peers.clone());
+            }
             if !is_late {
                 for (id, epoch) in grants::revoked(&held, &push) {
                     self.revoke(id, epoch).await;
@@ -324,6 +354,7 @@ impl Applier {
             }
             self.engine.gate().applied(applied.0, applied.1);
             self.cluster.note(Event::Applied { by: self.run, point: applied });
+            self.granted.replace(push.grants);
         }
     }
 

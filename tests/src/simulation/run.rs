@@ -1,5 +1,6 @@
 //! One run: a cluster starts, clients work while faults strike, everything is mended, and the history is judged.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::rc::Rc;
@@ -14,11 +15,21 @@ use super::checkers::{self, Violation};
 use super::clients::{self, Manner, ProducerTask};
 use super::faults::{FaultCounts, Faults};
 use super::grants;
-use super::history::{Event, History, Log};
+use super::history::{Event, History, Log, ReadKind};
 use super::story;
 use super::world::{Cluster, KnownLog};
 
 const NODES: u8 = 3;
+
+/// How many partitions have a copy on every node, unless somebody asks for another number.
+pub const COPIED: u32 = 4;
+
+/// The streams that get those partitions in turn.
+const COPIED_STREAMS: [(&str, Policy); 3] = [
+    ("copied-electing", Policy::SelfElect),
+    ("copied-closed", Policy::FailClosed),
+    ("copied-settled", Policy::ServeSettled),
+];
 
 /// How many faults strike in a run.
 const STRIKES: std::ops::Range<u32> = 15..45;
@@ -47,10 +58,52 @@ pub struct Outcome {
     pub operations: u64,
     /// The faults it went through.
     pub faults: FaultCounts,
+    /// What they brought about.
+    pub reached: Reached,
     /// What was broken, each with its story.
     pub failures: Vec<(String, Vec<String>)>,
     /// Two runs of a seed have the same.
     pub fingerprint: u64,
+}
+
+/// How often runs came to what faults only make likely: where it never happens, nothing about it was checked.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reached {
+    /// Epochs in which a successor that elected itself came to serve.
+    pub self_elections: usize,
+    /// Fresh reads that were answered of partitions with several copies.
+    pub fresh_reads: usize,
+    /// Copies on wiped disks that are members in the end.
+    pub replaced_copies: usize,
+}
+
+impl Reached {
+    /// Adds another run.
+    pub fn add(&mut self, other: Reached) {
+        self.self_elections += other.self_elections;
+        self.fresh_reads += other.fresh_reads;
+        self.replaced_copies += other.replaced_copies;
+    }
+
+    fn of(cluster: &Cluster, history: &History) -> Reached {
+        let (mut elected, mut fresh_reads) = (BTreeSet::new(), 0);
+        for entry in history.entries() {
+            match &entry.event {
+                Event::Owns { log, epoch, .. } if epoch.ballot() > 0 => {
+                    elected.insert((log, epoch));
+                }
+                Event::Read { kind: ReadKind::Fresh, found } => {
+                    fresh_reads += usize::from(cluster.is_copied(found.log));
+                }
+                _ => {}
+            }
+        }
+        let metadata = cluster.metadata();
+        let members =
+            metadata.view().partitions().flat_map(|(_, _, it)| &it.descriptor.replica_set);
+        let replaced_copies = members.filter(|(node, _)| node.0 > NODES.into()).count();
+        Reached { self_elections: elected.len(), fresh_reads, replaced_copies }
+    }
 }
 
 /// Runs one seed, with so many partitions that have a copy on every node beside those that have one. A panic of the code
@@ -86,6 +139,7 @@ fn run(seed: u64, copied: u32) -> Outcome {
         virtual_time: runtime.now(),
         operations: cluster.operations.get(),
         faults: faults.counts,
+        reached: Reached::of(&cluster, &history),
         failures: violations.iter().map(|violation| failure(&history, violation)).collect(),
         fingerprint: runtime.fingerprint() ^ history.fingerprint(),
     }
@@ -98,21 +152,24 @@ fn failure(history: &History, violation: &Violation) -> (String, Vec<String>) {
 /// Brings the nodes up, creates the streams, and sets clients to work.
 fn start(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>, copied: u32) {
     spawn_metadata(cluster);
+    let create = |name, partitions, policy, replicas| {
+        let is_created = cluster.create_stream(name, partitions, policy, replicas);
+        assert!(is_created, "nothing is broken yet");
+    };
     // One after the other, so that the ids they are given are their numbers.
-    for node in &cluster.nodes {
+    for (number, node) in (1..).zip(&cluster.nodes) {
+        if number == NODES {
+            // The last one has the only copy of nothing, so it can be wiped.
+            create("closed", 2, Policy::FailClosed, 1);
+            create("settled", 2, Policy::ServeSettled, 1);
+        }
         node.start(cluster);
         while node.running().is_none() {
             runtime.run_for(LOOK);
         }
     }
-    let mut streams =
-        vec![("closed", 2, Policy::FailClosed, 1), ("settled", 2, Policy::ServeSettled, 1)];
-    if copied > 0 {
-        streams.push(("copied", copied, Policy::ServeSettled, NODES));
-    }
-    for (name, partitions, policy, replicas) in streams {
-        let is_created = cluster.create_stream(name, partitions, policy, replicas);
-        assert!(is_created, "nothing is broken yet");
+    for (turn, (name, policy)) in (0..copied).zip(COPIED_STREAMS) {
+        create(name, (copied - turn).div_ceil(3), policy, NODES);
     }
     let mut client = 0;
     for (_, known) in cluster.logs() {
@@ -161,12 +218,18 @@ fn spawn_readers(cluster: &Rc<Cluster>, known: KnownLog) {
     cluster.outside.spawn(Box::pin(clients::trim(cluster.clone(), known.log, random)));
 }
 
-/// Waits until every client has its last answers, then reads every log once more.
+/// Waits until every client has its last answers and every member has caught up, then reads every log once more.
 fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
     let deadline = runtime.now() + SETTLING;
-    while !cluster.waiting().is_empty() && runtime.now() < deadline {
+    let lacking = || {
+        let logs = cluster.logs().into_iter();
+        logs.filter_map(|(_, known)| Some((known.log, cluster.lack_of(known.log)?)))
+    };
+    let is_settled = || cluster.waiting().is_empty() && lacking().next().is_none();
+    while !is_settled() && runtime.now() < deadline {
         runtime.run_for(METADATA_TICK);
     }
+    lacking().for_each(|(log, last)| cluster.note(Event::Unserved { log, last }));
     for (_, KnownLog { log, is_copied, .. }) in cluster.logs() {
         // The lease of an owner that serves may just have run out, until the next leader renews it.
         let read = pin!(async {

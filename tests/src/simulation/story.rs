@@ -28,7 +28,7 @@ pub fn tell(history: &History, violation: &Violation) -> Vec<String> {
 
 fn is_told(event: &Event, log: Option<Log>, offset: Option<u64>) -> bool {
     match event {
-        Event::Happened(_) => true,
+        Event::Happened(_) | Event::ClocksStand { .. } => true,
         Event::Applied { .. } | Event::Asked { .. } | Event::Listed { .. } => log.is_none(),
         Event::Acknowledged { .. } | Event::Read { .. } | Event::Whole { .. } => {
             offset.is_some() && touches(event, log, offset)

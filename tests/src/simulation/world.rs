@@ -2,14 +2,13 @@
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use fastrand::Rng;
 use palisade_engine::engine::Partition;
 use palisade_engine::format::Policy;
-use palisade_engine::id::{Epoch, NodeId, PartitionId};
+use palisade_engine::id::{Epoch, PartitionId};
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{
@@ -198,11 +197,26 @@ impl Cluster {
         true
     }
 
-    /// Where the nodes reach each other; ids are given in the order of their start.
-    pub(super) fn peers(&self) -> BTreeMap<NodeId, SocketAddr> {
-        let numbered = (1..).zip(&self.nodes);
-        let peer = |(id, node): (u32, &Rc<Node>)| Some((NodeId::new(id)?, node.replica_address()));
-        numbered.filter_map(peer).collect()
+    /// Whether the disk that a node of the metadata had is gone.
+    pub(super) fn is_wiped(&self, id: state::NodeId) -> bool {
+        self.nodes.iter().all(|node| node.id() != Some(id))
+    }
+
+    /// What keeps a partition from having all its copies, each with all that is committed.
+    pub(super) fn lack_of(&self, log: Log) -> Option<String> {
+        let metadata = self.metadata();
+        let partition = metadata.view().partition(grants::listed(self.id_of(log)))?;
+        let (epoch, open, joining) = (partition.epoch, partition.open_sets(), &partition.joining);
+        if joining.is_some() || open.len() > 1 {
+            return Some(format!("in {epoch} its set still changes: {open:?}, to be {joining:?}"));
+        }
+        let copies = self.copies(log);
+        let end_of = |copy: &OpenCopy| copy.partition.watermarks().committed;
+        let end = copies.iter().map(end_of).max();
+        partition.descriptor.replica_set.iter().find_map(|(node, _)| {
+            let own = copies.iter().find(|copy| copy.run.node == node.0).map(end_of);
+            (own < end).then(|| format!("in {epoch} n{} is at {own:?}, not at {end:?}", node.0))
+        })
     }
 
     /// Whether the owner of an epoch serves: one of several copies may still wait for the others.
@@ -211,7 +225,9 @@ impl Cluster {
     }
 
     pub(super) fn note_ready(&self, log: Log, epoch: Epoch) {
-        self.ready.borrow_mut().insert(log, epoch);
+        let mut ready = self.ready.borrow_mut();
+        let last = ready.entry(log).or_default();
+        *last = epoch.max(*last);
     }
 
     pub(super) fn is_copied(&self, log: Log) -> bool {
@@ -287,7 +303,7 @@ impl Cluster {
         let (node, outside) = (node.clone(), self.outside.clone());
         self.outside.spawn(Box::pin(async move {
             outside.sleep(delay).await;
-            if !node.is_cut.get() {
+            if !node.is_cut.get() && node.id() == Some(push.to) {
                 node.push(push);
             }
         }));
@@ -355,7 +371,7 @@ impl Cluster {
 }
 
 /// Reads from the log start to the committed end. Starts anew if the log is trimmed meanwhile.
-async fn read_whole(
+pub(super) async fn read_whole(
     partition: &Partition,
 ) -> Result<(u64, u64, Vec<super::history::Placed>), ReadError> {
     let committed = partition.watermarks().committed;

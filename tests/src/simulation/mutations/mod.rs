@@ -1,11 +1,15 @@
 //! Proves that the checkers can fail: every rule of PROTOCOL 9 is left out once, and what happens then is caught.
 //!
-//! The rules are played on paper, by the engine's own judgements where these are pure. Each play runs with all rules
-//! kept as well, and then nothing may be found.
+//! The rules are played on paper, by the engine's own judgements where these are pure. Those that the engine has a
+//! switch for are played by real engines, too. Each play runs with all rules kept as well, and then nothing may be found.
 
+mod engine_plays;
 mod leases;
 mod paper;
 mod plays;
+mod stage;
+
+use palisade_engine::replica::rules::{Rule as EngineRule, Rules};
 
 use super::checkers::{self, Violation};
 use super::history::History;
@@ -76,16 +80,16 @@ impl Rule {
 
 /// What the checkers said of one play.
 #[derive(Clone, Debug)]
-pub struct Mutation {
+pub struct Mutation<R = Rule> {
     /// The rule.
-    pub rule: Rule,
+    pub rule: R,
     /// Found with the rule left out: at least one thing, or the checkers are blind.
     pub left_out: Vec<Violation>,
     /// Found with every rule kept: nothing, or the checkers cry wolf.
     pub kept: Vec<Violation>,
 }
 
-impl Mutation {
+impl<R> Mutation<R> {
     /// Whether the broken rule was caught, and only that.
     #[must_use]
     pub fn is_caught(&self) -> bool {
@@ -93,11 +97,19 @@ impl Mutation {
     }
 }
 
-/// Leaves one rule out.
+/// Leaves one rule out, on paper.
 #[must_use]
 pub fn leave_out(rule: Rule) -> Mutation {
     let left_out = checkers::check(&play(rule, Some(rule)));
     let kept = checkers::check(&play(rule, None));
+    Mutation { rule, left_out, kept }
+}
+
+/// Has real engines leave one rule out. Any seed will do.
+#[must_use]
+pub fn switch_off(rule: EngineRule, seed: u64) -> Mutation<EngineRule> {
+    let left_out = checkers::check(&engine_plays::play(rule, Rules::without(rule), seed));
+    let kept = checkers::check(&engine_plays::play(rule, Rules::default(), seed));
     Mutation { rule, left_out, kept }
 }
 
