@@ -337,10 +337,18 @@ impl Applier {
                     self.revoke(id, epoch).await;
                 }
             }
-            // What comes late is handed to the engine as well: its own order must refuse it.
+            // What comes late is handed to the engine as well: its own order must refuse it. That is by partition, so
+            // it cannot where the newer grant never came to it.
+            let is_owed = |id: PartitionId| {
+                let is_granted = |it: &GrantView| grants::id_of(it.partition) == id;
+                !held.contains_key(&id) && self.granted.borrow().iter().any(is_granted)
+            };
             let news = push.grants.iter().map(|grant| grants::grant_of(grant, push.point));
             let news: Vec<_> = news
-                .filter(|new| is_late || held.get(&new.partition) != Some(&new.epoch))
+                .filter(|new| match is_late {
+                    true => !is_owed(new.partition),
+                    false => held.get(&new.partition) != Some(&new.epoch),
+                })
                 .collect();
             let taken_up = join_all(news.iter().map(|grant| self.take_up(&push, grant))).await;
             if is_late {
