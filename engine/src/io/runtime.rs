@@ -35,6 +35,11 @@ pub trait Runtime: std::fmt::Debug + 'static {
         self.sleep(duration)
     }
 
+    /// How long a [`rest`](Self::rest) takes at the least, however short it is meant to be.
+    fn rest_min(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// How many turns a thread may take behind the beginning of a short write before it sleeps; 0 where it always sleeps.
     ///
     /// Source: ADR-0023.
@@ -47,6 +52,12 @@ pub trait Runtime: std::fmt::Debug + 'static {
     /// On tokio-uring this is a no-op through the ring: a plain yield would keep it from submitting. On a real machine
     /// other threads that wait for this core run first.
     fn turn(&self) -> Turn;
+
+    /// As [`turn`](Self::turn), for a thread that has more to do: it keeps its core. Where others want that, it would get it back
+    /// only after milliseconds.
+    fn busy_turn(&self) -> Turn {
+        self.turn()
+    }
 }
 
 /// Lets other threads that wait for this core run.

@@ -157,8 +157,12 @@ impl ColdLane {
 
     /// Tells whether there were appends a short while ago.
     pub(super) fn is_beside_appends(&self) -> bool {
+        self.has_append_within(APPENDS_LINGER)
+    }
+
+    pub(super) fn has_append_within(&self, past: Duration) -> bool {
         let since = |at| self.clock.now().boottime.saturating_sub(at);
-        self.appended_at.get().is_some_and(|at| since(at) < APPENDS_LINGER)
+        self.appended_at.get().is_some_and(|at| since(at) < past)
     }
 }
 

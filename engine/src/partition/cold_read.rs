@@ -156,7 +156,7 @@ impl<D: Disk> PartitionLog<D> {
             }
         }
         // What is read ahead goes to the device before a caller on this thread checks the answer (ADR-0036).
-        self.context.runtime.turn().await;
+        self.context.runtime.busy_turn().await;
         let state = self.state.borrow();
         if state.cuts != cuts {
             return overtaken(&state, read);

@@ -21,7 +21,7 @@ use crate::io::runtime::Runtime;
 /// A piece nobody has come for by then gives way to another.
 const PIECE_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// How long a piece keeps its place on the lane after it has arrived, while there are appends. A durable write is two operations of
+/// How long a piece keeps its place on the lane after it has arrived, when an append has just begun. A durable write is two operations of
 /// the device, and with reads back to back it waits for one before each. Source: ADR-0036.
 const GAP_BESIDE_APPENDS: Duration = Duration::from_micros(100);
 
@@ -188,7 +188,8 @@ impl ReadAhead {
             None => slot.settle(PieceState::Gone),
         }
         drop((slot, source.file, source.hold));
-        if source.lane.is_beside_appends() {
+        let is_writing = source.lane.has_append_within(2 * GAP_BESIDE_APPENDS);
+        if is_writing && source.runtime.rest_min() <= GAP_BESIDE_APPENDS {
             source.runtime.rest(GAP_BESIDE_APPENDS).await;
         }
     }

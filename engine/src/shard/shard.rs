@@ -241,8 +241,10 @@ impl<D: Disk> Shard<D> {
             let is_idle = !self.has_requests() && !self.context.is_expecting();
             if is_idle && !self.context.stays_awake() {
                 self.park().await;
+            } else if self.intake.has_deferred() {
+                runtime.busy_turn().await;
             } else {
-                // More came than fits one turn, or more is about to. Nothing is submitted while a task can run, so go through the ring.
+                // More has come, or is about to. Nothing is submitted while a task can run, so go through the ring.
                 runtime.turn().await;
             }
         }

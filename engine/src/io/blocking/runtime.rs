@@ -36,8 +36,17 @@ impl Runtime for BlockingRuntime {
         Box::pin(tokio::time::sleep(duration))
     }
 
+    fn rest_min(&self) -> Duration {
+        // Source: the documentation of `tokio::time::sleep`.
+        Duration::from_millis(1)
+    }
+
     fn turn(&self) -> Turn {
         give_core_away();
+        self.busy_turn()
+    }
+
+    fn busy_turn(&self) -> Turn {
         Turn::new(Box::pin(tokio::task::yield_now()))
     }
 }

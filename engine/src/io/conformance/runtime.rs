@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join3;
 
-use crate::io::runtime::Runtime;
+use crate::io::runtime::{Runtime, Turn};
 
 /// Checks `runtime` from inside one of its tasks.
 ///
@@ -16,14 +16,15 @@ use crate::io::runtime::Runtime;
 ///
 /// Where the runtime breaks a rule.
 pub async fn check_runtime(runtime: &Rc<dyn Runtime>) {
-    turn_lets_ready_tasks_run(runtime).await;
+    turn_lets_ready_tasks_run(runtime, |runtime| runtime.turn()).await;
+    turn_lets_ready_tasks_run(runtime, |runtime| runtime.busy_turn()).await;
     tasks_may_spawn_tasks(runtime).await;
     wakes_are_not_lost(runtime).await;
     sleeps_end_in_order(runtime).await;
     rests_end(runtime).await;
 }
 
-async fn turn_lets_ready_tasks_run(runtime: &Rc<dyn Runtime>) {
+async fn turn_lets_ready_tasks_run(runtime: &Rc<dyn Runtime>, turn: fn(&dyn Runtime) -> Turn) {
     let ran = Rc::new(Cell::new(0));
     for _ in 0..10 {
         let ran = Rc::clone(&ran);
@@ -31,7 +32,7 @@ async fn turn_lets_ready_tasks_run(runtime: &Rc<dyn Runtime>) {
     }
     assert_eq!(ran.get(), 0, "a task does not run inside spawn");
 
-    runtime.turn().await;
+    turn(runtime.as_ref()).await;
 
     assert_eq!(ran.get(), 10);
 }

@@ -59,6 +59,10 @@ impl Runtime for RingRuntime {
 
     fn turn(&self) -> Turn {
         give_core_away();
+        self.busy_turn()
+    }
+
+    fn busy_turn(&self) -> Turn {
         Turn::of_ring(RingTurn::begin(&self.in_flight))
     }
 }
