@@ -113,6 +113,11 @@ fn small_groups_behind_large_ones_take_the_journal_and_outlive_a_power_cut() {
             served = Served { acknowledged: served.acknowledged, ..Served::open(&world) };
         }
 
+        // A shard has a journal from the second partition on.
+        let other = world.run(served.engine.open_partition(&name("s/1"))).expect("it opens");
+        let record = batch(&[served.workload.record(1)]);
+        world.run(other.append(record, AppendOptions::default())).expect("it is taken");
+
         world.run(served.trickle());
 
         assert!(served.metrics().stored_groups > 2, "{:?}", served.metrics());

@@ -33,10 +33,11 @@ pub struct Situation {
 }
 
 impl Situation {
-    /// Whether a journal would be used if there were one.
+    /// Whether a journal would be used if there were one, for longer than until a segment is full.
     #[must_use]
     pub fn wants_journal(self) -> bool {
-        !self.has_journal && choose(Situation { has_journal: true, ..self }) == Way::Journal
+        !self.has_journal
+            && choose(Situation { has_journal: true, is_allocated: false, ..self }) == Way::Journal
     }
 }
 
@@ -110,6 +111,7 @@ mod tests {
     fn small_group_stays_out_of_a_segment_that_is_only_allocated() {
         let allocated = Situation { is_allocated: true, ..LONE };
         assert_eq!(choose(allocated), Way::Journal);
+        assert!(!Situation { has_journal: false, ..allocated }.wants_journal());
         assert_eq!(
             choose(Situation { gathered: GatheredBytes(DIRECT_BYTES_MIN), ..allocated }),
             Way::Direct
