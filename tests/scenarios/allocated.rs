@@ -7,6 +7,7 @@ use palisade_engine::engine::{Partition, ShardMetrics};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::partition::{AppendError, AppendOptions};
+use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::world::name;
 use palisade_tests::{
     Crash, RealWorld, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,
@@ -143,15 +144,20 @@ fn allocation_that_finds_no_room_refuses_appends_until_there_is_some() {
     assert_kept(&world, &served.acknowledged);
 }
 
+/// Not on XFS, which may lose what it has called durable in such a segment (ADR-0035).
 #[test]
-fn real_files_keep_large_groups_and_small_ones_behind_them() {
-    let world = RealWorld::new(crate::TARGET);
-    let mut served = Served::open(&world);
+fn real_segments_are_allocated_on_ext4_alone_and_keep_their_records() {
+    for (kind, is_trusted) in [(FileSystem { bytes: 200 << 20, ..EXT4 }, true), (XFS, false)] {
+        let Some(mounted) = Mounted::make(kind, crate::TARGET) else { continue };
+        let world = RealWorld::new(mounted.path().to_str().expect("a plain path"));
+        let mut served = Served::open(&world);
 
-    world.run(served.append(20, LARGE_BYTES));
-    world.run(served.trickle());
+        world.run(served.append(20, LARGE_BYTES));
+        world.run(served.trickle());
 
-    assert!(served.metrics().allocated_segments > 0);
-    world.kill(served.engine);
-    assert_kept(&world, &served.acknowledged);
+        let is_allocated = served.metrics().allocated_segments > 0;
+        assert_eq!(is_allocated, is_trusted && served.engine.report().is_ring);
+        world.kill(served.engine);
+        assert_kept(&world, &served.acknowledged);
+    }
 }

@@ -234,7 +234,8 @@ pub trait DiskFile: Clone + std::fmt::Debug + 'static {
     fn is_prewritten(&self) -> bool;
 
     /// Makes the file `length_bytes` long, if it is shorter, and takes the room for that without writing it: it reads as zeros.
-    /// Durable with the next [`sync`](Self::sync). Returns `false`, with nothing changed, where the file system cannot.
+    /// Durable with the next [`sync`](Self::sync). Returns `false`, with nothing changed, where the file system cannot, or
+    /// is not trusted with it.
     ///
     /// From here on the file is not [pre-written](Self::is_prewritten), and [shares no syncs](Self::shares_syncs).
     ///

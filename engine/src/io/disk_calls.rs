@@ -314,8 +314,13 @@ fn length_of(descriptor: &OwnedFd) -> io::Result<u64> {
     u64::try_from(rustix::fs::fstat(descriptor)?.st_size).map_err(io::Error::other)
 }
 
-/// Takes blocks for the file up to `length_bytes` without writing them; `false` where its file system cannot.
+/// Takes blocks for the file up to `length_bytes` without writing them; `false` where its file system cannot, or is not known to keep
+/// what is then written there.
 pub(super) fn allocate(file: &OpenedFile, length_bytes: u64) -> io::Result<bool> {
+    // Direct writes on ext4 alone: an XFS that is being shut down calls such writes durable and loses them (ADR-0035).
+    if file.cache.is_none() {
+        return Ok(false);
+    }
     let call =
         || rustix::fs::fallocate(file.descriptor(), FallocateFlags::empty(), 0, length_bytes);
     let allocated = rustix::io::retry_on_intr(call);
