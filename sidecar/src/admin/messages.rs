@@ -371,6 +371,8 @@ pub struct PartitionEntry {
 pub struct ElectionEntry {
     /// What it led to.
     pub epoch: String,
+    /// Who it made the owner; `None` while it is undecided.
+    pub owner: Option<String>,
     /// Why it was held.
     pub reason: crate::state::Reason,
     /// What decided it.
@@ -384,8 +386,6 @@ pub struct ElectionEntry {
 pub struct LatestElection {
     /// `STREAM/NUMBER`.
     pub partition: String,
-    /// Who it made the owner; `None` while it is undecided.
-    pub owner: Option<String>,
     /// The election.
     #[serde(flatten)]
     pub election: ElectionEntry,
@@ -394,19 +394,18 @@ pub struct LatestElection {
 impl LatestElection {
     pub(super) fn of(view: &View, id: PartitionId, election: &Election) -> LatestElection {
         let stream = view.stream(id.stream).map_or_else(String::new, |stream| stream.name.clone());
-        let owner = election.epoch.node();
         LatestElection {
             partition: format!("{stream}/{}", id.index),
-            owner: owner.map(|owner| view.node_name(owner)),
-            election: ElectionEntry::from(election),
+            election: ElectionEntry::of(view, election),
         }
     }
 }
 
-impl From<&Election> for ElectionEntry {
-    fn from(election: &Election) -> ElectionEntry {
+impl ElectionEntry {
+    fn of(view: &View, election: &Election) -> ElectionEntry {
         ElectionEntry {
             epoch: election.epoch.to_string(),
+            owner: election.epoch.node().map(|owner| view.node_name(owner)),
             reason: election.reason.clone(),
             evidence: election.evidence.clone(),
             index: election.index,
@@ -435,7 +434,7 @@ impl PartitionEntry {
             replicas: partition.descriptor.replica_set.iter().map(|(id, _)| name_of(*id)).collect(),
             ack_quorum: partition.descriptor.ack_quorum,
             loss_generation: partition.descriptor.loss_generation,
-            history: partition.history.iter().map(ElectionEntry::from).collect(),
+            history: partition.history.iter().map(|one| ElectionEntry::of(view, one)).collect(),
         }
     }
 }

@@ -70,11 +70,12 @@ fn table(partitions: &[PartitionEntry]) -> String {
 fn table_of_elections(history: &[palisade_sidecar::admin::ElectionEntry]) -> String {
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED);
-    table.set_header(["index", "epoch", "reason", "evidence"]);
+    table.set_header(["index", "epoch", "owner", "reason", "evidence"]);
     for election in history {
         table.add_row([
             election.index.to_string(),
             election.epoch.clone(),
+            election.owner.clone().unwrap_or_else(|| "(electing)".to_owned()),
             word_of(&election.reason),
             election.evidence.clone(),
         ]);

@@ -79,6 +79,7 @@ pub fn assert_explained(
     for election in elections {
         let reason = election["reason"].as_str().unwrap_or_default();
         assert!(reasons.contains(&reason), "{reason:?} is no reason here: {history}");
+        assert_eq!(election["owner"].is_string(), epoch_of(election)[2] > 0, "{history}");
         assert!(election["evidence"].as_str().is_some_and(|text| !text.is_empty()), "{history}");
     }
     let told: Vec<Vec<u64>> = elections.iter().map(epoch_of).collect();
