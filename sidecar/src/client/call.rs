@@ -89,7 +89,7 @@ impl Call<'_> {
             return Err(ClientError::UnknownPartition { stream, partition, partitions });
         }
         let owner = self.nodes.owner(stream, partition);
-        owner.ok_or_else(|| self.not_served(&format!("nobody owns {stream}/{partition}")))
+        owner.ok_or_else(|| self.not_served(&"nobody owns it"))
     }
 
     /// Waits for the answer, until the deadline or until another node owns the partition: the one that was asked may
@@ -241,9 +241,12 @@ impl Call<'_> {
 
     fn not_served(&self, last: &dyn std::fmt::Display) -> ClientError {
         let waited_ms = self.started.elapsed().as_millis();
+        let (stream, partition) = (self.stream, self.partition);
+        let owner = self.nodes.owner(stream, partition);
+        let at = owner.map_or_else(String::new, |owner| format!(" at {}", owner.address));
         ClientError::NotServed {
             waited_ms: u64::try_from(waited_ms).unwrap_or(u64::MAX),
-            last: last.to_string(),
+            last: format!("{last} ({stream}/{partition}{at})"),
         }
     }
 }

@@ -465,3 +465,16 @@ async fn a_named_producer_in_doubt_takes_no_run_by_itself() {
 
     assert!(matches!(refused, Err(ClientError::RunOver { run: 3 })), "{refused:?}");
 }
+
+#[tokio::test]
+async fn an_owner_that_cannot_be_reached_is_named_with_its_partition() {
+    let (told, silent) = (FakeNode::bind().await, FakeNode::bind().await);
+    let config = DataClientConfig::new(vec![told.address.clone()]);
+    let client = DataClient::new(DataClientConfig { deadline: Duration::from_secs(2), ..config });
+    let owner = silent.address.clone();
+    let _told = told.serve(move |_, _| Some(owned_by(&owner, 1)));
+
+    let error = client.append("s", 3, batch(), AppendOptions::default()).await.unwrap_err();
+
+    assert!(error.to_string().contains(&format!("s/3 at {}", silent.address)), "{error}");
+}

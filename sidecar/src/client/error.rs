@@ -10,8 +10,8 @@ use crate::wire::hello::HelloRefusal;
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// No configured node could be reached.
-    #[error("no node could be reached: {last}")]
+    /// The node that was needed could not be reached, or none of those that were configured.
+    #[error("a node cannot be reached: {last}")]
     Unreachable {
         /// The last failure.
         last: Arc<WireError>,
@@ -52,7 +52,7 @@ pub enum ClientError {
     NotServed {
         /// How long was tried.
         waited_ms: u64,
-        /// The last refusal.
+        /// The last refusal, the partition, and where its owner was last known to be.
         last: String,
     },
     /// No answer came, or none that tells: an append may or may not be in the log. Read to find out.
