@@ -43,7 +43,7 @@ groups:
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions of {{ $labels.policy }} streams take no appends."
+          summary: "{{ $value }} partitions of {{ $labels.policy }} streams have no owner that the voters know of."
       - alert: PalisadeStreamsUnclaimed
         expr: max(palisade_streams_unclaimed) > 0
         for: 30s
