@@ -77,3 +77,27 @@ fn reader_at_an_end_that_is_cut_off_is_told() {
     });
     world.close(engine);
 }
+
+/// Each small group keeps a block of what it was gathered in: together they leave no long piece of memory free.
+#[test]
+fn tail_of_small_groups_makes_room_for_a_long_one_from_the_disk() {
+    let world = SimulatedWorld::new(31);
+    let engine = world.open_as(|config| config.settings = Default::default());
+    let engine = engine.expect("the engine opens");
+    let partition = world.partition(&engine);
+    let append = async |count, bytes| {
+        for _ in 0..count {
+            let records = batch(&[bytes::Bytes::from(vec![7; bytes])]);
+            partition.append(records, AppendOptions::default()).await.expect("nothing is wrong");
+        }
+    };
+    world.run(append(4, 600_000));
+    world.run(partition.read(Read::from(Offset(4)))).expect("the tail is readable");
+
+    for from in [2, 0, 1, 0].map(Offset) {
+        world.run(append(700, 100));
+        let (answer, ()) = world.run(join(partition.read(Read::from(from)), append(20, 100)));
+
+        assert_eq!(answer.expect("the tail gives way").batches[0].base_offset(), from);
+    }
+}

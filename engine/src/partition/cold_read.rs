@@ -27,6 +27,9 @@ use crate::segment::{
 /// What finding the index of a segment takes of the lane.
 const INDEX_READ_BYTES: usize = 1 << 20;
 
+/// How often room is made for one read: the first piece may only tell how long its group is.
+const ROOM_ATTEMPTS_MAX: usize = 3;
+
 /// A segment to read from, and where its readable part ends.
 pub(super) struct Source<D: Disk> {
     pub(super) reader: SegmentReader<D>,
@@ -270,13 +273,16 @@ impl<D: Disk> PartitionLog<D> {
         let _passage = lane.enter(first_bytes, Urgency::Demanded).await;
         read.sharing = self.context.sharing(first_bytes);
         let mut answer = source.reader.read_in_pieces(read, first_bytes).await;
-        if let Err(SegmentReadError::ArenaFull { bytes }) = answer {
+        for _ in 0..ROOM_ATTEMPTS_MAX {
+            let Err(SegmentReadError::ArenaFull { mut bytes }) = answer else { break };
             // What serves other readers makes room for what is asked now; for one batch, if not for more.
             if self.context.allocate(bytes).is_none() {
                 read.bytes_max = 0;
-                drop(self.context.allocate(piece_bytes_for(&read)));
+                bytes = piece_bytes_for(&read);
+                drop(self.context.allocate(bytes));
             }
-            answer = source.reader.read(read).await;
+            // All of that room is taken, a power of two: appends would cut up the rest while the piece is read.
+            answer = source.reader.read_in_pieces(read, bytes.next_power_of_two()).await;
         }
         answer.map_err(|error| self.read_failed(error))
     }
