@@ -311,13 +311,6 @@ fn show_limits(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
     let comparison = limit("limit: a ring that copies each block of 256 KiB first", "MB/s");
     table.alternate(comparison, copy, || run(plain, 4.0 * GROUP_MB));
 
-    let unsynced = RawWork { operation: RawOperation::Write, ..plain };
-    let bounded =
-        || rate(plain.count, 4.0 * GROUP_MB, rings.borrow_mut().elapsed_bounded(unsynced));
-    let comparison =
-        limit("limit: a ring that syncs every 8 MiB, beside one that never does", "MB/s");
-    table.alternate(comparison, bounded, || run(unsynced, 4.0 * GROUP_MB));
-
     let many = durable(4096, DEPTH_MAX, scaled(16_384));
     let all =
         durable(usize::try_from(DEPTH_MAX).expect("few") * 1024 + BLOCK_BYTES, 1, scaled(2_048));
