@@ -118,6 +118,8 @@ pub struct Elector {
     newcomers: BTreeSet<NodeId>,
     /// Copies that failed as owner in this run of their node: they come last, and only once they have promised again.
     failed_copies: BTreeSet<(PartitionId, Run)>,
+    /// Those of them that only took too long to serve, while no member was drained.
+    late_copies: BTreeSet<(PartitionId, Run)>,
 }
 
 /// An owner that was recorded and has not said yet that it serves.
@@ -150,6 +152,7 @@ impl Elector {
             awaited: BTreeMap::new(),
             newcomers: BTreeSet::new(),
             failed_copies: BTreeSet::new(),
+            late_copies: BTreeSet::new(),
         }
     }
 
@@ -278,6 +281,7 @@ impl Elector {
         self.replace_who_is_cut_off(sight, &mut decisions);
         self.replace_leavers(sight, &mut decisions);
         self.replace_who_never_began(sight, &mut decisions);
+        self.try_late_copies_again(view);
         self.replace_owners(sight, &mut decisions);
         // Behind what has to be: one thing is proposed about a partition at a time, and this may be refused for long.
         self.admit_who_follows(sight, &mut decisions);
@@ -481,7 +485,9 @@ impl Elector {
             let live = |other: NodeId| other != owner && sight.is_live(seats, other);
             if partition.can_go_on(live, false) && propose(proposed, *id, awaited.epoch, sight) {
                 let run = Run { node: owner.0, incarnation: partition.incarnation };
-                failed.insert((*id, run));
+                if failed.insert((*id, run)) && !leaving::has_drained(partition, sight.view) {
+                    self.late_copies.insert((*id, run));
+                }
                 let (partition, expected_epoch) = (*id, awaited.epoch);
                 let reason = Reason::OwnerFailed;
                 decisions.elect.push(ElectOwner { partition, expected_epoch, reason });

@@ -88,3 +88,32 @@ fn a_copy_that_cannot_promise_takes_nothing_from_a_drained_node_again_and_again(
     cluster.pass(501);
     assert_eq!(cluster.look(), Decisions::default());
 }
+
+/// Its node was making thousands of partitions, say.
+#[test]
+fn a_copy_that_was_late_once_gets_one_more_try_when_the_others_are_drained() {
+    let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
+    let elect = |cluster: &mut Cluster, owners_begin| {
+        cluster.owners_begin = owners_begin;
+        assert_eq!(cluster.look().elect.len(), 1);
+        cluster.look();
+        cluster.pass(1001);
+        cluster.look();
+        (1..=3).for_each(|node| cluster.promise(node, 0, (1, 3)));
+        cluster.look();
+        cluster.pass(60_000);
+        cluster.owner(0).unwrap()
+    };
+    let run = Run { node: cluster.owner(0).unwrap(), incarnation: 1 };
+    cluster.elector.tell(run, cluster.id(0), cluster.partition(0).epoch, News::Fenced);
+    let late = elect(&mut cluster, false);
+    assert_ne!(elect(&mut cluster, true), late);
+
+    for node in (1..=3).filter(|node| *node != late).map(NodeId) {
+        cluster.apply(Command::SetDuty { node, duty: Duty::Drained, expected_version: None });
+    }
+
+    assert_eq!(elect(&mut cluster, false), late);
+    assert_ne!(elect(&mut cluster, true), late, "it was late again");
+    assert_eq!(cluster.look(), Decisions::default());
+}

@@ -30,6 +30,18 @@ impl Elector {
         }
     }
 
+    /// Gives copies that were once too slow as owners another try when a member is drained: their node may have been busy, and the
+    /// drain would wait for as long as it runs. One that is too slow again gets no third one.
+    pub(super) fn try_late_copies_again(&mut self, view: &View) {
+        self.late_copies.retain(|copy| {
+            let served = view.partition(copy.0).filter(|_| !self.awaited.contains_key(&copy.0));
+            if served.is_some_and(|partition| has_drained(partition, view)) {
+                self.failed_copies.remove(copy);
+            }
+            self.failed_copies.contains(copy)
+        });
+    }
+
     /// Whether a live copy would win against the owner, whose node is drained. Otherwise the owner would win the next term,
     /// and the one after that, without end.
     pub(super) fn has_better(
@@ -69,4 +81,10 @@ impl Elector {
         view.copy_fault(node, id).is_some()
             || self.failed_copies.contains(&(id, Run { node: node.0, incarnation }))
     }
+}
+
+/// Whether a member is on a node that is to own nothing.
+pub(super) fn has_drained(partition: &Partition, view: &View) -> bool {
+    let mut members = partition.descriptor.replica_set.iter();
+    members.any(|(node, _)| view.node(*node).is_some_and(|node| node.duty != Duty::Serving))
 }
