@@ -228,6 +228,34 @@ fn a_self_elect_stream_outlives_majority_owner_and_power_cut() {
     assert_explained(&cluster, "closed", &closed.finish_and_judge(), &REPLACED);
 }
 
+// The first successor is killed before any voter can hear of it: only the log of the second one knows.
+#[test]
+fn the_history_tells_of_every_successor_that_elected_itself() {
+    let mut cluster = Cluster::formed(3, 3);
+    create(&cluster, "elects", 1, "self-elect");
+    let load = Load::start(&cluster, "elects", 1);
+    cluster.kill("v1");
+    cluster.kill("v2");
+
+    for _ in 0..2 {
+        load.goes_on(&cluster);
+        let serving = NODES.into_iter().find(|node| owned(&cluster, node, "elects").is_string());
+        let serving = serving.expect("somebody has acknowledged");
+        cluster.kill(serving);
+        until_replaced(&cluster, "elects", serving);
+        load.goes_on(&cluster);
+        cluster.start(serving);
+    }
+    cluster.start_all();
+    cluster.until_held();
+    load.goes_on(&cluster);
+
+    let written = load.finish_and_judge();
+    assert!(written.iter().filter(|epoch| epoch.ballot() > 0).count() >= 2, "{written:?}");
+    let reasons = [&REPLACED[..], &["self-elected"]].concat();
+    assert_explained(&cluster, "elects", &written, &reasons);
+}
+
 fn assert_stops_with_its_lease(cluster: &Cluster, stream: &str) {
     let node = owner(cluster, "v3", stream);
     cluster.until("the lease has run out", || {

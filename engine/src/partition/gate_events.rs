@@ -27,6 +27,9 @@ pub enum GateEvent {
         start: Offset,
         /// Whether the node elected itself (`PROTOCOL.md` 22).
         elected_itself: bool,
+        /// The self-elected ones of the last 16 epochs in the log, in order, this one included: nobody may have been there to
+        /// hear of them. Epochs that were trimmed away are not known any more.
+        self_elected: Vec<Epoch>,
         /// The descriptor of the epoch's term: its set is settled (`PROTOCOL.md` 19).
         descriptor: Box<Descriptor>,
     },

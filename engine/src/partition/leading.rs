@@ -29,6 +29,9 @@ const CUT_OFF_AFTER: Duration = Duration::from_secs(2);
 /// How often one that has said so looks whether they are back: others may be about to take its place.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
+/// Among how many of the last epochs self-elected ones are told: a coordinator remembers no more.
+const EPOCHS_TOLD_MAX: usize = 16;
+
 /// What an owner knows of its epoch, where the set has other members.
 #[derive(Debug)]
 pub(super) struct Leading {
@@ -272,11 +275,13 @@ impl<D: Disk> PartitionLog<D> {
     fn tell_ready(&self, state: &LogState<D>) {
         let leading = state.leading.as_ref().expect("whoever is ready leads");
         let descriptor = state.descriptor.clone().expect("it came with the promise");
+        let last = state.epochs.entries().iter().rev().take(EPOCHS_TOLD_MAX).rev();
         self.context.gate.events.post(GateEvent::Ready {
             partition: self.id,
             epoch: leading.epoch,
             start: leading.start,
             elected_itself: leading.elected_itself,
+            self_elected: last.map(|it| it.epoch).filter(|epoch| epoch.ballot() > 0).collect(),
             descriptor: Box::new(descriptor),
         });
     }

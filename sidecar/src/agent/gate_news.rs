@@ -22,9 +22,12 @@ const REPORTS_TOGETHER_MAX: usize = 4096;
 /// Tells everything that stands, then what happens, until the session ends.
 pub(super) async fn tell(state: Arc<NodeState>, engine: Engine, outbox: mpsc::Sender<FromNode>) {
     let standing: Vec<_> = state.standing().values().cloned().collect();
-    if !standing.is_empty() && outbox.send(FromNode::Reports(standing)).await.is_err() {
-        return;
+    for part in standing.chunks(REPORTS_TOGETHER_MAX) {
+        if outbox.send(FromNode::Reports(part.to_vec())).await.is_err() {
+            return;
+        }
     }
+    drop(standing);
     let events = engine.gate().events();
     while let Some(event) = events.next().await {
         let reports = gather(event, || events.next().now_or_never().flatten());
@@ -49,6 +52,10 @@ fn gather(first: GateEvent, mut next: impl FnMut() -> Option<GateEvent>) -> Vec<
 fn report_of(event: GateEvent) -> Option<GrantReport> {
     let id = event.partition();
     let (epoch, outcome) = match event {
+        GateEvent::Ready { epoch, self_elected, .. } if !self_elected.is_empty() => {
+            let self_elected = self_elected.iter().map(|epoch| epoch.packed()).collect();
+            (epoch, GrantReportOutcome::ReadyWith { self_elected })
+        }
         GateEvent::Ready { epoch, .. } => (epoch, GrantReportOutcome::Ready),
         GateEvent::Fenced { epoch, promised, .. } | GateEvent::Refused { epoch, promised, .. } => {
             (epoch, GrantReportOutcome::Fenced { promised: promised.packed() })

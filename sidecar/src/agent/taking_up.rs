@@ -82,7 +82,7 @@ async fn take(
         match &report.outcome {
             // Only the answer to its grant says so of a lone replica, and a leader that is gone may not have settled the term.
             GrantReportOutcome::Ready if to_settle.contains(&report.partition) => {
-                state.standing().insert(report.partition, report.clone());
+                keep_ready(state, report);
                 state.lacks_room().remove(&report.partition);
                 continue;
             }
@@ -120,6 +120,17 @@ async fn take(
 /// Tells whether a set to be sealed is the term's own.
 fn is_own(set: &SealSet, grant: &GrantFrame) -> bool {
     set.replicas == grant.replicas && set.ack_quorum == grant.ack_quorum
+}
+
+/// Keeps for later sessions that an epoch is ready, unless the engine has said that and more.
+fn keep_ready(state: &NodeState, report: &GrantReport) {
+    let says_more = |known: &GrantReport| {
+        known.epoch == report.epoch && matches!(known.outcome, GrantReportOutcome::ReadyWith { .. })
+    };
+    let mut standing = state.standing();
+    if !standing.get(&report.partition).is_some_and(says_more) {
+        standing.insert(report.partition, report.clone());
+    }
 }
 
 /// Sends reports to the voter.

@@ -17,7 +17,7 @@ use crate::state::{Proposal, StorageId};
 /// The first bytes of a connection between voters.
 pub(crate) const VOTER_MAGIC: [u8; 8] = *b"PALVOTE1";
 /// The version of everything behind the magic.
-pub(crate) const PROTOCOL_VERSION: u16 = 5;
+pub(crate) const PROTOCOL_VERSION: u16 = 6;
 
 /// Who calls, and whom.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -159,12 +159,17 @@ fn note_reports(shared: &Shared, run: Run, reports: &[GrantReport]) {
     for report in reports {
         tracing::debug!(node = run.node, ?report, "a grant was taken up or ended");
         shared.note_health(run, |health| match report.outcome {
-            GrantReportOutcome::Ready => health.ready += 1,
+            GrantReportOutcome::Ready | GrantReportOutcome::ReadyWith { .. } => health.ready += 1,
             GrantReportOutcome::Released => health.ready = health.ready.saturating_sub(1),
             _ => {}
         });
-        let news = match report.outcome {
+        let news = match &report.outcome {
             GrantReportOutcome::Ready => News::Ready,
+            GrantReportOutcome::ReadyWith { self_elected } => {
+                let epochs = self_elected.iter().copied().map(Epoch);
+                shared.elector().tell_self_elected(id_of(report.partition), epochs);
+                News::Ready
+            }
             GrantReportOutcome::Released => News::Released,
             GrantReportOutcome::Fenced { .. } => News::Fenced,
             GrantReportOutcome::Failed { .. } | GrantReportOutcome::DiskFull => News::Failed,

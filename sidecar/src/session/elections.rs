@@ -76,7 +76,7 @@ async fn act(shared: &Shared, view: &View, decisions: Decisions, told: Vec<Copie
             shared.tell(node.0, FromVoter::Describe(keys));
         }
     }
-    let Decisions { elect, record, settle, moved, join, adopt, .. } = decisions;
+    let Decisions { elect, record, unseen, settle, moved, join, adopt, .. } = decisions;
     if !elect.is_empty() || !record.is_empty() {
         tracing::info!(terms = elect.len(), owners = record.len(), "elections");
     }
@@ -84,6 +84,9 @@ async fn act(shared: &Shared, view: &View, decisions: Decisions, told: Vec<Copie
     commands.extend(elect.chunks(TERMS_MAX).map(|part| Command::ElectOwners(part.to_vec())));
     commands.extend(record.chunks(OWNERS_MAX).map(|part| Command::RecordOwners(part.to_vec())));
     commands.extend(settle.chunks(TERMS_MAX).map(|part| Command::SettleTerms(part.to_vec())));
+    if !unseen.is_empty() {
+        commands.push(Command::RecordUnseen(unseen));
+    }
     if !told.is_empty() {
         commands.push(Command::NoteCopies(told));
     }

@@ -5,6 +5,7 @@
 
 mod leaving;
 mod news;
+mod unseen;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -74,6 +75,8 @@ pub struct Decisions {
     pub ask: BTreeMap<NodeId, Vec<PartitionId>>,
     /// Owners to record.
     pub record: Vec<Won>,
+    /// Self-elected epochs that are over, to be added to their histories; as many as one command takes.
+    pub unseen: Vec<(PartitionId, Epoch)>,
     /// Terms whose set is settled.
     pub settle: Vec<(PartitionId, u32)>,
     /// Copies to move away from nodes that are being emptied.
@@ -101,6 +104,8 @@ pub struct Elector {
     /// What was proposed about a partition in an epoch, and when.
     proposed: BTreeMap<PartitionId, (Epoch, Reading)>,
     ready: BTreeMap<PartitionId, (Epoch, u64)>,
+    /// Self-elected epochs that owners have in their logs, for as long as the history may lack them.
+    unseen: BTreeMap<PartitionId, BTreeSet<Epoch>>,
     failed: BTreeMap<PartitionId, Epoch>,
     /// Epochs whose owner reaches too few copies, and since when that has been looked at.
     cut_off: BTreeMap<PartitionId, (Epoch, Option<Reading>)>,
@@ -143,6 +148,7 @@ impl Elector {
             inquiries: BTreeMap::new(),
             proposed: BTreeMap::new(),
             ready: BTreeMap::new(),
+            unseen: BTreeMap::new(),
             failed: BTreeMap::new(),
             cut_off: BTreeMap::new(),
             released: BTreeMap::new(),
@@ -278,6 +284,7 @@ impl Elector {
         self.hold_elections(sight, &mut decisions);
         self.invite(sight, &mut decisions);
         self.take_news(sight, &mut decisions);
+        decisions.unseen = self.find_unseen(view);
         self.replace_who_is_cut_off(sight, &mut decisions);
         self.replace_leavers(sight, &mut decisions);
         self.replace_who_never_began(sight, &mut decisions);

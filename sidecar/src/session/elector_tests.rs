@@ -16,6 +16,8 @@ mod cut_off_tests;
 mod leaving_tests;
 #[path = "moving_tests.rs"]
 mod moving_tests;
+#[path = "unseen_tests.rs"]
+mod unseen_tests;
 
 const RULES: ElectorRules = ElectorRules {
     reconnect: Duration::from_millis(100),

@@ -128,6 +128,9 @@ pub enum Command {
     MoveReplicas(Vec<Moved>),
     /// Notes what nodes told of their copies; runs that are over are passed over.
     NoteCopies(Vec<CopiesTold>),
+    /// Adds self-elected epochs that were found in an owner's log to the histories. Those that are there, too old to be kept
+    /// or not followed by a recorded owner are passed over.
+    RecordUnseen(Vec<(PartitionId, Epoch)>),
 }
 
 impl Command {

@@ -42,8 +42,8 @@ pub use refusal::Refusal;
 pub(crate) use setting::{ADMISSION, CANARY_INTERVAL, MANUAL};
 pub use setting::{SETTINGS, Setting};
 pub use stream::{
-    Deposed, Descriptor, Election, HISTORY_MAX, LogPoint, Partition, Policy, Reason, ReplicaSet,
-    Stream, StreamKind, StreamSettings,
+    Deposed, Descriptor, Election, FIRST_EVIDENCE, HISTORY_MAX, LogPoint, Partition, Policy,
+    Reason, ReplicaSet, Stream, StreamKind, StreamSettings,
 };
 pub use view::{ConfigEntry, GrantView, View};
 pub use work::{Progress, Stage, Work};

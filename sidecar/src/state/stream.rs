@@ -11,6 +11,8 @@ use super::id::{Epoch, NodeId, StorageId};
 
 /// How many elections of a partition are remembered.
 pub const HISTORY_MAX: usize = 16;
+/// The evidence of the line that every history begins with, until older lines are dropped.
+pub const FIRST_EVIDENCE: &str = "first term of a new partition";
 
 /// What a stream is read as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -235,6 +237,22 @@ impl Partition {
             }
         }
         nodes
+    }
+
+    /// Whether this is a self-elected epoch that is not in the history and would be kept there. Lines go oldest first, but
+    /// for accepted losses: without an older one it has been dropped, or would be at once.
+    pub(crate) fn history_lacks(&self, epoch: Epoch) -> bool {
+        let goes_first =
+            |past: &Election| past.epoch < epoch && past.reason != Reason::LossAccepted;
+        epoch.ballot() > 0
+            && epoch.node().is_some()
+            && self.history.iter().any(goes_first)
+            && self.history.iter().all(|past| past.epoch != epoch)
+    }
+
+    /// Whether the history has an owner of a later epoch.
+    pub(crate) fn has_owner_after(&self, epoch: Epoch) -> bool {
+        self.history.iter().any(|past| past.epoch > epoch && past.epoch.node().is_some())
     }
 
     /// Tells whether a node is a member under its present storage.

@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of everything in this module. It moves when a variant or a field does; enum variants are
 /// only ever appended.
-pub const WIRE_VERSION: u8 = 8;
+pub const WIRE_VERSION: u8 = 9;
 
 /// Encodes a value behind the version byte.
 ///

@@ -192,6 +192,11 @@ pub enum GrantReportOutcome {
     DiskFull,
     /// The epoch goes on, but its owner reaches too few copies to acknowledge anything. `Ready` ends that.
     CutOff,
+    /// `Ready`, with a log in which successors have elected themselves lately.
+    ReadyWith {
+        /// Their epochs, packed, in order.
+        self_elected: Vec<u64>,
+    },
 }
 
 /// What a voter says on the control lane.

@@ -3,6 +3,7 @@
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_sidecar::admin::{AdminChange, PartitionEntry};
+use palisade_sidecar::state::{FIRST_EVIDENCE, HISTORY_MAX};
 
 use super::{client, explained, make, not_found, show, word_of};
 use crate::cli::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
@@ -79,6 +80,9 @@ fn table_of_elections(history: &[palisade_sidecar::admin::ElectionEntry]) -> Str
             word_of(&election.reason),
             election.evidence.clone(),
         ]);
+    }
+    if history.len() >= HISTORY_MAX && history[0].evidence != FIRST_EVIDENCE {
+        return format!("{table}\nOlder lines were dropped; accepted losses never are.\n");
     }
     format!("{table}\n")
 }

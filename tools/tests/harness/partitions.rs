@@ -61,7 +61,7 @@ pub fn until_replaced(cluster: &Cluster, stream: &str, old: &str) {
 }
 
 /// The history of a stream's first partition explains every epoch in which it was written, by one of these reasons and
-/// with evidence, within the two limits of "What the history tells" in docs/FENCING.md.
+/// with evidence, as far as it is kept ("What the history tells" in docs/FENCING.md).
 pub fn assert_explained(
     cluster: &Cluster,
     stream: &str,
@@ -71,9 +71,16 @@ pub fn assert_explained(
     let numbers = |epoch: &str| -> Vec<u64> { epoch.split('.').flat_map(str::parse).collect() };
     let epoch_of = |entry: &Value| numbers(entry["epoch"].as_str().unwrap_or_default());
     let written: Vec<Vec<u64>> = written.iter().map(|epoch| numbers(&epoch.to_string())).collect();
-    cluster.until("the voter has heard of the last owner", || {
-        Some(&epoch_of(&partition(cluster, "v1", stream))) >= written.last()
-    });
+    for epoch in written {
+        // Successors that nobody saw are recorded a moment after the next owner serves.
+        cluster.until(&format!("the history says why {epoch:?} came about"), || {
+            let shown = partition(cluster, "v1", stream);
+            let told = shown["history"].as_array().into_iter().flatten();
+            let told: Vec<Vec<u64>> = told.map(epoch_of).collect();
+            let is_too_old = told.len() >= HISTORY_MAX && epoch < told[0];
+            told.contains(&epoch) || is_too_old
+        });
+    }
     let history = partition(cluster, "v1", stream)["history"].clone();
     let elections = history.as_array().unwrap();
     for election in elections {
@@ -82,12 +89,5 @@ pub fn assert_explained(
         assert_eq!(election["owner"].is_string(), epoch_of(election)[2] > 0, "{history}");
         assert!(election["evidence"].as_str().is_some_and(|text| !text.is_empty()), "{history}");
     }
-    let told: Vec<Vec<u64>> = elections.iter().map(epoch_of).collect();
-    for epoch in written {
-        let (term, ballot) = (epoch[0], epoch[1]);
-        let is_overtaken = ballot > 0 && told.iter().any(|told| told[0] == term && *told > epoch);
-        let is_too_old = told.len() >= HISTORY_MAX && epoch < told[0];
-        let is_explained = told.contains(&epoch) || is_overtaken || is_too_old;
-        assert!(is_explained, "nobody says why {epoch:?} came about: {history}");
-    }
+    assert!(elections.iter().map(epoch_of).is_sorted_by(|a, b| a < b), "{history}");
 }

@@ -80,7 +80,8 @@ impl View {
     }
 
     /// Adds to a history the owner whose records the next one starts from, if it elected itself while the majority was lost
-    /// and was gone before anybody recorded it.
+    /// and was gone before anybody recorded it. `record_unseen` would add it later, but stored entries must give the same
+    /// history on a voter that replays them as on one that has them in its snapshot.
     fn with_unseen(
         &self,
         mut history: VecDeque<Election>,
@@ -96,6 +97,24 @@ impl View {
             history.insert(place, Election { epoch: found, reason, evidence, index: self.index });
         }
         history
+    }
+
+    pub(super) fn record_unseen(&mut self, epochs: &[(PartitionId, Epoch)]) -> Done {
+        changed(epochs.iter().map(|&(id, epoch)| {
+            let partition = self.expect_epoch(id, None)?;
+            // Elections go by the last line and the last owner of a history: neither may change here.
+            if !partition.history_lacks(epoch) || !partition.has_owner_after(epoch) {
+                return Err(Refusal::EpochMismatch { expected: epoch, found: partition.epoch });
+            }
+            let mut next = Partition { version: self.index, ..partition.clone() };
+            make_room(&mut next.history);
+            let place = next.history.partition_point(|past| past.epoch < epoch);
+            let evidence = "learnt afterwards: its marker is in the log of an owner".to_owned();
+            let reason = Reason::SelfElected;
+            next.history.insert(place, Election { epoch, reason, evidence, index: self.index });
+            self.put_partition(id, next);
+            Ok(Done::Nothing)
+        }))
     }
 
     /// A report names the term and counts only while that is the current one (`PROTOCOL.md` 19).
@@ -190,12 +209,7 @@ impl View {
         assert!(election.epoch > next.epoch, "epochs only rise");
         next.epoch = election.epoch;
         next.version = self.index;
-        while next.history.len() >= HISTORY_MAX {
-            // An accepted loss is recorded for ever (`PROTOCOL.md` 26).
-            let oldest = next.history.iter().position(|past| past.reason != Reason::LossAccepted);
-            let Some(oldest) = oldest else { break };
-            next.history.remove(oldest);
-        }
+        make_room(&mut next.history);
         next.history.push_back(election);
         self.put_partition(id, next);
     }
@@ -214,6 +228,16 @@ impl View {
             Some(expected) if expected != found => Err(Refusal::EpochMismatch { expected, found }),
             _ => Ok(partition),
         }
+    }
+}
+
+/// Drops the oldest lines of a history until one more fits.
+fn make_room(history: &mut VecDeque<Election>) {
+    while history.len() >= HISTORY_MAX {
+        // An accepted loss is recorded for ever (`PROTOCOL.md` 26).
+        let oldest = history.iter().position(|past| past.reason != Reason::LossAccepted);
+        let Some(oldest) = oldest else { break };
+        history.remove(oldest);
     }
 }
 

@@ -118,6 +118,7 @@ impl View {
             Command::RecordOwner(record) => self.record_owner(record),
             Command::ElectOwners(elections) => Ok(self.elect_owners(elections)),
             Command::RecordOwners(owners) => Ok(self.record_owners(owners)),
+            Command::RecordUnseen(epochs) => Ok(self.record_unseen(epochs)),
             Command::SettleTerms(terms) => Ok(self.settle_terms(terms)),
             Command::AdoptTerms(adopted) => Ok(self.adopt_terms(adopted)),
             Command::JoinReplicas(ready) => Ok(self.join_replicas(ready)),

@@ -14,7 +14,9 @@ use crate::state::node::Duty;
 use crate::state::outcome::Done;
 use crate::state::placement::{Candidate, mix64};
 use crate::state::refusal::Refusal;
-use crate::state::stream::{Descriptor, Election, Partition, Policy, Reason, Stream, StreamKind};
+use crate::state::stream::{
+    Descriptor, Election, FIRST_EVIDENCE, Partition, Policy, Reason, Stream, StreamKind,
+};
 use crate::state::view::View;
 use crate::state::{name, placement};
 
@@ -141,7 +143,7 @@ impl View {
             history: VecDeque::from([Election {
                 epoch,
                 reason: Reason::Created,
-                evidence: "first term of a new partition".into(),
+                evidence: FIRST_EVIDENCE.into(),
                 index: self.index,
             }]),
             is_settled: false,
