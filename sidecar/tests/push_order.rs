@@ -169,6 +169,27 @@ async fn pushes_of_a_deposed_leader_are_dropped_and_counted() {
     node.stop().await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_session_that_is_over_is_closed_at_once_and_its_pushes_are_only_counted() {
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let (node, mut lanes) = start_node(&directory).await;
+    let (mut old, storage) = session(&mut lanes, &node).await;
+    send(&mut old, &FromVoter::NotLeading(NotLeading { leader: None })).await.unwrap();
+    push(&mut old, 20, vec![]).await;
+    timeout(PATIENCE, old.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+    let (mut new, _) = session(&mut lanes, &node).await;
+    push(&mut new, 9, vec![grant(0, 3, storage)]).await;
+    until("the grant is taken up", || node.status().applied == at(9)).await;
+
+    // By its point alone it would take effect.
+    push(&mut old, 21, vec![]).await;
+
+    until("both are counted", || node.status().pushes_dropped == 2).await;
+    assert_eq!(node.status().applied, at(9));
+    assert_eq!(node.status().partitions[0].epoch.as_deref(), Some("3.0.1"));
+    timeout(PATIENCE, node.stop()).await.unwrap().unwrap();
+}
+
 // A machine that lost its power closes nothing: the node notices by its lease, and must not wait to be heard.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_that_takes_nothing_more_holds_up_neither_the_next_session_nor_a_stop() {

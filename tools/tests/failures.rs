@@ -133,8 +133,7 @@ fn who_was_replaced_unawares_gets_nothing_acknowledged() {
 }
 
 // M20: a leader takes a partition from a node that it does not reach, and is deposed with that push on its way. The next
-// one gives the partition back. A node reads one session at a time, so the late push finds its connection closed and is not
-// even counted; `sidecar/tests/push_order.rs` has one that gets through.
+// one gives the partition back. Then the link is mended, and the push arrives.
 #[test]
 fn what_a_deposed_leader_had_queued_changes_nothing() {
     let cluster = Cluster::formed(3, 3);
@@ -164,8 +163,12 @@ fn what_a_deposed_leader_had_queued_changes_nothing() {
         epoch.is_string() && epoch == partition(&cluster, others[0], "orders")["epoch"]
     });
     let before = status();
+    let dropped = || cluster.metric(&node, "pushes_dropped_total");
+    let dropped_before = dropped().unwrap();
 
+    // Its kernel sends the push again. Awake, the voter might close first, and a reset would take what is unsent.
     cluster.network.mend(&deposed, &node);
+    cluster.until("the late push is counted", || dropped() > Some(dropped_before));
     cluster.resume(&deposed);
     cluster.until("the deposed leader has ended its sessions, or leads anew", || {
         cluster.metric(&deposed, "sessions") == Some(0) || cluster.until_held() == deposed
@@ -174,7 +177,6 @@ fn what_a_deposed_leader_had_queued_changes_nothing() {
     load.goes_on(&cluster);
 
     let after = status();
-    assert_eq!(after["pushes_dropped"], 0, "{after}");
     let applied = |status: &serde_json::Value| status["applied"]["index"].as_u64().unwrap();
     assert!(applied(&after) >= applied(&before), "{before} went back to {after}");
     assert_eq!(after["partitions"][0]["epoch"], before["partitions"][0]["epoch"]);

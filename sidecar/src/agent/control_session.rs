@@ -14,6 +14,7 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::backoff::Backoff;
 use super::config::NodeError;
+use super::late_pushes::LatePushes;
 use super::lease_renewal::use_lease;
 use super::node_identity::Membership;
 use super::node_state::{NodeState, Phase, SessionEnd, SessionTarget};
@@ -56,6 +57,7 @@ pub(super) async fn run(state: Arc<NodeState>) {
     let start = fastrand::usize(..state.config.sidecars.len().max(1));
     let mut voters = VoterChoice::new(state.config.sidecars.clone(), start);
     let mut backoff = Backoff::new(state.timings().renew);
+    let mut late = LatePushes::default();
     loop {
         let Some(voter) = voters.next() else {
             let what = "no voter is configured; name at least one".to_owned();
@@ -64,7 +66,7 @@ pub(super) async fn run(state: Arc<NodeState>) {
         };
         let sessions_before = state.sessions.load(Ordering::Relaxed);
         // Ends by itself when the node stops.
-        let outcome = session(&state, &voter).await;
+        let outcome = session(&state, &voter, &mut late).await;
         if *stopping.borrow() {
             return;
         }
@@ -141,7 +143,11 @@ fn judge(
     }
 }
 
-async fn session(state: &Arc<NodeState>, voter: &str) -> Result<SessionEnd, SessionError> {
+async fn session(
+    state: &Arc<NodeState>,
+    voter: &str,
+    late: &mut LatePushes,
+) -> Result<SessionEnd, SessionError> {
     let mut stopping = state.stopping.subscribe();
     let session = tokio::select! {
         registered = register(state, voter) => match registered? {
@@ -151,7 +157,7 @@ async fn session(state: &Arc<NodeState>, voter: &str) -> Result<SessionEnd, Sess
         () = raised(&mut stopping) => return Ok(SessionEnd::Lost),
     };
     let generation = session.generation;
-    let outcome = serve(state, session).await;
+    let outcome = serve(state, session, late).await;
     state.end_session(generation, SessionEnd::Lost);
     outcome
 }
@@ -258,7 +264,11 @@ fn publish(
     }));
 }
 
-async fn serve(state: &Arc<NodeState>, session: Session) -> Result<SessionEnd, SessionError> {
+async fn serve(
+    state: &Arc<NodeState>,
+    session: Session,
+    late: &mut LatePushes,
+) -> Result<SessionEnd, SessionError> {
     let mut stopping = state.stopping.subscribe();
     // The lease is renewed meanwhile; pushes wait in the socket.
     tokio::select! {
@@ -271,20 +281,21 @@ async fn serve(state: &Arc<NodeState>, session: Session) -> Result<SessionEnd, S
     }
     state.inbox().begin_session();
     let (reader, writer) = session.stream.into_split();
-    let (sender, messages) = mpsc::channel(PUSHES_MAX);
+    let (sender, mut messages) = mpsc::channel(PUSHES_MAX);
     let (outbox, outgoing) = mpsc::channel(REPORTS_MAX);
     let mut speaking = JoinSet::new();
     let speaker = speaking.spawn(speak(writer, outgoing));
-    // Receiving is not cancel safe, so it has a task of its own; all end with the connection or with us.
+    // Receiving is not cancel safe, so it has a task of its own, the only one that outlasts the session.
+    let mut listening = JoinSet::new();
+    listening.spawn(listen(reader, sender));
     let mut lanes = JoinSet::new();
-    lanes.spawn(listen(reader, sender));
     look_after(state, &engine, &outbox, &mut lanes);
-    let (pushes, to_take_up) = mpsc::channel(PUSHES_MAX);
+    let (pushes, mut to_take_up) = mpsc::channel(PUSHES_MAX);
     let taken = pushes.clone();
     let (over, is_over) = watch::channel(false);
     lanes.spawn(hush(state.clone(), speaker, is_over.clone()));
     let sorting = async {
-        let sort = sort(state, &engine, messages, pushes, &outbox, &mut lanes);
+        let sort = sort(state, &engine, &mut messages, pushes, &outbox, &mut lanes);
         let outcome = tokio::select! {
             outcome = sort => outcome,
             end = ended(state, session.generation) => Ok(end),
@@ -295,8 +306,9 @@ async fn serve(state: &Arc<NodeState>, session: Session) -> Result<SessionEnd, S
         over.send_replace(true);
         outcome
     };
-    let taking_up = taking_up::run(state, &engine, to_take_up, outbox.clone(), is_over);
+    let taking_up = taking_up::run(state, &engine, &mut to_take_up, outbox.clone(), is_over);
     let (outcome, taken_up) = tokio::join!(sorting, taking_up);
+    late.count(state.clone(), to_take_up, messages, listening);
     if *state.stopping.borrow() {
         lanes.shutdown().await;
         leave(state, outbox, speaking).await;
@@ -345,20 +357,18 @@ async fn ended(state: &NodeState, generation: u64) -> SessionEnd {
 async fn sort(
     state: &Arc<NodeState>,
     engine: &Engine,
-    mut messages: mpsc::Receiver<Result<FromVoter, WireError>>,
+    messages: &mut mpsc::Receiver<Result<FromVoter, WireError>>,
     pushes: mpsc::Sender<Push>,
     outbox: &mpsc::Sender<FromNode>,
     lanes: &mut JoinSet<()>,
 ) -> Result<SessionEnd, SessionError> {
     let under_way = promising::UnderWay::default();
-    while let Some(message) = messages.recv().await {
+    // Room comes first: a push that waited here when the session ends would not be counted.
+    while let Ok(room) = pushes.reserve().await {
+        let Some(message) = messages.recv().await else { break };
         while lanes.try_join_next().is_some() {}
         match message? {
-            FromVoter::Push(push) => {
-                if pushes.send(push).await.is_err() {
-                    break;
-                }
-            }
+            FromVoter::Push(push) => room.send(push),
             // Promises wait for no push: what they fence may be what the next one grants.
             FromVoter::Promise(terms) => {
                 for terms in by_shard(engine, terms, |term| term.partition) {

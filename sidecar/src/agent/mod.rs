@@ -12,6 +12,7 @@ mod framed_file;
 mod gate_news;
 mod grant_applier;
 mod guests;
+mod late_pushes;
 mod lease_renewal;
 mod left_copies;
 mod load_meter;

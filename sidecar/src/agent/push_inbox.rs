@@ -74,6 +74,11 @@ impl PushInbox {
         Ok(Some(self.effect_of(push.at)))
     }
 
+    /// Drops a push of a session that is over. Parts of one state count once.
+    pub(super) fn drop_late(&mut self, push: &Push) {
+        self.dropped += u64::from(!push.more);
+    }
+
     /// The last point handed on.
     #[cfg(test)]
     pub(super) fn applied(&self) -> MetadataPoint {

@@ -21,11 +21,11 @@ use crate::wire::session::{
 ///
 /// # Errors
 ///
-/// [`WireError`]: the voter says what no session says, or cannot be told anything any more.
+/// [`WireError`]: the voter says what no session says, or cannot be told anything any more. `pushes` is closed then.
 pub(super) async fn run(
     state: &NodeState,
     engine: &Engine,
-    mut pushes: mpsc::Receiver<Push>,
+    pushes: &mut mpsc::Receiver<Push>,
     outbox: mpsc::Sender<FromNode>,
     mut is_over: watch::Receiver<bool>,
 ) -> Result<(), WireError> {
@@ -36,7 +36,7 @@ pub(super) async fn run(
             push = pushes.recv() => push,
         };
         let Some(push) = push else { return Ok(()) };
-        take(state, engine, push, &outbox, &is_over).await?;
+        take(state, engine, push, &outbox, &is_over).await.inspect_err(|_| pushes.close())?;
     }
 }
 
