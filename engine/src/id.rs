@@ -217,6 +217,10 @@ impl fmt::Display for JournalId {
     }
 }
 
+/// The random name of the time from one start of a machine to its next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BootId(pub u128);
+
 /// The number of a partition in its stream, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionIndex(pub u32);

@@ -20,7 +20,7 @@ use palisade_engine::format::{
     encode_copy_list, encode_ledger, place_checkpoint,
 };
 use palisade_engine::id::{
-    BLOCK_BYTES, Epoch, JournalId, NodeId, Offset, PartitionId, PartitionIndex, Position,
+    BLOCK_BYTES, BootId, Epoch, JournalId, NodeId, Offset, PartitionId, PartitionIndex, Position,
     SegmentId, StorageId, StreamId, StreamName,
 };
 use palisade_engine::io::clock::WallTime;
@@ -215,19 +215,24 @@ fn checkpoint(sequence: u64) -> Checkpoint {
             is_halted: true,
         },
         committed_generation: 0,
+        boot: Some(BootId(0xb007 << 100 | 7)),
         journal: Some(JournalMark { journal: JOURNAL, from: FrameSequence(17) }),
     }
 }
 
-/// What versions 1 and 2 had no fields for.
+/// What earlier versions had no fields for.
 fn checkpoint_v1(sequence: u64) -> Checkpoint {
     Checkpoint { journal: None, ..checkpoint_v2(sequence) }
 }
 
 fn checkpoint_v2(sequence: u64) -> Checkpoint {
-    let checkpoint = checkpoint(sequence);
+    let checkpoint = checkpoint_v3(sequence);
     let committed_generation = checkpoint.loss_generation;
     Checkpoint { doubt: Doubt::default(), committed_generation, ..checkpoint }
+}
+
+fn checkpoint_v3(sequence: u64) -> Checkpoint {
+    Checkpoint { boot: None, ..checkpoint(sequence) }
 }
 
 fn copies() -> CopyList {
@@ -302,7 +307,7 @@ fn files() -> Vec<(&'static str, Vec<u8>)> {
         ("group.v1.bin", group()),
         ("segment_header.v1.bin", segment_header_block()),
         ("footer.v1.bin", footer().encode()),
-        ("checkpoint.v3.bin", checkpoint(7).encode()),
+        ("checkpoint.v4.bin", checkpoint(7).encode()),
         ("ledger.v1.bin", encode_ledger(&[promise()])),
         ("copy_list.v1.bin", encode_copy_list(&copies())),
         ("identity.v1.bin", identity().encode()),
@@ -358,7 +363,8 @@ fn golden_segment_decodes() {
 fn golden_checkpoint_and_identity_decode() {
     assert_eq!(Checkpoint::decode(&golden("checkpoint.v1.bin")).unwrap(), checkpoint_v1(7));
     assert_eq!(Checkpoint::decode(&golden("checkpoint.v2.bin")).unwrap(), checkpoint_v2(7));
-    assert_eq!(Checkpoint::decode(&golden("checkpoint.v3.bin")).unwrap(), checkpoint(7));
+    assert_eq!(Checkpoint::decode(&golden("checkpoint.v3.bin")).unwrap(), checkpoint_v3(7));
+    assert_eq!(Checkpoint::decode(&golden("checkpoint.v4.bin")).unwrap(), checkpoint(7));
     assert_eq!(Identity::decode(&golden("identity.v1.bin")).unwrap(), identity());
     assert_eq!(decode_ledger(&golden("ledger.v1.bin")).unwrap(), [promise()]);
     assert_eq!(decode_copy_list(&golden("copy_list.v1.bin")).unwrap(), copies());
@@ -368,8 +374,8 @@ fn golden_checkpoint_and_identity_decode() {
     };
     let slot_bytes = file.len() / 2;
     assert_eq!(
-        file[slot_bytes..][..golden("checkpoint.v3.bin").len()],
-        golden("checkpoint.v3.bin")
+        file[slot_bytes..][..golden("checkpoint.v4.bin").len()],
+        golden("checkpoint.v4.bin")
     );
     // The other slot has the same under the next sequence.
     assert_eq!(believe_slots(&file).unwrap().checkpoint, checkpoint(8));

@@ -10,11 +10,11 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::PATIENCE;
 
-fn scratch() -> tempfile::TempDir {
+pub(crate) fn scratch() -> tempfile::TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
-fn palisade(arguments: &[&str], input: &[u8]) -> Output {
+pub(crate) fn palisade(arguments: &[&str], input: &[u8]) -> Output {
     let mut child = Command::new(env!("CARGO_BIN_EXE_palisade"))
         .args(arguments)
         .stdin(Stdio::piped())
@@ -421,7 +421,7 @@ fn largest_segment(directory: &Path) -> PathBuf {
 }
 
 /// All segments below a directory that may be in use.
-fn segments(directory: &Path) -> Vec<PathBuf> {
+pub(crate) fn segments(directory: &Path) -> Vec<PathBuf> {
     let mut waiting = vec![directory.to_owned()];
     let mut segments = Vec::new();
     while let Some(directory) = waiting.pop() {

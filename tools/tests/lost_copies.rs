@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use palisade_engine::id::BLOCK_BYTES;
 use serde_json::{Value, json};
 
 use crate::harness::history::{Load, append_one, log_of};
 use crate::harness::partitions::{
     NODES, VOTERS, assert_explained, change, create, owned, owner, partition,
 };
-use crate::harness::{Cluster, Finished};
+use crate::harness::{Cluster, Finished, writes_directly_or_skips};
 
 /// Why owners change where nodes are killed and started again.
 const REASONS: [&str; 6] =
@@ -95,9 +96,29 @@ fn a_record_that_no_live_copy_can_read_is_not_cut() {
 #[test]
 fn a_copy_that_lost_its_end_answers_unknown_and_nobody_is_elected() {
     let mut last = LastCopy::new();
+    last.cluster.terminate(last.holder);
+    nobody_is_elected_after(last, Vec::truncate);
+}
+
+// L25: the same where nothing behind the damage says that it had been durable, as if a power cut had torn it.
+#[test]
+fn a_killed_copy_whose_last_write_is_damaged_answers_unknown() {
+    if !writes_directly_or_skips("a damaged last write") {
+        return;
+    }
+    let mut last = LastCopy::new();
+    last.cluster.kill(last.holder);
+    last.record = last.load.last_acknowledged();
+    // What followed the last acknowledged record had not landed.
+    nobody_is_elected_after(last, |bytes, at| {
+        bytes[at] ^= 0x10;
+        bytes[(at + 1).next_multiple_of(BLOCK_BYTES)..].fill(0);
+    });
+}
+
+fn nobody_is_elected_after(mut last: LastCopy, harm: fn(&mut Vec<u8>, usize)) {
     let LastCopy { cluster, load, holder, behind, record: (offset, record), .. } = &mut last;
-    cluster.terminate(holder);
-    let files = damage(&cluster.directory(holder), record, Vec::truncate);
+    let files = damage(&cluster.directory(holder), record, harm);
     assert!(files > 0, "the record is somewhere on the disk of {holder}");
 
     cluster.start(holder);

@@ -13,6 +13,7 @@ mod embedded;
 mod failures;
 mod full_disk;
 mod harness;
+mod late_writes;
 mod log_commands;
 mod lost_copies;
 mod lost_majority;

@@ -4,7 +4,7 @@
 //!
 //! | bytes | field |
 //! |---|---|
-//! | 24 | wrapped header, magic `PCKP`, version 3 |
+//! | 24 | wrapped header, magic `PCKP`, version 4 |
 //! | 8 | sequence of this checkpoint |
 //! | 16 + 4 | partition: stream id, index |
 //! | 4 + n | stream name |
@@ -24,8 +24,9 @@
 //! | 1 + 12 | lost end: 0 none or 1 and the end that had been durable, all ones if unknown, term promised when it was found |
 //! | 1 | halted: 1 after it was asked to give up what is committed |
 //! | 8 | loss generation in which `committed` was learned |
+//! | 1 + 16 | boot: 0 none or 1 and the boot id of the machine, where only a power cut tears its writes |
 //!
-//! Version 1 has no journal field, versions 1 and 2 nothing behind it; both are still read.
+//! Version 1 has no journal field, versions 1 and 2 nothing behind it, version 3 no boot; all are still read.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -37,13 +38,13 @@ use super::envelope::Envelope;
 use super::error::{FormatError, Structure};
 use super::group::Chain;
 use super::journal::JournalMark;
-use crate::id::{Epoch, Offset, PartitionId, Position, SegmentId, StreamName};
+use crate::id::{BootId, Epoch, Offset, PartitionId, Position, SegmentId, StreamName};
 use crate::io::clock::WallTime;
 
 /// The longest encoded checkpoint.
 pub const CHECKPOINT_BYTES_MAX: usize = 64 << 20;
 
-pub(super) const ENVELOPE: Envelope = Envelope::of_payload(Structure::Checkpoint, *b"PCKP", 3);
+pub(super) const ENVELOPE: Envelope = Envelope::of_payload(Structure::Checkpoint, *b"PCKP", 4);
 
 /// Where an epoch starts in a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -223,6 +224,8 @@ pub struct Checkpoint {
     pub doubt: Doubt,
     /// The loss generation in which `committed` was learned.
     pub committed_generation: u64,
+    /// In which [boot](crate::io::disk::Disk::boot) the log is written behind this checkpoint.
+    pub boot: Option<BootId>,
 }
 
 impl Checkpoint {
@@ -255,6 +258,7 @@ impl Checkpoint {
         let (mut fields, version) = match ENVELOPE.unwrap(bytes) {
             Err(FormatError::Field { field: "version", value: 1, .. }) => older(1)?,
             Err(FormatError::Field { field: "version", value: 2, .. }) => older(2)?,
+            Err(FormatError::Field { field: "version", value: 3, .. }) => older(3)?,
             fields => (fields?, ENVELOPE.version),
         };
         let checkpoint = decode_checkpoint(&mut fields, version)?;

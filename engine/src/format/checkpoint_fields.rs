@@ -13,7 +13,7 @@ use super::fields::{FieldReader, FieldVec};
 use super::group::Chain;
 use super::journal::{FrameSequence, JournalMark};
 use crate::id::{
-    Epoch, JournalId, Offset, PartitionId, PartitionIndex, Position, SegmentId, StreamId,
+    BootId, Epoch, JournalId, Offset, PartitionId, PartitionIndex, Position, SegmentId, StreamId,
     StreamName,
 };
 use crate::io::clock::WallTime;
@@ -67,6 +67,10 @@ pub(super) fn encode_checkpoint(checkpoint: &Checkpoint) -> Vec<u8> {
     }
     fields.u8(u8::from(is_halted));
     fields.u64(checkpoint.committed_generation);
+    fields.u8(u8::from(checkpoint.boot.is_some()));
+    if let Some(boot) = checkpoint.boot {
+        fields.u128(boot.0);
+    }
     fields.bytes
 }
 
@@ -110,6 +114,8 @@ pub(super) fn decode_checkpoint(
         1 | 2 => (Doubt::default(), loss_generation),
         _ => (decode_doubt(fields)?, fields.u64()?),
     };
+    let has_boot = version > 3 && decode_flag(fields, "boot")?;
+    let boot = has_boot.then(|| fields.u128().map(BootId)).transpose()?;
     Ok(Checkpoint {
         sequence,
         partition,
@@ -131,6 +137,7 @@ pub(super) fn decode_checkpoint(
         journal,
         doubt,
         committed_generation,
+        boot,
     })
 }
 

@@ -70,6 +70,7 @@ pub(in crate::format) fn checkpoint(sequence: u64) -> Checkpoint {
         journal: Some(JournalMark { journal: JournalId(0x77), from: FrameSequence(12) }),
         doubt: Doubt { lost_end: Some(LostEnd { end: None, term: 6 }), is_halted: true },
         committed_generation: 2,
+        boot: Some(BootId(0xb007)),
     }
 }
 

@@ -77,6 +77,15 @@ impl Envelope {
         Ok((FieldReader::at(header, ENVELOPE_BYTES, what), stored))
     }
 
+    /// Tells whether a header of a group or a frame was written at the head of `bytes`, whatever has become of it: the random id
+    /// of its file is intact, or half of that and its magic or position. Each field comes with where it lies.
+    ///
+    /// Magic and position alone will not do: a producer can put those into records, which lie here from the file's last use.
+    pub(super) fn is_remnant(self, bytes: &[u8], id: (usize, u64), position: (usize, u64)) -> bool {
+        let is_placed = bytes.starts_with(&self.magic) || intact_bytes(bytes, position) == 8;
+        intact_bytes(bytes, id) >= if is_placed { 4 } else { 8 }
+    }
+
     pub(super) fn field(self, field: &'static str, value: u64) -> FormatError {
         FormatError::Field { what: self.what, field, value }
     }
@@ -150,4 +159,10 @@ fn header_crc(header: &[u8]) -> u32 {
     crc.update(&header[..CRC_AT]);
     crc.update(&header[ENVELOPE_BYTES..]);
     crc.finalize()
+}
+
+/// How many bytes of the field that lies `at` are those of `value`.
+fn intact_bytes(bytes: &[u8], (at, value): (usize, u64)) -> usize {
+    let pairs = bytes.iter().skip(at).zip(value.to_le_bytes());
+    pairs.filter(|(found, expected)| *found == expected).count()
 }

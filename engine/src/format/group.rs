@@ -41,6 +41,11 @@ const ENVELOPE: Envelope =
 const _: () = assert!(ENVELOPE.header_bytes as usize == GROUP_HEADER_BYTES);
 const _: () = assert!(GROUP_BYTES_MAX >= BATCH_BYTES_MAX + GROUP_HEADER_BYTES);
 
+/// Where three fields lie in the header.
+const SEGMENT_AT: usize = 16;
+const POSITION_AT: usize = 24;
+const CHAIN_AT: usize = 80;
+
 /// The running hash that ties each group to all before it in the partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Chain(pub u64);
@@ -159,6 +164,19 @@ impl GroupHeader {
         };
         header.check_limits()?;
         Ok((header, crc))
+    }
+
+    /// Tells whether a group of `segment` was written at `position` whose header does not decode any more.
+    #[must_use]
+    pub fn is_remnant(bytes: &[u8], segment: SegmentId, position: Position) -> bool {
+        ENVELOPE.is_remnant(bytes, (SEGMENT_AT, segment.0), (POSITION_AT, position.0))
+            && GroupHeader::decode(bytes).is_err()
+    }
+
+    /// Tells whether `bytes` begin with what was the header of the group behind `chain`, by that field alone.
+    #[must_use]
+    pub fn carries(bytes: &[u8], chain: Chain) -> bool {
+        bytes.get(CHAIN_AT..).is_some_and(|field| field.starts_with(&chain.0.to_le_bytes()))
     }
 
     /// The length with the padding: the next group's position is that much further on.

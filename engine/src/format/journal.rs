@@ -186,17 +186,10 @@ impl FrameHeader {
         Ok(FrameHeader::decode_with_crc(bytes)?.0)
     }
 
-    /// Tells whether a frame of `journal` was written at `position`, for a header that does not decode: two of the
-    /// three fields that say so are intact.
+    /// Tells whether a frame of `journal` was written at `position`, for a header that does not decode.
     #[must_use]
     pub fn is_remnant(bytes: &[u8], journal: JournalId, position: Position) -> bool {
-        let holds = |at: usize, value: &[u8]| bytes.get(at..).is_some_and(|b| b.starts_with(value));
-        let fields = [
-            holds(0, &FRAME.magic),
-            holds(JOURNAL_AT, &journal.0.to_le_bytes()),
-            holds(POSITION_AT, &position.0.to_le_bytes()),
-        ];
-        fields.iter().filter(|holds| **holds).count() >= 2
+        FRAME.is_remnant(bytes, (JOURNAL_AT, journal.0), (POSITION_AT, position.0))
     }
 
     /// Decodes the table of a whole frame.
@@ -337,10 +330,13 @@ mod tests {
         let (journal, position) = (header().journal, header().position);
         for at in 0..FRAME_HEADER_BYTES {
             let mut damaged = frame();
-            damaged[at] ^= 0x10;
+            damaged[at..][..4].iter_mut().for_each(|byte| *byte ^= 0x10);
             assert!(FrameHeader::is_remnant(&damaged, journal, position), "byte {at}");
         }
-        assert!(!FrameHeader::is_remnant(&frame(), JournalId(1), Position(4096)));
+        let mut burst = frame();
+        burst[23..40].fill(0xee);
+        assert!(FrameHeader::is_remnant(&burst, journal, position));
+        assert!(!FrameHeader::is_remnant(&frame(), JournalId(1), position), "all a producer knows");
         assert!(!FrameHeader::is_remnant(&[0; 64], journal, position));
     }
 

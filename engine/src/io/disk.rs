@@ -9,7 +9,7 @@ use rustix::io::Errno;
 
 use super::arena::{Arena, Extent, SharedExtent};
 use super::failed_syncs::FailedSyncs;
-use crate::id::Position;
+use crate::id::{BootId, Position};
 
 /// How far a write has to come before it resolves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +75,17 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
 
     /// The syncs that have failed in this process, this disk's and those of its other threads.
     fn failed_syncs(&self) -> &FailedSyncs;
+
+    /// The machine's present boot, if within one a write that does not fail lands whole or not at all, however its process
+    /// ends. `None` where files go through the page cache: a kill ends such a write between two pages.
+    fn boot(&self) -> Option<BootId>;
+
+    /// Waits until no write to a file is half way: those of a killed process may still be landing (ADR-0027).
+    ///
+    /// # Errors
+    ///
+    /// [`DiskError`]: one may be.
+    fn wait_for_writes(&self, path: &Path) -> impl Future<Output = Result<(), DiskError>>;
 
     /// Opens a file. The path is absolute, or relative to the process's directory.
     ///

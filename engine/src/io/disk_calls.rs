@@ -81,6 +81,10 @@ impl DiskCalls {
         self.run(DiskOperation::CreateDirectory, path, None, create_directory).await
     }
 
+    pub(super) async fn wait_for_writes(&self, path: &Path) -> Result<(), DiskError> {
+        self.run(DiskOperation::Open, path, None, wait_for_writes).await
+    }
+
     pub(super) async fn read_file(&self, path: &Path) -> Result<Vec<u8>, DiskError> {
         self.run(DiskOperation::Read, path, None, read_file).await
     }
@@ -144,6 +148,8 @@ pub(super) struct OpenedFile {
     descriptor: Descriptor,
     /// Whether it goes around the page cache.
     pub(super) is_direct: bool,
+    /// Whether it is open for writes that really do: tmpfs, and ext4 with data journalling, take the flag and copy all the same.
+    pub(super) writes_to_device: bool,
     /// The device whose cache takes what is written to the file's blocks where they lie, so that a sync of any such file does for all;
     /// `None` where that is not known to be so.
     cache: Option<u64>,
@@ -204,28 +210,39 @@ pub(super) fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<Open
     let descriptor = open_regular(path, access)?.into();
     // Not at open: where O_DIRECT is refused, open(2) may have created the file before it says so.
     let is_direct = direct && set_direct(&descriptor)?;
+    let writes_direct = is_direct && mode != OpenMode::Read;
+    let device = writes_direct.then(|| direct_device(&descriptor)).flatten();
     // `None` where that is unknown, or does not matter.
-    let is_prewritten = match is_direct && mode != OpenMode::Read {
+    let is_prewritten = match writes_direct {
         true => is_written(&descriptor, length_of(&descriptor)?).ok(),
         false => None,
     };
-    let cache = is_prewritten.and_then(|_| cache_in_place(&descriptor));
+    let cache = device.filter(|_| is_prewritten.is_some() && writes_in_place(&descriptor));
     let has_unwritten = AtomicBool::new(is_prewritten == Some(false));
     let descriptor = Descriptor { open: Some(descriptor) };
-    Ok(OpenedFile { path: path.to_path_buf(), descriptor, is_direct, cache, has_unwritten })
+    Ok(OpenedFile {
+        path: path.to_path_buf(),
+        descriptor,
+        is_direct,
+        writes_to_device: device.is_some(),
+        cache,
+        has_unwritten,
+    })
 }
 
 /// Source: statfs(2).
 const EXT4: i64 = 0xef53;
 
-/// The device whose cache a direct write to blocks that exist goes to and nowhere else, and which a sync of any file there empties:
-/// so does ext4, if the file takes direct writes at all. Other file systems may put the bytes elsewhere and have to note that for each file.
+/// Whether a direct write to blocks that exist goes to the device's cache and nowhere else, which a sync of any file there empties:
+/// so does ext4. Other file systems may put the bytes elsewhere and have to note that for each file.
 ///
 /// Source: ext4_sync_file and ext4_dio_alignment in linux/fs/ext4; xfs has reflinks, btrfs writes no block twice.
-fn cache_in_place(descriptor: &OwnedFd) -> Option<u64> {
-    if rustix::fs::fstatfs(descriptor).ok()?.f_type != EXT4 {
-        return None;
-    }
+fn writes_in_place(descriptor: &OwnedFd) -> bool {
+    rustix::fs::fstatfs(descriptor).is_ok_and(|system| system.f_type == EXT4)
+}
+
+/// The device of a file that is known to take direct writes, which Linux tells from 6.1 on. Source: statx(2).
+fn direct_device(descriptor: &OwnedFd) -> Option<u64> {
     let asked = StatxFlags::DIOALIGN;
     let file = rustix::fs::statx(descriptor, c"", AtFlags::EMPTY_PATH, asked).ok()?;
     let takes_direct =
@@ -330,6 +347,19 @@ pub(super) fn allocate(file: &OpenedFile, length_bytes: u64) -> io::Result<bool>
     // One that failed may have taken some.
     file.has_unwritten.store(true, Ordering::Relaxed);
     Ok(allocated.map(|()| true)?)
+}
+
+/// Asks for a byte that the file has. That changes nothing, and begins by waiting for all direct writes, which a sync does not.
+///
+/// Source: inode_dio_wait in ext4_fallocate and xfs_file_fallocate.
+fn wait_for_writes(path: &Path) -> io::Result<()> {
+    let file = open_regular(path, OFlags::RDWR)?;
+    let call = || rustix::fs::fallocate(&file, FallocateFlags::KEEP_SIZE, 0, 1);
+    match rustix::io::retry_on_intr(call) {
+        // A full XFS refuses after it has waited.
+        Err(refused) if is_unsupported(refused) || refused == Errno::NOSPC => Ok(()),
+        waited => Ok(waited?),
+    }
 }
 
 pub(super) fn set_length(file: &OpenedFile, length_bytes: u64) -> io::Result<()> {

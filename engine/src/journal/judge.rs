@@ -3,11 +3,11 @@
 //! A frame that was not whole on the medium is corruption if a later header says that it had been durable. Otherwise
 //! it was being written when the run ended: nobody was told of it, nor of any frame behind it. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::fault::JournalFaultKind;
-use super::walk::{Part, WalkedJournal};
+use super::walk::{FoundFrame, Part, WalkedJournal};
 use crate::format::{FIRST_FRAME_POSITION, FrameSequence};
 use crate::id::{BLOCK_BYTES, PartitionId, Position};
 
@@ -27,6 +27,26 @@ pub(super) struct JudgedJournal {
     /// In order.
     pub(super) lost: Vec<LostFrame>,
     pub(super) faults: Vec<(Range<Position>, JournalFaultKind)>,
+    pub(super) broken_end: Option<BrokenEnd>,
+}
+
+/// The frame behind the last that counts has reached the medium and is not whole.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct BrokenEnd {
+    /// Whose batches are dropped with it and the frames behind it; `None` if that cannot be read.
+    partitions: Option<BTreeSet<PartitionId>>,
+}
+
+impl BrokenEnd {
+    fn of(dropped: impl Iterator<Item = FoundFrame>) -> BrokenEnd {
+        let parts: Option<Vec<_>> = dropped.map(|frame| frame.parts).collect();
+        let whose = |parts: Vec<_>| parts.into_iter().flatten().map(|(id, _)| id).collect();
+        BrokenEnd { partitions: parts.map(whose) }
+    }
+
+    pub(super) fn may_concern(&self, partition: PartitionId) -> bool {
+        self.partitions.as_ref().is_none_or(|named| named.contains(&partition))
+    }
 }
 
 /// Takes the frames from the tail to the first that is neither whole nor known to have been durable.
@@ -54,7 +74,9 @@ pub(super) fn judge(walked: WalkedJournal) -> JudgedJournal {
         };
         next_position = frame.positions.end;
         if !frame.is_whole && !is_durable {
-            judged.faults.push((frame.positions, JournalFaultKind::Torn));
+            judged.faults.push((frame.positions.clone(), JournalFaultKind::Torn));
+            let behind = frames.split_off(&sequence).into_values();
+            judged.broken_end = Some(BrokenEnd::of(behind.chain([frame])));
             break;
         }
         match frame.parts {
@@ -75,6 +97,8 @@ pub(super) fn judge(walked: WalkedJournal) -> JudgedJournal {
         if !judged.lost.iter().any(|lost| lost.positions.contains(&position)) {
             let block = position..position.plus(BLOCK_BYTES as u64);
             judged.faults.push((block, JournalFaultKind::Torn));
+            // Without its number nobody can tell that it is not the newest.
+            judged.broken_end = Some(BrokenEnd { partitions: None });
         }
     }
     if let Some(missing) = missing {
@@ -94,7 +118,7 @@ impl JudgedJournal {
 
 #[cfg(test)]
 mod tests {
-    use super::super::walk::{FoundFrame, PartContent};
+    use super::super::walk::PartContent;
     use super::*;
     use crate::id::{Offset, PartitionIndex, StreamId};
 
@@ -152,6 +176,22 @@ mod tests {
         assert_eq!(judged(walked(&[3, 5], &[4], 3, 5)), (vec![3, 5], vec![4], damage));
         let torn = vec![JournalFaultKind::Torn];
         assert_eq!(judged(walked(&[3, 5], &[4], 3, 4)), (vec![3], vec![], torn));
+    }
+
+    #[test]
+    fn broken_end_concerns_those_in_its_frame_and_behind_it() {
+        let other = PartitionId { index: PartitionIndex(1), ..PARTITION };
+        let concerned = |walked| {
+            judge(walked).broken_end.map(|end| [PARTITION, other].map(|id| end.may_concern(id)))
+        };
+        let mut with_table = walked(&[3, 5], &[4], 3, 4);
+        with_table.frames.get_mut(&FrameSequence(4)).unwrap().parts = Some(Vec::new());
+        let headless = WalkedJournal { headless: vec![position(4)], ..walked(&[3], &[], 3, 3) };
+
+        assert_eq!(concerned(walked(&[3, 5], &[], 3, 4)), None, "one that never landed");
+        assert_eq!(concerned(with_table), Some([true, false]));
+        assert_eq!(concerned(walked(&[3], &[4], 3, 4)), Some([true, true]));
+        assert_eq!(concerned(headless), Some([true, true]));
     }
 
     #[test]

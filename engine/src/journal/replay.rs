@@ -121,6 +121,17 @@ impl Replay {
         behind
     }
 
+    /// Tells whether it ends in a frame that is not whole.
+    pub(crate) fn is_end_broken(&self) -> bool {
+        self.judged.as_ref().is_some_and(|judged| judged.broken_end.is_some())
+    }
+
+    /// Tells whether it ends in a frame that is not whole, with which something of a partition may be dropped.
+    pub(crate) fn has_broken_end(&self, partition: PartitionId) -> bool {
+        let end = self.judged.as_ref().and_then(|judged| judged.broken_end.as_ref());
+        end.is_some_and(|end| end.may_concern(partition))
+    }
+
     /// Tells whether it may hold something of a partition.
     pub(crate) fn may_hold(&self, partition: &PartitionId) -> bool {
         let holds = |judged: &JudgedJournal| {

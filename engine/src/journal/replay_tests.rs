@@ -48,7 +48,7 @@ fn behind_gap(
     let judged = JudgedJournal {
         parts: [(PARTITION, parts)].into(),
         lost: lost.iter().map(lost_frame).collect(),
-        faults: Vec::new(),
+        ..JudgedJournal::default()
     };
     let (journal, path) = (JournalId(7), "/d".into());
     let replay = Replay { journal, path, judged: Some(judged), was_made: true };

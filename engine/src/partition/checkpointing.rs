@@ -126,6 +126,7 @@ impl<D: Disk> PartitionLog<D> {
             journal: (!clean).then(|| self.journal_mark(state)),
             doubt,
             committed_generation: state.committed_generation,
+            boot: self.context.disk.boot().filter(|_| !clean),
         };
         if let Some(replacement) = intent.replacement {
             replacement.apply(&mut checkpoint.closed, &mut checkpoint.quarantined);

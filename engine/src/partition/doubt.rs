@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::checkpointing::Intent;
 use super::log::{LogState, PartitionLog, Phase};
 use crate::format::{Doubt, LostEnd};
-use crate::id::{Epoch, Offset};
+use crate::id::Offset;
 use crate::io::disk::Disk;
 use crate::replica::LogPoint;
 
@@ -17,16 +17,6 @@ pub(super) fn lost_again(known: Option<LostEnd>, end: Option<Offset>, term: u32)
         Some(known) => LostEnd { end: known.end.zip(end).map(|(one, other)| one.max(other)), term },
         None => LostEnd { end, term },
     }
-}
-
-/// Tells whether a copy that holds the log of `epoch`'s owner up to `matched`, synced, has everything again that it ever
-/// reported.
-///
-/// It has what was committed before the epoch once it has the marker: the owner began without this copy's word. What it
-/// had reported in a lower term lies in front of that. In the same term it may have reported more to this very owner.
-pub(super) fn is_healed(lost: LostEnd, epoch: Epoch, matched: LogPoint) -> bool {
-    let has_all = epoch.term() > lost.term || lost.end.is_some_and(|end| matched.end >= end);
-    matched.epoch == epoch && has_all
 }
 
 impl<D: Disk> LogState<D> {
@@ -65,10 +55,10 @@ impl<D: Disk> LogState<D> {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Believes the log again once it has everything it ever reported; on disk first.
-    pub(super) fn heal(self: &Rc<Self>, state: &LogState<D>, epoch: Epoch, matched: LogPoint) {
-        let is_healed = state.doubt.lost_end.is_some_and(|lost| is_healed(lost, epoch, matched));
-        if !is_healed || self.is_healing.replace(true) {
+    /// Believes the log again, on disk first. For a copy that has synced the marker of an epoch, and all that its owner had
+    /// committed when it learned of the loss: nothing else was ever acknowledged on this copy's word.
+    pub(super) fn heal(self: &Rc<Self>, state: &LogState<D>) {
+        if state.doubt.lost_end.is_none() || self.is_healing.replace(true) {
             return;
         }
         let log = self.clone();
@@ -96,30 +86,6 @@ impl<D: Disk> PartitionLog<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::NodeId;
-
-    fn epoch(term: u32) -> Epoch {
-        Epoch::named(term, NodeId::STANDALONE)
-    }
-
-    fn at(term: u32, end: u64) -> LogPoint {
-        LogPoint::new(epoch(term), Offset(end))
-    }
-
-    #[test]
-    fn copy_is_believed_again_once_it_has_all_it_reported() {
-        let lost = LostEnd { end: Some(Offset(100)), term: 5 };
-        let unknown = LostEnd { end: None, ..lost };
-
-        // In the term it had reported in: all of it must be there.
-        assert!(!is_healed(lost, epoch(5), at(5, 99)));
-        assert!(is_healed(lost, epoch(5), at(5, 100)));
-        assert!(!is_healed(unknown, epoch(5), at(5, 1_000)));
-        // In a later one its marker is enough, and nothing in front of it.
-        assert!(!is_healed(lost, epoch(6), at(5, 100)));
-        assert!(is_healed(lost, epoch(6), at(6, 80)));
-        assert!(is_healed(unknown, epoch(6), at(6, 80)));
-    }
 
     #[test]
     fn second_loss_forgets_nothing_of_the_first() {

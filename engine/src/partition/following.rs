@@ -35,6 +35,8 @@ pub(super) struct Following {
     /// What the owner says is committed, and where its log begins.
     committed: LogPoint,
     log_start: Offset,
+    /// What was committed when the owner first spoke to this run: the most that reports of an earlier run can have counted for.
+    owed: LogPoint,
     /// The last message taken.
     number: u64,
     reported: LogPoint,
@@ -72,13 +74,14 @@ enum Step {
 }
 
 impl Following {
-    fn new(epoch: Epoch, outbox: Arc<Outbox>) -> Following {
+    fn new(epoch: Epoch, owed: LogPoint, outbox: Arc<Outbox>) -> Following {
         Following {
             epoch,
             outbox,
             matched: LogPoint::START,
             committed: LogPoint::START,
             log_start: Offset::ZERO,
+            owed,
             number: 0,
             reported: LogPoint::START,
             must_report: false,
@@ -136,7 +139,8 @@ impl<D: Disk> PartitionLog<D> {
             let mut state = self.state.borrow_mut();
             let is_new = state.following.as_ref().is_none_or(|known| known.epoch != epoch);
             if is_new {
-                state.following = Some(Box::new(Following::new(epoch, outbox.clone())));
+                state.following =
+                    Some(Box::new(Following::new(epoch, append.committed, outbox.clone())));
             }
             let following = state.following.as_mut().expect("it was just made");
             // At once: what the owner has dropped may be the room that the entries wait for.
@@ -314,10 +318,12 @@ impl<D: Disk> PartitionLog<D> {
             let report = Body::Report { number: following.number, durable: matched };
             following.outbox.send(self.message(following.epoch, report));
         }
-        let (epoch, log_start) = (following.epoch, following.log_start);
+        let (epoch, owed, log_start) = (following.epoch, following.owed, following.log_start);
         if matched.epoch == epoch {
             state.confirm_committed();
-            self.heal(state, epoch, matched);
+            if matched >= owed {
+                self.heal(state);
+            }
         }
         state.watermarks.commit(committed.end);
         state.committed_epoch = state.committed_epoch.max(committed.epoch);
@@ -503,7 +509,7 @@ mod tests {
             let append = Append { number, entries, committed, log_start, asks: true };
             Untaken::new(append, outbox.clone())
         };
-        let mut following = Following::new(Epoch::NONE, old.clone());
+        let mut following = Following::new(Epoch::NONE, LogPoint::START, old.clone());
 
         following.note_taken(message(3, &old));
         following.note_taken(message(5, &new));

@@ -74,7 +74,7 @@ impl<D: Disk> PartitionLog<D> {
         let epoch = grant.epoch;
         {
             let state = self.state.borrow();
-            self.heal(&state, epoch, state.durable_point());
+            self.heal(&state);
         }
         Ok(GrantOutcome { epoch, start, repeated: false, ready: true })
     }

@@ -178,7 +178,11 @@ impl<D: Disk> PartitionLog<D> {
             let Some(copy) = leading.progress.copy_of(node, storage) else { return };
             let member = copy.member;
             match body {
-                Body::Begun { last, .. } if copy.stage == Stage::Beginning => {
+                Body::Begun { last, has_lost_end, .. } if copy.stage == Stage::Beginning => {
+                    if has_lost_end {
+                        // So it answers for nothing beyond what is committed now, which it is told next.
+                        copy.matched = LogPoint::START;
+                    }
                     copy.stage = Stage::Following;
                     let from = state.points().floor(last);
                     state.restart_copy(member, from);
@@ -240,14 +244,16 @@ impl<D: Disk> PartitionLog<D> {
         let durable = state.durable_point();
         let Some(leading) = &mut state.leading else { return };
         let Some(point) = leading.progress.committed(durable) else { return };
-        let point = point.min(durable);
+        let (epoch, point) = (leading.epoch, point.min(durable));
         if point <= state.committed_point() && state.is_leading_ready() {
             return;
         }
         state.watermarks.commit(point.end);
         state.committed_epoch = state.committed_epoch.max(point.epoch);
         state.confirm_committed();
-        self.heal(state, point.epoch, durable);
+        if point.epoch == epoch {
+            self.heal(state);
+        }
         let leading = state.leading.as_mut().expect("just seen");
         if !std::mem::replace(&mut leading.is_ready, true) {
             if leading.progress.refused_by().is_some() {

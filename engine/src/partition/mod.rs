@@ -87,6 +87,7 @@ mod syncing;
 mod tail_cache;
 mod taking_over;
 mod untaken;
+mod walking;
 mod warming;
 pub mod watermarks;
 pub mod way;

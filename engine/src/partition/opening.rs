@@ -373,5 +373,6 @@ fn first_checkpoint(spec: &PartitionSpec, sequence: u64) -> Checkpoint {
         journal: None,
         doubt: Doubt::default(),
         committed_generation: 0,
+        boot: None,
     }
 }

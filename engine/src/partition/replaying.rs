@@ -74,7 +74,7 @@ impl<D: Disk> LogContext<D> {
             return Ok(replay.clone());
         }
         let read = loop {
-            match replay(&self.disk, self.runtime.as_ref(), &self.directory, journal).await {
+            match self.read_journal(journal).await {
                 Err(ReplayError::Disk(error))
                     if error.is_out_of_files() && self.wait_for_descriptors(&error).await => {}
                 read => break Rc::new(read?),
@@ -82,6 +82,18 @@ impl<D: Disk> LogContext<D> {
         };
         held.insert(journal, read.clone());
         Ok(read)
+    }
+
+    /// Reads a journal, and once more if its last frame may only have been half way.
+    async fn read_journal(&self, journal: JournalId) -> Result<Replay, ReplayError> {
+        let read = || replay(&self.disk, self.runtime.as_ref(), &self.directory, journal);
+        let first = read().await?;
+        if !first.is_end_broken() {
+            return Ok(first);
+        }
+        self.disk.wait_for_writes(first.path()).await?;
+        drop(first);
+        read().await
     }
 
     /// Lets go of what the journals hold: every partition has been opened. Returns what is wrong with those that were read.

@@ -75,6 +75,9 @@ pub struct ScanReport {
     pub is_chain_known: bool,
     /// What lies behind it.
     pub tail: Tail,
+    /// Whether the group behind the valid end has reached the medium and is not whole. Else it was never written, whatever
+    /// lies further on.
+    pub has_broken_end: bool,
     /// What cannot be read in front of it, in order.
     pub corrupt: Vec<CorruptRange>,
     /// The groups walked.
@@ -148,6 +151,8 @@ pub async fn scan_segment<D: Disk>(
             break;
         }
         let bytes = window.at(point.position, BLOCK_BYTES).await?;
+        let has_landed = GroupHeader::carries(bytes, point.chain)
+            || GroupHeader::is_remnant(bytes, range.segment, point.position);
         if let Some(found) = walk.expect_group(bytes)? {
             let group = window.at(point.position, found.header.length_bytes as usize).await?;
             if walk.take(&found, group) {
@@ -164,6 +169,7 @@ pub async fn scan_segment<D: Disk>(
             behind = survey(&mut window, segment, &point, end, SurveyDepth::Whole).await?;
         }
         if !walk.judge(&behind, known, end) {
+            walk.report.has_broken_end = has_landed;
             break;
         }
     }
@@ -183,6 +189,7 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
             end: range.start,
             is_chain_known: range.is_chain_known,
             tail: Tail::Clean,
+            has_broken_end: false,
             corrupt: Vec::new(),
             groups: 0,
             in_flight: VecDeque::new(),

@@ -69,6 +69,8 @@ pub(super) async fn survey<D: Disk>(
                     break;
                 }
             }
+        } else if GroupHeader::is_remnant(block, segment, position) {
+            headed_end = headed_end.max(next_position);
         }
         position = next_position;
     }

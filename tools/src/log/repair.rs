@@ -51,6 +51,12 @@ fn print(out: &mut impl Write, report: &OpenReport) -> io::Result<()> {
         if *mended_headers > 0 {
             writeln!(out, "  {mended_headers} damaged segment headers written anew")?;
         }
+        if recovery.is_end_damaged {
+            writeln!(
+                out,
+                "  LOST: the last write is damaged, and not by a power cut: records from offset {log_end} on may be lost"
+            )?;
+        }
         for LostRecords { path, positions, start, end } in lost {
             let what = match end {
                 Some(end) => format!("offsets {start} to {end} are lost"),
@@ -103,7 +109,7 @@ fn partition_to_json(opened: &PartitionOpened) -> Value {
         json!({
             "walked_bytes": recovery.walked_bytes, "torn_bytes": recovery.torn_bytes,
             "journal_bytes": recovery.journal_bytes, "mended_headers": recovery.mended_headers,
-            "lost": lost.collect::<Vec<_>>(),
+            "lost": lost.collect::<Vec<_>>(), "end_damaged": recovery.is_end_damaged,
         })
     });
     json!({

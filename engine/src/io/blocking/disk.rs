@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use crate::id::Position;
+use crate::id::{BootId, Position};
 use crate::io::arena::{Arena, Extent, SharedExtent};
 use crate::io::disk::{
     DirectoryEntry, DirectoryLook, Disk, DiskError, DiskFile, DiskOperation, DiskSpace, OpenMode,
@@ -50,6 +50,14 @@ impl Disk for BlockingDisk {
 
     fn failed_syncs(&self) -> &FailedSyncs {
         self.calls.failed_syncs()
+    }
+
+    fn boot(&self) -> Option<BootId> {
+        None
+    }
+
+    async fn wait_for_writes(&self, path: &Path) -> Result<(), DiskError> {
+        self.calls.wait_for_writes(path).await
     }
 
     async fn open(&self, path: &Path, mode: OpenMode) -> Result<BlockingFile, DiskError> {

@@ -14,7 +14,7 @@ use rustix::io::Errno;
 
 use super::operation::submit;
 use super::registration;
-use crate::id::{BLOCK_BYTES, Position};
+use crate::id::{BLOCK_BYTES, BootId, Position};
 use crate::io::arena::{Arena, Extent, Region, SharedExtent};
 use crate::io::cores::spawn_helper;
 use crate::io::disk::{
@@ -54,6 +54,8 @@ struct Shared {
     calls: DiskCalls,
     caching: Caching,
     is_registered: Cell<bool>,
+    /// Forgotten with the first file that is written through the page cache.
+    boot: Cell<Option<BootId>>,
 }
 
 impl RingDisk {
@@ -66,7 +68,8 @@ impl RingDisk {
     ) -> RingDisk {
         let calls = DiskCalls::new(in_flight.clone(), failed_syncs, CALLS_MAX);
         let is_registered = Cell::new(false);
-        let shared = Shared { arena, in_flight, calls, caching, is_registered };
+        let boot = Cell::new(read_boot_id());
+        let shared = Shared { arena, in_flight, calls, caching, is_registered, boot };
         RingDisk { shared: Rc::new(shared) }
     }
 
@@ -95,6 +98,12 @@ impl RingDisk {
     pub(super) fn in_flight(&self) -> &InFlight {
         &self.shared.in_flight
     }
+}
+
+/// `None` without `/proc`. Source: random(4).
+fn read_boot_id() -> Option<BootId> {
+    let uuid = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    u128::from_str_radix(&uuid.trim().replace('-', ""), 16).ok().map(BootId)
 }
 
 /// One line a process, not one a shard.
@@ -129,10 +138,21 @@ impl Disk for RingDisk {
         self.shared.calls.failed_syncs()
     }
 
+    fn boot(&self) -> Option<BootId> {
+        self.shared.boot.get()
+    }
+
+    async fn wait_for_writes(&self, path: &Path) -> Result<(), DiskError> {
+        self.shared.calls.wait_for_writes(path).await
+    }
+
     async fn open(&self, path: &Path, mode: OpenMode) -> Result<RingFile, DiskError> {
         let direct = self.shared.caching == Caching::Around;
         let open = move |path: &Path| disk_calls::open(path, mode, direct);
         let file = self.shared.calls.run(DiskOperation::Open, path, None, open).await?;
+        if mode != OpenMode::Read && !file.writes_to_device {
+            self.shared.boot.set(None);
+        }
         if direct && !file.is_direct {
             DIRECT_REFUSED.call_once(|| warn_direct_refused(path));
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::request::{Answer, OpenFile, Request};
 use super::storage::SimulatedStorage;
-use crate::id::{BLOCK_BYTES, Position};
+use crate::id::{BLOCK_BYTES, BootId, Position};
 use crate::io::arena::{Arena, Extent, SharedExtent};
 use crate::io::disk::{
     DirectoryEntry, Disk, DiskError, DiskFile, DiskOperation, DiskSpace, OpenMode, WriteMode,
@@ -49,6 +49,15 @@ impl Disk for SimulatedDisk {
 
     fn failed_syncs(&self) -> &FailedSyncs {
         &self.failed_syncs
+    }
+
+    fn boot(&self) -> Option<BootId> {
+        Some(self.storage.boot())
+    }
+
+    async fn wait_for_writes(&self, _path: &Path) -> Result<(), DiskError> {
+        // However late it lands here, a write does so at one instant.
+        Ok(())
     }
 
     async fn open(&self, path: &Path, mode: OpenMode) -> Result<SimulatedFile, DiskError> {

@@ -18,7 +18,7 @@ use super::file_content::{FileContent, PowerLoss};
 use super::latency;
 use super::names::{Entry, Inode, Names};
 use super::request::{Answer, Completion, OpenFile, Request};
-use crate::id::BLOCK_BYTES;
+use crate::id::{BLOCK_BYTES, BootId};
 use crate::io::arena::Extent;
 use crate::io::disk::{DirectoryEntry, DiskError, DiskSpace, OpenMode, WriteMode};
 use crate::io::failed_syncs::FailedSyncs;
@@ -60,6 +60,8 @@ pub(super) struct DiskState {
     /// Open files: the process and the inode.
     handles: BTreeMap<u64, (u64, Inode)>,
     submitted: BTreeMap<u64, Submitted>,
+    /// Counts the power cuts.
+    pub(super) boot: BootId,
     /// The process that runs now. Others are dead.
     process: u64,
     /// What that process knows of them.
@@ -87,6 +89,7 @@ impl DiskState {
             files: BTreeMap::new(),
             handles: BTreeMap::new(),
             submitted: BTreeMap::new(),
+            boot: BootId(0),
             process: 1,
             failed_syncs: Arc::default(),
             operations: 0,
@@ -276,6 +279,7 @@ impl DiskState {
             content.lose_power(loss, &mut self.random);
         }
         self.handles.clear();
+        self.boot.0 += 1;
         self.trace(|number| format!("{number} power lost: {loss:?}"));
         self.start_next_process();
         self.collect();

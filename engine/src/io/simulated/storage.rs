@@ -15,7 +15,7 @@ use super::faults::{Fault, FaultKind};
 use super::file_content::PowerLoss;
 use super::request::{Answer, Completion, Request};
 use super::runtime::{Scheduler, SimulatedRuntime};
-use crate::id::Position;
+use crate::id::{BootId, Position};
 use crate::io::arena::Arena;
 use crate::io::disk::{DiskError, DiskOperation, DiskSpace};
 use crate::io::runtime::LocalFuture;
@@ -66,6 +66,10 @@ impl SimulatedStorage {
     /// Ends the machine. `loss` says what of the unsynced bytes and names is there at the next start.
     pub fn lose_power(&self, loss: PowerLoss) {
         self.shared.state.borrow_mut().lose_power(loss);
+    }
+
+    pub(super) fn boot(&self) -> BootId {
+        self.shared.state.borrow().boot
     }
 
     /// Counts the operations asked of the device since it was made.

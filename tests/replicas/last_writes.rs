@@ -1,0 +1,146 @@
+//! L25 where the damage is in the last thing that a copy wrote: no later header says that it had been durable.
+
+use std::path::Path;
+use std::time::Duration;
+
+use palisade_engine::id::{BLOCK_BYTES, Position};
+use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::simulated::{Fault, FaultKind};
+use palisade_engine::partition::{Durability, PromiseError, UnknownLog};
+use palisade_engine::replica::rules::Rules;
+use palisade_tests::Cluster;
+
+use crate::{append, append_all, check_log};
+
+/// Node 0 owns twenty records, of which node 2 lacks the last and stays cut off.
+fn last_record_on_two(cluster: &Cluster) {
+    cluster.run(async {
+        cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
+        append_all(&cluster.copy(0), 0..19).await;
+        cluster.committed_on(&[0, 1, 2], 19).await;
+        cluster.isolate(2, true);
+        append_all(&cluster.copy(0), 19..20).await;
+    });
+}
+
+/// Flips a bit in each of twelve bytes on node 1 in every write of the last record, where `place` says, given where the record is. Returns the kinds of files.
+fn damage_last(cluster: &Cluster, place: impl Fn(usize) -> usize) -> Vec<String> {
+    let (storage, record) = (cluster.storage(1), b"record 19");
+    let mut kinds = Vec::new();
+    for path in storage.files(Path::new("/data")) {
+        let bytes = storage.read_file(&path).expect("it is readable");
+        if let Some(at) = bytes.windows(record.len()).position(|found| found == record) {
+            for byte in place(at)..place(at) + 12 {
+                storage.flip_bit(&path, Position(byte as u64)).expect("it is as long");
+            }
+            kinds.extend(path.extension().map(|kind| kind.to_string_lossy().into_owned()));
+        }
+    }
+    assert!(!kinds.is_empty(), "the record was synced");
+    kinds
+}
+
+/// Where node 1 says that its log ends, for a new term; `None` if it doubts that.
+fn answer(cluster: &Cluster) -> Option<u64> {
+    match cluster.run(cluster.ask(1, &cluster.set(&[0, 1, 2], 2))) {
+        Ok(promised) => Some(promised.last.end.0),
+        Err(PromiseError::Unknown { reason: UnknownLog::EndLost }) => None,
+        Err(error) => panic!("{error}"),
+    }
+}
+
+#[test]
+fn killed_copy_doubts_its_end_wherever_its_last_group_is_damaged() {
+    // Every field of the group's header and of the batch's, and the record.
+    for byte in (0..200).step_by(2) {
+        let cluster = Cluster::new(byte as u64, 3);
+        last_record_on_two(&cluster);
+        cluster.kill(1);
+        cluster.isolate(1, true);
+
+        damage_last(&cluster, |at| at.min(at - at % BLOCK_BYTES + byte));
+        cluster.start(1);
+
+        assert_eq!(answer(&cluster), None, "byte {byte}");
+    }
+}
+
+#[test]
+fn killed_copy_doubts_its_end_when_the_last_frame_of_its_journal_is_damaged() {
+    let mut in_journal_alone = 0;
+    for seed in 0..24 {
+        let cluster = Cluster::crowded(seed, 3, Rules::default());
+        last_record_on_two(&cluster);
+        cluster.kill(1);
+        cluster.isolate(1, true);
+
+        in_journal_alone += usize::from(damage_last(&cluster, |at| at) == ["journal"]);
+        cluster.start(1);
+
+        assert_eq!(answer(&cluster), None, "seed {seed}");
+    }
+    assert!(in_journal_alone > 0, "the journal was never tried");
+}
+
+/// Were it doubted, a power cut and one node that stays away would leave nobody to seal.
+#[test]
+fn write_that_a_power_cut_may_have_torn_is_dropped_without_doubt() {
+    let cluster = Cluster::new(1, 3);
+    last_record_on_two(&cluster);
+    cluster.lose_power(1);
+    cluster.isolate(1, true);
+
+    damage_last(&cluster, |at| at);
+    cluster.start(1);
+
+    assert_eq!(answer(&cluster), Some(19));
+}
+
+/// The next term may come only because the owner has died, and then needs this copy's answer.
+#[test]
+fn copy_that_does_not_know_how_much_it_lost_is_believed_again_in_the_same_term() {
+    let cluster = Cluster::new(2, 3);
+    last_record_on_two(&cluster);
+    cluster.kill(1);
+    damage_last(&cluster, |at| at);
+
+    cluster.start(1);
+    cluster.run(cluster.committed_on(&[1], 20));
+    cluster.run(cluster.sleep(Duration::from_secs(1)));
+
+    assert_eq!(answer(&cluster), Some(20));
+    cluster.run(check_log(&cluster, 1, 0..20));
+}
+
+/// All three have to sync. One does and loses that; it cannot write when the last one does.
+#[test]
+fn owner_forgets_the_reports_of_a_copy_that_lost_its_end() {
+    let cluster = Cluster::new(3, 3);
+    let _waiting = cluster.run(async {
+        cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 3)).await;
+        append_all(&cluster.copy(0), 0..19).await;
+        // A checkpoint for the next segment would vouch for the last record.
+        cluster.sleep(Duration::from_secs(1)).await;
+        cluster.isolate(2, true);
+        let waiting = append(&cluster.copy(0), 19, Durability::Committed);
+        cluster.sleep(Duration::from_secs(1)).await;
+        Some(waiting)
+    });
+    cluster.kill(1);
+    cluster.isolate(1, true);
+    damage_last(&cluster, |at| at);
+    cluster.start(1);
+    assert_eq!(cluster.copy(1).watermarks().durable.0, 19);
+    // It begins a segment by itself, and would promise nothing while that hangs.
+    cluster.run(cluster.sleep(Duration::from_secs(5)));
+    let hung = Fault::new(DiskOperation::Write, FaultKind::Hang).with_extension("segment");
+    cluster.storage(1).inject(hung.for_ever());
+
+    for other in [1, 2] {
+        cluster.isolate(other, false);
+        cluster.run(cluster.sleep(Duration::from_secs(5)));
+    }
+
+    assert_eq!(cluster.copy(2).watermarks().durable.0, 20);
+    assert_eq!(cluster.copy(0).watermarks().committed.0, 19);
+}
