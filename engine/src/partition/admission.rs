@@ -237,7 +237,7 @@ impl<D: Disk> PartitionLog<D> {
         match (room, batch) {
             (Room::Own, AppendBatch::Reserved(batch)) => state.gather.take_in(batch, &stamp),
             (Room::Lent(extent), batch) => {
-                state.gather.open(extent);
+                state.gather.open(extent, log_end);
                 state.gather.push(&batch, &stamp);
             }
             (_, batch) => state.gather.push(&batch, &stamp),

@@ -279,8 +279,12 @@ impl<D: Disk> LogContext<D> {
 
     /// Has the shard's loop let the partition submit at the end of this turn.
     pub(crate) fn mark_dirty(&self, log: Rc<PartitionLog<D>>) {
-        self.dirty.borrow_mut().push_back(log);
-        self.waker.wake();
+        let mut dirty = self.dirty.borrow_mut();
+        // The loop does not sleep while one is left.
+        if dirty.is_empty() {
+            self.waker.wake();
+        }
+        dirty.push_back(log);
     }
 
     /// Lets go of the partitions that were to be looked at: the shard has ended, in order or not. They hold this context, so
@@ -326,7 +330,7 @@ impl<D: Disk> LogContext<D> {
         }
     }
 
-    /// Notes that a small group is on its way: the shard stays awake for as long as its write usually takes.
+    /// Notes that a small group or frame is on its way: the shard stays awake for as long as its write usually takes.
     pub(super) fn note_short_write(&self) {
         self.awake_turns.set(self.runtime.awake_turns_max());
     }
@@ -335,7 +339,7 @@ impl<D: Disk> LogContext<D> {
     pub(crate) fn stays_awake(&self) -> bool {
         let left = self.awake_turns.get();
         self.awake_turns.set(left.saturating_sub(1));
-        left > 0 && self.small_in_flight.get() > 0
+        left > 0 && (self.small_in_flight.get() > 0 || self.journal.borrow().frames_in_flight() > 0)
     }
 
     /// Tells whether partitions other than `log` have something to submit at the end of this turn.

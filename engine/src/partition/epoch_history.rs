@@ -11,6 +11,8 @@ use crate::replica::LogPoint;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EpochHistory {
     starts: Vec<EpochStart>,
+    /// The last of them once more: every append asks for it, and among many partitions the list is in no cache.
+    last: Option<EpochStart>,
 }
 
 impl EpochHistory {
@@ -24,7 +26,7 @@ impl EpochHistory {
                 .last()
                 .is_none_or(|last| last.epoch < entry.epoch && last.start <= entry.start)
             {
-                history.starts.push(entry);
+                history.push(entry.epoch, entry.start);
             }
         }
         history
@@ -39,7 +41,7 @@ impl EpochHistory {
     ///
     /// If the epoch is below the last one, or starts before it.
     pub fn begin(&mut self, epoch: Epoch, start: Offset) {
-        if let Some(last) = self.starts.last() {
+        if let Some(last) = self.last {
             if last.epoch == epoch {
                 return;
             }
@@ -63,24 +65,25 @@ impl EpochHistory {
             assert!(last.epoch < epoch, "epoch {epoch} after {}", last.epoch);
             assert!(last.start <= start, "epoch {epoch} starts below its predecessor");
         }
-        self.starts.push(EpochStart { epoch, start });
+        self.last = Some(EpochStart { epoch, start });
+        self.starts.extend(self.last);
     }
 
     /// Forgets every marker behind `point`, which the log has.
     pub fn cut(&mut self, point: LogPoint) {
-        self.starts.truncate(self.starts.partition_point(|entry| entry.epoch <= point.epoch));
+        self.keep_first(self.starts.partition_point(|entry| entry.epoch <= point.epoch));
     }
 
     /// Forgets what a cut to `end` takes away: every epoch that starts above it, and those that start exactly
     /// there, since no record of theirs is left. The first entry of the log is always kept.
     pub fn truncate(&mut self, end: Offset) {
         let kept = self.starts.partition_point(|entry| entry.start < end).max(1);
-        self.starts.truncate(kept);
+        self.keep_first(kept);
     }
 
     /// Forgets epochs that start behind `end`, where the log was found to end: their records are lost.
     pub fn end_at(&mut self, end: Offset) {
-        self.starts.truncate(self.starts.partition_point(|entry| entry.start <= end));
+        self.keep_first(self.starts.partition_point(|entry| entry.start <= end));
     }
 
     /// Forgets epochs that lie wholly below `start`. The one of the last entry before it stays: other logs may end there,
@@ -110,13 +113,18 @@ impl EpochHistory {
     /// The last epoch that began.
     #[must_use]
     pub fn last(&self) -> Option<EpochStart> {
-        self.starts.last().copied()
+        self.last
     }
 
     /// All entries, in order.
     #[must_use]
     pub fn entries(&self) -> &[EpochStart] {
         &self.starts
+    }
+
+    fn keep_first(&mut self, count: usize) {
+        self.starts.truncate(count);
+        self.last = self.starts.last().copied();
     }
 }
 

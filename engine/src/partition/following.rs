@@ -292,7 +292,7 @@ impl<D: Disk> PartitionLog<D> {
             if let Some(room) = state.gather.room_needed(bytes) {
                 let lent = state.following.as_mut().and_then(|own| own.lent.take());
                 match lent.filter(|lent| lent.len() >= Gather::room_least(bytes)) {
-                    Some(lent) => state.gather.open(lent),
+                    Some(lent) => state.gather.open(lent, state.watermarks.log_end),
                     None => return Step::Lend { room, least: Gather::room_least(bytes) },
                 }
             }

@@ -23,6 +23,7 @@ pub(super) struct GatheredGroup {
     pub(super) extent: Extent,
     /// Header and batches.
     pub(super) filled_bytes: usize,
+    pub(super) base_offset: Offset,
     pub(super) next_offset: Offset,
     /// The epoch of its last entry.
     pub(super) epoch: Epoch,
@@ -79,14 +80,15 @@ impl Gather {
         self.bytes + batch_bytes + groups * (BLOCK_BYTES + GROUP_HEADER_BYTES)
     }
 
-    /// Opens a new group in `extent`.
-    pub(super) fn open(&mut self, extent: Extent) {
+    /// Opens a new group in `extent`, where the log ends.
+    pub(super) fn open(&mut self, extent: Extent, base_offset: Offset) {
         let filled_bytes = GROUP_HEADER_BYTES;
         self.bytes += filled_bytes;
         self.groups.push_back(GatheredGroup {
             extent,
             filled_bytes,
-            next_offset: Offset::ZERO,
+            base_offset,
+            next_offset: base_offset,
             epoch: Epoch::NONE,
             has_marker: false,
         });
@@ -112,6 +114,7 @@ impl Gather {
         self.groups.push_back(GatheredGroup {
             extent,
             filled_bytes,
+            base_offset: stamp.base_offset,
             next_offset: stamp.base_offset.checked_add(records).expect("admitted"),
             epoch: stamp.epoch,
             has_marker: false,

@@ -12,9 +12,9 @@ use super::group_commit::{GROUP_BYTES_TARGET, GatheredBytes, GroupsInFlight};
 use super::journaled::JournaledGroup;
 use super::log::{LogState, PartitionLog, Phase, WrittenSegment};
 use super::set_aside::SET_ASIDE;
-use super::way::{Situation, Way, choose};
+use super::way::{DIRECT_BYTES_MIN, Situation, Way, choose};
 use super::writers::Work;
-use crate::format::{BatchHeader, FrameSequence, GROUP_HEADER_BYTES, JournalHeader, JournalMark};
+use crate::format::{FrameSequence, GROUP_HEADER_BYTES, JournalHeader, JournalMark};
 use crate::id::{Epoch, JournalId, Offset, Position};
 use crate::io::arena::{Extent, SharedExtent};
 use crate::io::disk::{Disk, DiskError};
@@ -109,8 +109,7 @@ impl<D: Disk> PartitionLog<D> {
             }
             let group = state.gather.take_oldest().expect("it has bytes");
             let batches = &group.extent.as_slice()[GROUP_HEADER_BYTES..group.filled_bytes];
-            let first = BatchHeader::decode(batches).expect("we wrote it");
-            let base_offset = first.stamp.base_offset;
+            let base_offset = group.base_offset;
             let piece = Piece { base_offset, next_offset: group.next_offset, epoch: group.epoch };
             frame.push(self.id, base_offset, batches, (Rc::downgrade(self), piece));
         }
@@ -139,6 +138,24 @@ impl<D: Disk> PartitionLog<D> {
         self.submit();
         let state = self.state.borrow();
         state.stopped.is_some() || !state.journaled.has_unstored()
+    }
+}
+
+impl<D: Disk> LogState<D> {
+    /// Tells whether all that the log was given is in the journal and may stay there: then it has nothing to submit.
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.gather.is_empty()
+            && self.in_flight.is_empty()
+            && self.accepted.is_empty()
+            && !self.wants_store()
+    }
+
+    /// Tells whether its groups in the journal are to go to a segment now.
+    pub(super) fn wants_store(&self) -> bool {
+        self.must_store
+            || self.is_paused
+            || self.has_waiting()
+            || self.journaled.unstored_bytes() >= STORE_BYTES
     }
 }
 
@@ -275,6 +292,9 @@ impl<D: Disk> LogContext<D> {
         let now = self.clock.now().boottime;
         let sealed = self.journal.borrow_mut().seal(frame, now);
         self.cold_lane.note_append(now, sealed.bytes.len());
+        if sealed.bytes.len() < DIRECT_BYTES_MIN {
+            self.note_short_write();
+        }
         let counters = &self.counters;
         counters.journal_frames.add(1);
         counters.journal_groups.add(sealed.pieces.len() as u64);

@@ -155,7 +155,7 @@ impl<D: Disk> PartitionLog<D> {
                 // Another copy may have the markers before this one, or be brought up with them.
                 false => state.epochs.push(epoch, base_offset),
             }
-            state.gather.open(room);
+            state.gather.open(room, base_offset);
             state.gather.push_marker(&descriptor.encode(), &stamp);
         }
         state.phase = Phase::Running;

@@ -93,11 +93,7 @@ impl<D: Disk> PartitionLog<D> {
         let way = choose(situation);
         let has_unstored = state.journaled.has_unstored();
         state.must_store &= has_unstored;
-        let wants_store = state.must_store
-            || state.is_paused
-            || state.has_waiting()
-            || state.journaled.unstored_bytes() >= STORE_BYTES
-            || way == Way::Direct;
+        let wants_store = state.wants_store() || way == Way::Direct;
         if has_unstored && wants_store && state.in_flight.writing() < GROUPS_IN_FLIGHT_MAX {
             let is_awaited = state.is_paused || state.has_waiting() || way == Way::Direct;
             return self.frame_journaled(state, is_awaited);
@@ -331,15 +327,17 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Takes note that a frame of the journal with groups of this log is durable.
     pub(super) fn advance_by_journal(self: &Rc<Self>) {
-        {
-            // Given back before the rest goes on, also by a log that stopped while the frame was written.
-            let state = self.state.borrow_mut();
-            if state.stopped.is_none() {
-                let committed_before = state.watermarks.committed;
-                self.answer(state, committed_before);
-            }
+        let state = self.state.borrow_mut();
+        let is_at_rest = state.is_at_rest();
+        let committed_before = state.watermarks.committed;
+        match state.stopped {
+            None => self.answer(state, committed_before),
+            Some(_) => drop(state),
         }
-        self.resume();
+        match is_at_rest {
+            true => self.progress.notify_waiters(),
+            false => self.resume(),
+        }
     }
 
     /// Moves the watermarks over what the journal has made durable too, and answers whom that concerns.
