@@ -1,5 +1,5 @@
 //! Removes files that nothing names any more one after the other in the background: a file system may take a tenth of a second
-//! for a long one, and an open need not wait for that.
+//! for a long one. Not before the shard is open: a device that discards their blocks holds up all else meanwhile.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -28,10 +28,16 @@ impl<D: Disk> LogContext<D> {
         if self.disk.space(&path).await?.available_bytes < ROOM_BYTES_MIN {
             return self.disk.remove(&path).await;
         }
+        self.clearing.waiting.borrow_mut().push_back(path);
+        self.clear_if_due();
+        Ok(())
+    }
+
+    pub(super) fn clear_if_due(&self) {
         let clearing = self.clearing.clone();
-        clearing.waiting.borrow_mut().push_back(path);
-        if clearing.is_under_way.replace(true) {
-            return Ok(());
+        let is_due = self.has_opened() && !clearing.waiting.borrow().is_empty();
+        if !is_due || clearing.is_under_way.replace(true) {
+            return;
         }
         let disk = self.disk.clone();
         self.runtime.spawn(Box::pin(async move {
@@ -49,7 +55,6 @@ impl<D: Disk> LogContext<D> {
             clearing.is_under_way.set(false);
             clearing.done.notify_waiters();
         }));
-        Ok(())
     }
 
     /// Waits until nothing is left to remove.

@@ -87,6 +87,11 @@ impl<D: Disk> LogContext<D> {
     /// Notes that all partitions are open: from here on work in the background waits for as long as it takes.
     pub(crate) fn end_opening(&self) {
         self.patience.has_opened.set(true);
+        self.clear_if_due();
+    }
+
+    pub(super) fn has_opened(&self) -> bool {
+        self.patience.has_opened.get()
     }
 
     /// Notes that the engine closes: from here on nothing waits for long.
