@@ -159,6 +159,45 @@ fn thousand_owners_share_the_promise_of_the_next_epoch() {
     assert_eq!(world.run(promised_terms(&engine, PARTITIONS)), vec![4; 1_000]);
 }
 
+#[test]
+fn elections_of_idle_partitions_make_no_segments() {
+    const PARTITIONS: u32 = 20;
+    let world = SimulatedWorld::new(68);
+    let engine = open_with_owners(&world, PARTITIONS);
+
+    for term in 4..10 {
+        assert!(world.run(take_up(&engine, PARTITIONS, term)).iter().all(Result::is_ok));
+        world.run(world.runtime().sleep(Duration::from_secs(1)));
+    }
+
+    assert_eq!(engine.metrics().shards[0].next_segment_bytes, 0);
+    // Until markers fill them.
+    for term in 10..60 {
+        assert!(world.run(take_up(&engine, PARTITIONS, term)).iter().all(Result::is_ok));
+    }
+    world.close(engine);
+}
+
+/// The first partition is the last to want a next segment, and those before it get none.
+#[test]
+fn election_does_not_wait_for_the_next_segments_of_other_partitions() {
+    const PARTITIONS: u32 = 20;
+    let world = SimulatedWorld::new(69);
+    let engine = open_with_owners(&world, PARTITIONS);
+    let hung = Fault::new(DiskOperation::Open, FaultKind::Hang).with_extension("segment");
+    world.storage().inject(hung.for_ever());
+    let records = batch(&[Workload::new(69).record(20_000)]);
+    for index in (0..PARTITIONS).rev() {
+        let partition = engine.partition(&partition(index)).expect("it is here");
+        let appended = partition.append(records.clone(), AppendOptions::default());
+        world.run(appended).expect("it has room");
+    }
+
+    let taken = world.run(take_up(&engine, 1, 4));
+
+    assert!(taken.iter().all(Result::is_ok), "{taken:?}");
+}
+
 /// A log that went down with its process goes on in a new segment, and thousands that make theirs when they are elected keep everybody
 /// waiting.
 #[test]

@@ -260,7 +260,7 @@ pub(super) struct LogState<D: Disk> {
     pub(super) cuts: u64,
     /// A segment is being made.
     pub(super) is_making: bool,
-    /// Whoever makes it found no room and looks again in a while, unless the log is changed before.
+    /// Whoever makes it waits for its turn, or for room: the log may be changed meanwhile.
     pub(super) is_maker_resting: bool,
     /// The retiring segment is being closed.
     pub(super) is_retiring: bool,
@@ -529,7 +529,7 @@ impl<D: Disk> LogState<D> {
     /// Tells whether a next segment may be of use: not to a change that waits, with all groups on their way.
     pub(super) fn needs_next(&self) -> bool {
         let is_used = !self.is_paused || !self.gather.is_empty() || self.journaled.has_unstored();
-        is_used && self.stopped.is_none()
+        is_used && self.phase == Phase::Running && self.stopped.is_none()
     }
 
     /// Tells whether a roll to a next segment that is ready is all that a due group waits for.

@@ -13,7 +13,8 @@ use crate::id::BLOCK_BYTES;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::segment::{CloseSegmentError, close_segment, segment_path};
 
-/// The share of the active segment that is filled before the next one is made: one in this many.
+/// The share of the active segment that is filled before the next one is made: one in this many. In an epoch without
+/// records it is the share that is left: else the markers of one election have thousands of idle partitions make segments.
 const MAKE_NEXT_AT: u64 = 4;
 
 /// The share of the active segment that is left when the next one's file is opened: one in this many.
@@ -26,16 +27,20 @@ impl<D: Disk> PartitionLog<D> {
         self.index_if_due();
         {
             let mut state = self.state.borrow_mut();
-            let is_free = state.phase == Phase::Running
-                && state.stopped.is_none()
-                && state.no_room.is_none()
+            let is_free = state.no_room.is_none()
                 && !state.is_making
                 && (state.next.is_none() || state.short_segment().is_some())
                 && state.needs_next();
             let is_due = state.active.as_ref().is_some_and(|active| {
                 let file_bytes = active.writer.file_bytes();
+                let has_records =
+                    state.epochs.last().is_none_or(|last| last.start < state.watermarks.log_end);
+                let due_bytes = match has_records {
+                    true => file_bytes / MAKE_NEXT_AT,
+                    false => file_bytes - file_bytes / MAKE_NEXT_AT,
+                };
                 // A recycled file takes no room that is not taken already.
-                state.filled_bytes(active) >= file_bytes / MAKE_NEXT_AT
+                state.filled_bytes(active) >= due_bytes
                     || state.has_waiting()
                     || self.recycled.has_files()
             });
@@ -95,7 +100,9 @@ impl<D: Disk> PartitionLog<D> {
     /// Makes the next segment and has a checkpoint name it. A full disk is tried again until there is room.
     async fn make_next(self: &Rc<Self>) {
         loop {
-            let maker = self.context.makers.acquire().await.expect("nobody closes it");
+            // Thousands may be before it, and an election would wait for all of them.
+            let maker = self.rest_maker(self.context.makers.acquire()).await;
+            let maker = maker.expect("nobody closes it");
             let is_needed = self.state.borrow().needs_next();
             let prepared = if is_needed { self.prepare_next().await } else { Ok(()) };
             drop(maker);
@@ -114,12 +121,9 @@ impl<D: Disk> PartitionLog<D> {
             }
             let no_room = self.room_for_next().await;
             self.refuse_for_room(no_room);
-            self.state.borrow_mut().is_maker_resting = true;
-            self.progress.notify_waiters();
-            self.context.runtime.sleep(ROOM_RETRY_AFTER).await;
+            self.rest_maker(self.context.runtime.sleep(ROOM_RETRY_AFTER)).await;
             let is_over = {
-                let mut state = self.state.borrow_mut();
-                state.is_maker_resting = false;
+                let state = self.state.borrow();
                 state.phase != Phase::Running || state.stopped.is_some() || state.is_paused
             };
             if is_over {
@@ -127,6 +131,15 @@ impl<D: Disk> PartitionLog<D> {
                 return;
             }
         }
+    }
+
+    /// Waits, and lets the log be changed meanwhile.
+    async fn rest_maker<T>(&self, until: impl Future<Output = T>) -> T {
+        self.state.borrow_mut().is_maker_resting = true;
+        self.progress.notify_waiters();
+        let outcome = until.await;
+        self.state.borrow_mut().is_maker_resting = false;
+        outcome
     }
 
     async fn prepare_next(self: &Rc<Self>) -> Result<(), DiskError> {
