@@ -147,6 +147,8 @@ fn thousand_owners_share_the_promise_of_the_next_epoch() {
     const PARTITIONS: u32 = 1_000;
     let world = SimulatedWorld::new(64);
     let engine = open_with_owners(&world, PARTITIONS);
+    // Until the journal is made.
+    world.run(world.runtime().sleep(Duration::from_secs(2)));
 
     let before = world.storage().operations();
     assert!(world.run(take_up(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
@@ -216,6 +218,25 @@ fn copies_begin_segments_after_a_crash_before_they_are_needed() {
 
     assert!(operations < 300, "{operations} operations of the disk for {PARTITIONS} owners");
     world.close(engine);
+}
+
+#[test]
+fn markers_that_share_syncs_are_durable_when_their_owners_are_ready() {
+    const PARTITIONS: u32 = 300;
+    let world = SimulatedWorld::new(70);
+    let engine = open_with_owners(&world, PARTITIONS);
+    let before = engine.metrics().shards[0].group_syncs;
+
+    assert!(world.run(take_up(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
+    let syncs = engine.metrics().shards[0].group_syncs - before;
+    world.crash(Crash::LoseUnsynced);
+    drop(engine);
+
+    assert!((1..20).contains(&syncs), "{syncs} syncs");
+    let engine = open(&world);
+    for answer in world.run(promise(&engine, PARTITIONS, 5)) {
+        assert_eq!(answer.expect("it is higher").last.epoch.term(), 4);
+    }
 }
 
 /// However long the last ones were: a disk full of zeros that nobody needs helps nobody.

@@ -2,7 +2,8 @@
 //! durable there.
 //!
 //! Nobody waits for them but the journal's room: they are durable in it. Were each write durable by itself, the device would
-//! empty its cache for every few of them, and the journal's frames would wait behind that (ADR-0033).
+//! empty its cache for every few of them, and the journal's frames would wait behind that (ADR-0033). The markers of a large
+//! election share syncs the same way (ADR-0039).
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -76,7 +77,7 @@ impl<D: Disk> Storing<D> {
         self.writing.set(self.writing.get() + 1);
     }
 
-    /// How the next group of a segment is written, of `bytes`, that comes out of the journal and that nobody waits for. One that makes
+    /// How the next group of a segment is written, of `bytes`, that may share a sync. One that makes
     /// the file longer, as the first of a segment may, is no write in place.
     pub(super) fn mode(&self, active: &WrittenSegment<D>, bytes: usize) -> WriteMode {
         let file = active.file.as_ref().expect("a running log has opened its segment");
@@ -170,7 +171,7 @@ impl<D: Disk> LogContext<D> {
         for (file, group) in batch.files.drain(..).zip(batch.groups.drain(..)) {
             let Some(log) = group.log.upgrade() else {
                 // It had stopped, and was deleted meanwhile.
-                self.counters.groups_in_flight.set(self.counters.groups_in_flight.get() - 1);
+                self.uncount_group(group.kind);
                 continue;
             };
             let synced = match &failed {

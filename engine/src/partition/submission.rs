@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::admission::LIMIT_RETRY_AFTER;
 use super::append::{AppendError, UnknownReason};
 use super::authority::Shut;
+use super::context::LogContext;
 use super::gate_events::GateEvent;
 use super::group_commit::{GROUPS_IN_FLIGHT_MAX, GroupToWrite, write_mode};
 use super::in_flight::GroupNumber;
@@ -24,6 +25,9 @@ use crate::replica::LogPoint;
 use crate::replica::message::{Body, Unable};
 use crate::replica::rules::Rule;
 
+/// Small groups in flight on a shard from which on markers share syncs: an election has thousands written (`PROTOCOL.md` 16).
+const MARKERS_ALONE_MAX: usize = 8;
+
 /// A framed group on its way to the device.
 pub(super) struct GroupWrite<D: Disk> {
     pub(super) file: D::File,
@@ -38,7 +42,9 @@ pub(super) struct GroupWrite<D: Disk> {
 pub(super) struct GroupKind {
     pub(super) mode: WriteMode,
     is_small: bool,
-    pub(super) was_journaled: bool,
+    was_journaled: bool,
+    /// Whether it goes the way of `storing.rs`: it completes when it is durable, by whichever sync.
+    pub(super) may_share_sync: bool,
     /// Of its last entry.
     epoch: Epoch,
 }
@@ -124,8 +130,16 @@ impl<D: Disk> PartitionLog<D> {
         let group = state.gather.take_oldest()?;
         let is_awaited =
             state.awaits_durable() || group.has_marker || !self.context.may_sync_later();
+        let may_share_sync = group.has_marker
+            && self.context.small_in_flight.get() >= MARKERS_ALONE_MAX
+            && self.context.may_sync_later();
+        let mode = match state.active.as_ref().filter(|_| may_share_sync) {
+            Some(active) => self.context.storing.mode(active, filled_bytes),
+            None => write_mode(GroupToWrite { bytes: filled_bytes, is_awaited }),
+        };
         let kind = GroupKind {
-            mode: write_mode(GroupToWrite { bytes: filled_bytes, is_awaited }),
+            mode,
+            may_share_sync,
             is_small: filled_bytes < DIRECT_BYTES_MIN,
             was_journaled: false,
             epoch: group.epoch,
@@ -174,14 +188,14 @@ impl<D: Disk> PartitionLog<D> {
         }
         state.journaled.begin_storing(count);
         self.context.journal.borrow_mut().note_stored(bytes - GROUP_HEADER_BYTES);
-        self.context.storing.begin();
         self.context.counters.stored_groups.add(1);
         let active = state.active.as_ref().expect("a running log has an active segment");
         let mode = match is_awaited || !self.context.may_sync_later() {
             true => WriteMode::Durable,
             false => self.context.storing.mode(active, bytes),
         };
-        let kind = GroupKind { mode, is_small: false, was_journaled: true, epoch };
+        let kind =
+            GroupKind { mode, is_small: false, was_journaled: true, may_share_sync: true, epoch };
         Some(self.frame(state, extent, bytes, kind))
     }
 
@@ -217,8 +231,10 @@ impl<D: Disk> PartitionLog<D> {
             is_small: kind.is_small,
         };
         let after = LogPoint::new(kind.epoch, reserved.after.offset);
-        // One out of the journal completes when it is durable, however that comes about.
-        let mode = if kind.was_journaled { WriteMode::Durable } else { kind.mode };
+        if kind.may_share_sync {
+            self.context.storing.begin();
+        }
+        let mode = if kind.may_share_sync { WriteMode::Durable } else { kind.mode };
         let number = state.in_flight.submit(end, reserved.bytes, mode);
         let extent = extent.freeze();
         let batches = extent.slice(GROUP_HEADER_BYTES..filled_bytes);
@@ -282,11 +298,7 @@ impl<D: Disk> PartitionLog<D> {
         written: Result<(), DiskError>,
     ) {
         let context = &self.context;
-        let counters = &context.counters;
-        counters.groups_in_flight.set(counters.groups_in_flight.get() - 1);
-        if kind.is_small {
-            context.small_in_flight.set(context.small_in_flight.get() - 1);
-        }
+        context.uncount_group(kind);
         match written {
             Ok(()) => {
                 self.state.borrow_mut().in_flight.complete(number);
@@ -512,6 +524,16 @@ impl<D: Disk> PartitionLog<D> {
         self.refuse_waiting(&AppendError::Stopped { error });
         self.progress.notify_waiters();
         self.tail_moved.notify_waiters();
+    }
+}
+
+impl<D: Disk> LogContext<D> {
+    /// Notes that a group is not in flight any more.
+    pub(super) fn uncount_group(&self, kind: GroupKind) {
+        self.counters.groups_in_flight.set(self.counters.groups_in_flight.get() - 1);
+        if kind.is_small {
+            self.small_in_flight.set(self.small_in_flight.get() - 1);
+        }
     }
 }
 

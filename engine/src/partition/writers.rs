@@ -30,7 +30,7 @@ impl<D: Disk> Work<D> {
             Work::Group { log, write } => {
                 let GroupWrite { file, extent, position, number, kind } = write;
                 let written = file.write(extent, position, kind.mode).await;
-                match kind.was_journaled {
+                match kind.may_share_sync {
                     true => log.complete_store(file, number, kind, written),
                     false => log.complete(number, kind, written),
                 }
