@@ -22,6 +22,9 @@ use cli::{Cli, Command, Io, LogCommand, NodeCommand, SidecarCommand};
 use outcome::Outcome;
 use palisade_engine::engine::IoChoice;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let cli = Cli::parse();
     start_tracing(&cli);
