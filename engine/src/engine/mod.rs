@@ -64,7 +64,7 @@ use self::catalog::Catalog;
 use self::partition::MAILBOX_RETRY_AFTER;
 use self::shards::ShardHandle;
 use crate::format::Identity;
-use crate::id::{PartitionId, PartitionName, StorageId, StreamId};
+use crate::id::{Epoch, PartitionId, PartitionName, StorageId, StreamId};
 use crate::io::ShardMain;
 use crate::io::clock::Clock;
 use crate::partition::{ChangeError, CopyFault, GateState, PartitionSpec};
@@ -214,6 +214,17 @@ impl Engine {
             let status = |record: &Arc<PartitionRecord>| PartitionStatus::of(record, shards);
             catalog.records().map(status).collect()
         })
+    }
+
+    /// Lists the partitions of a stream that this node owns, with their epochs: far cheaper than
+    /// [`partitions`](Self::partitions), for clients that look for owners while thousands change.
+    #[must_use]
+    pub fn owned(&self, stream: &str) -> Vec<(PartitionId, Epoch)> {
+        let owned = |record: &Arc<PartitionRecord>| {
+            let epoch = record.status.owned()?;
+            (record.name.stream.as_str() == stream).then_some((record.id, epoch))
+        };
+        self.shared.catalog(|catalog| catalog.records().filter_map(owned).collect())
     }
 
     /// Lists the copies of a cluster node that were here and whose files are gone. They promise, follow and answer nothing:

@@ -63,7 +63,8 @@ impl<D: Disk> PartitionLog<D> {
             self.note_promise(epoch, descriptor);
         } else {
             let intent = Intent { promise: Some((epoch, descriptor)), ..Intent::default() };
-            self.checkpoint_change(intent).await.map_err(promise_error)?;
+            // Boxed, or each of thousands of promises would carry the room for it.
+            Box::pin(self.checkpoint_change(intent)).await.map_err(promise_error)?;
         }
         let state = self.state.borrow();
         // The device may have failed while the promise was written.

@@ -111,7 +111,8 @@ impl<D: Disk> PartitionLog<D> {
                 true => Purpose::Marker,
                 false => Purpose::Appends,
             };
-            self.open_segments(purpose).await?;
+            // Boxed like the checkpoint below: thousands take up epochs at once and need neither.
+            Box::pin(self.open_segments(purpose)).await?;
         }
         // Not only while it looks for others: they have to find it, too.
         let _counted = take_up.is_some().then(|| self.context.ledgers.count_taking_up());
@@ -123,7 +124,8 @@ impl<D: Disk> PartitionLog<D> {
             _ => false,
         };
         if !is_written && (is_starting || promise.is_some()) {
-            let written = self.write_checkpoint(Intent { promise, ..Intent::default() }).await;
+            let written =
+                Box::pin(self.write_checkpoint(Intent { promise, ..Intent::default() })).await;
             if let Err(error) = written {
                 if is_starting && self.state.borrow().next.is_none() {
                     let left_over = self.put_back_unused();

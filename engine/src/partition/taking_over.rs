@@ -92,7 +92,7 @@ impl<D: Disk> PartitionLog<D> {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             let epoch = take_up.epoch;
-            let begun = match log.reach(epoch, start).await {
+            let begun = match Box::pin(log.reach(epoch, start)).await {
                 Ok(()) => log.begin_epoch(take_up, start.end, elected_itself).await,
                 unreached => unreached,
             };

@@ -320,14 +320,10 @@ impl NodeState {
             partitions: 0,
             owners: Vec::new(),
         };
-        for partition in engine.partitions() {
-            let Some(epoch) = partition.owned else { continue };
-            if partition.name.stream.as_str() != stream {
-                continue;
-            }
-            owners.stream = partition.id.stream.0;
+        for (id, epoch) in engine.owned(stream) {
+            owners.stream = id.stream.0;
             owners.owners.push(PartitionOwner {
-                index: partition.id.index.0,
+                index: id.index.0,
                 epoch: epoch.packed(),
                 node,
                 address: address.clone(),

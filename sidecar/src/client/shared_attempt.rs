@@ -27,8 +27,8 @@ impl<T: Clone> SharedAttempt<T> {
     /// Returns what an earlier attempt got if that still serves, or the outcome of one that ended after this was
     /// called. Otherwise makes an attempt. So a queue of callers waits for one attempt, not for one each.
     ///
-    /// One that follows another waits as long as that took, and at most `rest_max`: who needs many attempts leaves whoever
-    /// answers them half of the time for other things.
+    /// One that follows another waits three times as long as that took, and at most `rest_max`: who needs many attempts leaves whoever
+    /// answers them most of the time for other things.
     pub(super) async fn join(
         &self,
         rest_max: Duration,
@@ -43,7 +43,7 @@ impl<T: Clone> SharedAttempt<T> {
             }
             Some(Last { ended, outcome, .. }) if *ended > called => return outcome.clone(),
             Some(Last { ended, took, .. }) => {
-                sleep(rest_max.min(*took).saturating_sub(ended.elapsed())).await;
+                sleep(rest_max.min(3 * *took).saturating_sub(ended.elapsed())).await;
             }
             None => {}
         }
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_attempt_rests_as_long_as_the_one_before_took() {
+    async fn one_attempt_rests_three_times_as_long_as_the_one_before_took() {
         let shared = SharedAttempt::default();
         let attempt = async || {
             let attempt = async {
@@ -101,6 +101,6 @@ mod tests {
 
         let (first, second) = (attempt().await, attempt().await);
 
-        assert!(second.0 >= first.1 + (first.1 - first.0));
+        assert!(second.0 >= first.1 + 3 * (first.1 - first.0));
     }
 }
