@@ -2,15 +2,14 @@
 //!
 //! The append path, file by file:
 //!
-//! 1. `engine/partition.rs` `Partition::append` makes the answer's channel and sends the request,
-//! 2. `shard/mailbox.rs` queues it and wakes the shard (the one change of thread; calls made on the shard skip it),
-//! 3. `shard/shard.rs` takes it in its turn,
-//! 4. `partition/admission.rs` checks the gate and the limits, assigns the offset and copies the batch, once,
-//!    into the group being gathered; at the end of the turn `partition/submission.rs` frames the group,
-//! 5. `segment/` gives it its place and chain,
-//! 6. `io/` hands it to the ring, durable.
+//! 1. `engine/partition.rs` puts the request into the shard's mailbox: the one change of thread.
+//! 2. `shard/shard.rs` takes it in its turn.
+//! 3. `partition/appending.rs` asks the gate and the limits, assigns the offset and copies the batch, once,
+//!    into the group being gathered. At the end of the turn
+//! 4. `segment/writer.rs` frames the group, and
+//! 5. `io/ring/disk.rs` writes it.
 //!
-//! The completion comes back to `partition/submission.rs`: durable and committed move, the gate is asked again
+//! The completion comes back to `partition/completion.rs`: durable and committed move, the gate is asked again
 //! with a fresh clock, acknowledgements go out.
 //!
 //! The read path: `engine/partition.rs` → mailbox → `shard/shard.rs` → `partition/reading.rs`, which takes

@@ -1,20 +1,16 @@
-//! Admits appends: the gate and the limits first, then an offset, then the one copy.
-//!
-//! Nothing here waits, locks or, in steady state, allocates but the answer's channel made by the caller.
+//! Whether an append is admitted, waits or is refused: the gate, the limits and its producer, all before it gets an offset.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use super::append::{AppendError, AppendOptions, Appended, Durability};
 use super::authority::Shut;
-use super::gather::Gather;
 use super::log::{AppendReply, LogState, PartitionLog, PendingAck, Phase, WaitingAppend};
 use super::producers::Verdict;
 use super::reserving::AppendBatch;
 use super::segment_room::has_room;
-use crate::format::{BATCH_BYTES_MAX, BatchStamp, GROUP_HEADER_BYTES, ProducerEntry};
+use crate::format::{BATCH_BYTES_MAX, GROUP_HEADER_BYTES, ProducerEntry};
 use crate::id::Epoch;
-use crate::io::arena::Extent;
 use crate::io::disk::Disk;
 
 /// How long a caller that met a limit should wait: a few durable writes.
@@ -33,24 +29,14 @@ const ACCEPTED_AHEAD_BYTES: usize = 2 << 20;
 const ACCEPTED_ARENA_SHARE: usize = 16;
 
 /// When a batch that may be appended gets its offset.
-enum Admission {
+pub(super) enum Admission {
     Now,
     /// Once the log has started, a change is done, or there is a segment for it.
     Waits,
 }
 
-/// Where a batch is gathered.
-enum Room {
-    /// In the group that gathers.
-    Gathering,
-    /// In a new group.
-    Lent(Extent),
-    /// Where it lies: that becomes a group.
-    Own,
-}
-
 /// Where a batch belongs.
-enum Place {
+pub(super) enum Place {
     AtTheEnd {
         epoch: Epoch,
     },
@@ -69,53 +55,8 @@ fn refusal(verdict: Verdict, got: u64) -> AppendError {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Takes an append. Its answer comes now or when it is as durable as asked.
-    pub(crate) fn append(
-        self: &Rc<Self>,
-        batch: AppendBatch,
-        options: AppendOptions,
-        reply: AppendReply,
-    ) {
-        let refused = match self.admit_or_wait(batch, options, reply) {
-            Ok(()) => return,
-            Err(refused) => refused,
-        };
-        let (error, reply) = refused;
-        match error {
-            AppendError::Busy { .. } => self.context.counters.busy.add(1),
-            AppendError::DiskFull { .. } => self.context.counters.disk_full.add(1),
-            _ => self.context.counters.refused.add(1),
-        }
-        reply.send(Err(error));
-    }
-
-    fn admit_or_wait(
-        self: &Rc<Self>,
-        batch: AppendBatch,
-        options: AppendOptions,
-        reply: AppendReply,
-    ) -> Result<(), (AppendError, AppendReply)> {
-        match self.judge(&batch) {
-            Err(error) => Err((error, reply)),
-            Ok(Admission::Now) => self.admit(batch, options, reply),
-            Ok(Admission::Waits) => {
-                let mut state = self.state.borrow_mut();
-                state.waiting_bytes += batch.bytes();
-                state.wanted_bytes = state.wanted_bytes.max(batch.bytes());
-                state.waiting.push_back(WaitingAppend { batch, options, reply });
-                drop(state);
-                self.count_append(1);
-                self.start_if_idle();
-                // What is in the journal may have to move on before there is room.
-                self.mark_dirty();
-                self.make_next_if_due();
-                Ok(())
-            }
-        }
-    }
-
     /// Checks everything that can refuse a batch before it gets an offset.
-    fn judge(&self, batch: &AppendBatch) -> Result<Admission, AppendError> {
+    pub(super) fn judge(&self, batch: &AppendBatch) -> Result<Admission, AppendError> {
         let state = self.state.borrow();
         let limits = &self.context.limits;
         if let Some(error) = &state.stopped {
@@ -183,90 +124,6 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Finds where a batch is gathered; `None` if there is no memory now.
-    fn find_room(&self, batch: &AppendBatch) -> Option<Room> {
-        if batch.is_in_place() {
-            return Some(Room::Own);
-        }
-        let Some(bytes) = self.state.borrow().gather.room_needed(batch.bytes()) else {
-            return Some(Room::Gathering);
-        };
-        // Where memory lies in pieces, a small one will do.
-        let context = &self.context;
-        let least = Gather::room_least(batch.bytes());
-        let lent = context.allocate_for_append(bytes);
-        let lent = lent.or_else(|| context.allocate_for_append(least));
-        match (lent, batch) {
-            (Some(extent), _) => Some(Room::Lent(extent)),
-            (None, AppendBatch::Reserved(_)) => Some(Room::Own),
-            (None, AppendBatch::Callers(_)) => None,
-        }
-    }
-
-    /// Gives the batch its offset and copies it into the group that gathers, or makes it one where it lies.
-    pub(super) fn admit(
-        self: &Rc<Self>,
-        batch: AppendBatch,
-        options: AppendOptions,
-        reply: AppendReply,
-    ) -> Result<(), (AppendError, AppendReply)> {
-        let Some(room) = self.find_room(&batch) else {
-            return Err((AppendError::Busy { retry_after: LIMIT_RETRY_AFTER }, reply));
-        };
-        let mut state = self.state.borrow_mut();
-        let epoch = match self.find_place(&state, &batch, options) {
-            Ok(Place::AtTheEnd { epoch }) => epoch,
-            Ok(Place::Taken(first)) => {
-                self.answer_repeated(&mut state, &first, options.durability, reply);
-                return Ok(());
-            }
-            Err(error) => return Err((error, reply)),
-        };
-        let log_end = state.watermarks.log_end;
-        let append_time = state.last_time.max(self.context.clock.wall());
-        state.last_time = append_time;
-        let stamp = BatchStamp {
-            base_offset: log_end,
-            epoch,
-            append_time,
-            client_time: options.client_time,
-            producer: options.producer,
-        };
-        state.epochs.begin(epoch, log_end);
-        let (records, bytes) = (batch.records(), batch.bytes());
-        match (room, batch) {
-            (Room::Own, AppendBatch::Reserved(batch)) => state.gather.take_in(batch, &stamp),
-            (Room::Lent(extent), batch) => {
-                state.gather.open(extent, log_end);
-                state.gather.push(&batch, &stamp);
-            }
-            (_, batch) => state.gather.push(&batch, &stamp),
-        }
-        let producer = options.producer;
-        let entry = ProducerEntry { producer, base_offset: log_end, records, append_time, epoch };
-        state.producers.note(entry);
-        state.watermarks.admit(u64::from(records));
-        let appended = Appended { base_offset: log_end, records, epoch, append_time };
-        let end = state.watermarks.log_end;
-        self.status.watermarks.publish(state.watermarks);
-        let counters = &self.context.counters;
-        counters.appends.add(1);
-        counters.records.add(u64::from(records));
-        counters.append_bytes.add(bytes as u64);
-        let is_accepted = options.durability == Durability::Accepted;
-        if is_accepted && !self.is_ahead(&state) {
-            counters.acknowledged.add(1);
-            reply.send(Ok(appended));
-        } else {
-            let ack = PendingAck { appended, end, reply };
-            state.acks_of(options.durability).push_back(ack);
-            self.count_append(1);
-        }
-        drop(state);
-        self.mark_dirty();
-        Ok(())
-    }
-
     /// Tells whether so much has been gathered that answers to accepted appends wait for the device.
     pub(super) fn is_ahead(&self, state: &LogState<D>) -> bool {
         let arena = self.context.disk.arena().capacity_bytes();
@@ -275,7 +132,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Finds whether the batch may go to the end of the log, or lies in it already.
-    fn find_place(
+    pub(super) fn find_place(
         &self,
         state: &LogState<D>,
         batch: &AppendBatch,
@@ -305,7 +162,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Answers a repeated append what its first try was answered, or will be: never earlier.
-    fn answer_repeated(
+    pub(super) fn answer_repeated(
         &self,
         state: &mut LogState<D>,
         first: &ProducerEntry,

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use super::checkpointing::Intent;
-use super::log::{PartitionLog, Phase, PreparedSegment, WrittenSegment};
+use super::log::{LogState, PartitionLog, Phase, PreparedSegment, WrittenSegment};
 use super::starting::{Purpose, ROOM_RETRY_AFTER};
 use crate::format::{ClosedSegment, NextSegment, SegmentState};
 use crate::id::BLOCK_BYTES;
@@ -173,6 +173,24 @@ impl<D: Disk> PartitionLog<D> {
         if named == Some(next.made) {
             next.is_checkpointed = true;
         }
+    }
+
+    /// Begins the next segment with the next group, chained to the active one. No write is needed before.
+    ///
+    /// Returns `false` when no checkpoint names a next segment yet: the appends gather until one does.
+    pub(super) fn roll_now(&self, state: &mut LogState<D>) -> bool {
+        let is_ready = state.next.as_ref().is_some_and(PreparedSegment::is_ready);
+        state.needs_roll = !is_ready || state.retiring.is_some() || state.is_retiring;
+        if state.needs_roll {
+            return false;
+        }
+        let next = state.next.take().expect("it is ready");
+        let old = state.active.take().expect("a running log has an active segment");
+        let before = old.writer.point();
+        state.active = Some(WrittenSegment::begun(next, before.offset, before.chain));
+        state.retiring = Some(old);
+        self.context.counters.rolls.add(1);
+        true
     }
 
     /// Closes the full segment once all of its groups are durable.

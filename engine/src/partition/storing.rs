@@ -9,12 +9,14 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use super::appending::{GroupKind, GroupWrite};
 use super::context::LogContext;
 use super::in_flight::GroupNumber;
-use super::log::{PartitionLog, WrittenSegment};
-use super::submission::GroupKind;
+use super::journaling::STORE_BYTES;
+use super::log::{LogState, PartitionLog, WrittenSegment};
 use super::writers::Work;
-use crate::id::BLOCK_BYTES;
+use crate::format::GROUP_HEADER_BYTES;
+use crate::id::{BLOCK_BYTES, Epoch};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, WriteMode};
 
 /// Groups being written to segments at a time, over all partitions of a shard.
@@ -105,6 +107,58 @@ impl<D: Disk> Storing<D> {
 }
 
 impl<D: Disk> PartitionLog<D> {
+    /// Frames the oldest groups in the journal as one group of a segment. With `is_awaited` something goes on when that is durable.
+    pub(super) fn frame_journaled(
+        self: &Rc<Self>,
+        state: &mut LogState<D>,
+        is_awaited: bool,
+    ) -> Option<GroupWrite<D>> {
+        let active = state.active.as_ref()?;
+        let left = active.writer.file_bytes().saturating_sub(active.writer.point().position.0);
+        let left = usize::try_from(left).unwrap_or(usize::MAX).saturating_sub(GROUP_HEADER_BYTES);
+        let first_bytes = state.journaled.next_to_store(0).next()?.batches.len();
+        if !active.writer.fits(GROUP_HEADER_BYTES + first_bytes) && !self.roll_now(state) {
+            return None;
+        }
+        let mut bytes_max = if left < first_bytes { STORE_BYTES } else { left.min(STORE_BYTES) };
+        let (mut extent, count, bytes) = loop {
+            let (mut count, mut bytes) = (0, GROUP_HEADER_BYTES);
+            for group in state.journaled.next_to_store(bytes_max) {
+                count += 1;
+                bytes += group.batches.len();
+            }
+            let room = bytes.next_multiple_of(BLOCK_BYTES);
+            if let Some(extent) = self.context.allocate_to_store(room) {
+                break (extent, count, bytes);
+            }
+            if count == 1 {
+                self.resume_later();
+                return None;
+            }
+            // Where memory lies in pieces, a shorter group will do.
+            bytes_max /= 4;
+        };
+        let mut at = GROUP_HEADER_BYTES;
+        let mut epoch = Epoch::NONE;
+        for group in state.journaled.next_to_store(bytes_max) {
+            epoch = group.epoch;
+            let batches = group.batches.as_slice();
+            extent.as_mut_slice()[at..][..batches.len()].copy_from_slice(batches);
+            at += batches.len();
+        }
+        state.journaled.begin_storing(count);
+        self.context.journal.borrow_mut().note_stored(bytes - GROUP_HEADER_BYTES);
+        self.context.counters.stored_groups.add(1);
+        let active = state.active.as_ref().expect("a running log has an active segment");
+        let mode = match is_awaited || !self.context.may_sync_later() {
+            true => WriteMode::Durable,
+            false => self.context.storing.mode(active, bytes),
+        };
+        let kind =
+            GroupKind { mode, is_small: false, was_journaled: true, may_share_sync: true, epoch };
+        Some(self.frame(state, extent, bytes, kind))
+    }
+
     /// Takes the end of a write that took a group to its segment.
     pub(super) fn complete_store(
         self: &Rc<Self>,

@@ -6,11 +6,11 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
+use super::appending::GroupWrite;
 use super::context::LogContext;
 use super::journaling::FrameWrite;
 use super::log::PartitionLog;
 use super::storing::Batch;
-use super::submission::GroupWrite;
 use crate::io::disk::{Disk, DiskFile, WriteMode};
 
 /// Writers kept for the next work: more are made when they are wanted, and end after it.
@@ -27,14 +27,7 @@ pub(super) enum Work<D: Disk> {
 impl<D: Disk> Work<D> {
     async fn carry_out(self) {
         match self {
-            Work::Group { log, write } => {
-                let GroupWrite { file, extent, position, number, kind } = write;
-                let written = file.write(extent, position, kind.mode).await;
-                match kind.may_share_sync {
-                    true => log.complete_store(file, number, kind, written),
-                    false => log.complete(number, kind, written),
-                }
-            }
+            Work::Group { log, write } => log.write(write).await,
             Work::Sync { log, file } => {
                 let synced = file.sync().await;
                 log.complete_sync(synced);

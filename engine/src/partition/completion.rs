@@ -1,4 +1,4 @@
-//! Hands groups to the device, and turns their completions into watermarks and acknowledgements.
+//! Turns what the device has completed into watermarks and acknowledgements, and its first error into the end of both.
 
 use std::cell::RefMut;
 use std::rc::Rc;
@@ -6,64 +6,19 @@ use std::sync::Arc;
 
 use super::admission::LIMIT_RETRY_AFTER;
 use super::append::{AppendError, UnknownReason};
+use super::appending::GroupKind;
 use super::authority::Shut;
 use super::context::LogContext;
 use super::gate_events::GateEvent;
-use super::group_commit::{GROUPS_IN_FLIGHT_MAX, GroupToWrite, write_mode};
 use super::in_flight::GroupNumber;
-use super::journaling::STORE_BYTES;
-use super::log::{
-    GroupEnd, LogState, PartitionLog, PendingAck, Phase, PreparedSegment, WrittenSegment, is_sole,
-};
-use super::way::{DIRECT_BYTES_MIN, Way, choose};
-use super::writers::Work;
-use crate::format::{DurableMark, GROUP_HEADER_BYTES};
-use crate::id::{BLOCK_BYTES, Epoch, Offset, Position};
-use crate::io::arena::{Extent, SharedExtent};
-use crate::io::disk::{Disk, DiskError, WriteMode};
+use super::log::{GroupEnd, LogState, PartitionLog, PendingAck, is_sole};
+use crate::id::{Epoch, Offset};
+use crate::io::disk::{Disk, DiskError};
 use crate::replica::LogPoint;
 use crate::replica::message::{Body, Unable};
 use crate::replica::rules::Rule;
 
-/// Small groups in flight on a shard from which on markers share syncs: an election has thousands written (`PROTOCOL.md` 16).
-const MARKERS_ALONE_MAX: usize = 8;
-
-/// A framed group on its way to the device.
-pub(super) struct GroupWrite<D: Disk> {
-    pub(super) file: D::File,
-    pub(super) extent: SharedExtent,
-    pub(super) position: Position,
-    pub(super) number: GroupNumber,
-    pub(super) kind: GroupKind,
-}
-
-/// How a group is written, and what the shard counts it as while it is on its way.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct GroupKind {
-    pub(super) mode: WriteMode,
-    is_small: bool,
-    was_journaled: bool,
-    /// Whether it goes the way of `storing.rs`: it completes when it is durable, by whichever sync.
-    pub(super) may_share_sync: bool,
-    /// Of its last entry.
-    epoch: Epoch,
-}
-
 impl<D: Disk> PartitionLog<D> {
-    /// Submits what may go now. Called at the end of a turn and after each completion.
-    pub(crate) fn submit(self: &Rc<Self>) {
-        self.is_dirty.set(false);
-        loop {
-            let write = self.next_write(&mut self.state.borrow_mut());
-            let Some(write) = write else { break };
-            self.context.carry_out(Work::Group { log: self.clone(), write });
-        }
-        self.acknowledge_accepted();
-        self.sync_if_due();
-        self.make_next_if_due();
-        self.retire_if_due();
-    }
-
     /// Admits what waited for room, for a change or for the start, and submits.
     pub(super) fn resume(self: &Rc<Self>) {
         self.admit_waiting();
@@ -87,178 +42,6 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Frames the next group for a segment if one may go now and there is room for it.
-    fn next_write(self: &Rc<Self>, state: &mut LogState<D>) -> Option<GroupWrite<D>> {
-        if state.phase != Phase::Running || state.stopped.is_some() {
-            return None;
-        }
-        let situation = self.situation(state);
-        if situation.wants_journal() {
-            self.context.make_journal_if_wanted();
-        }
-        let way = choose(situation);
-        let has_unstored = state.journaled.has_unstored();
-        state.must_store &= has_unstored;
-        let wants_store = state.wants_store() || way == Way::Direct;
-        if has_unstored && wants_store && state.in_flight.writing() < GROUPS_IN_FLIGHT_MAX {
-            let is_awaited = state.is_paused || state.has_waiting() || way == Way::Direct;
-            return self.frame_journaled(state, is_awaited);
-        }
-        match way {
-            Way::Direct if self.is_sync_behind(state) => None,
-            Way::Direct if !has_unstored => self.frame_gathered(state),
-            Way::Journal => {
-                self.wait_for_frame(state.gather.bytes());
-                None
-            }
-            Way::Expect => {
-                state.callers.note_turn();
-                self.context.look_again(self.clone());
-                None
-            }
-            Way::Direct | Way::Gather => None,
-        }
-    }
-
-    /// Frames the oldest gathered group.
-    fn frame_gathered(self: &Rc<Self>, state: &mut LogState<D>) -> Option<GroupWrite<D>> {
-        let filled_bytes = state.gather.oldest_bytes()?;
-        let fits = state.active.as_ref().is_some_and(|active| active.writer.fits(filled_bytes));
-        if !fits && !self.roll_now(state) {
-            return None;
-        }
-        let group = state.gather.take_oldest()?;
-        let is_awaited =
-            state.awaits_durable() || group.has_marker || !self.context.may_sync_later();
-        let may_share_sync = group.has_marker
-            && self.context.small_in_flight.get() >= MARKERS_ALONE_MAX
-            && self.context.may_sync_later();
-        let mode = match state.active.as_ref().filter(|_| may_share_sync) {
-            Some(active) => self.context.storing.mode(active, filled_bytes),
-            None => write_mode(GroupToWrite { bytes: filled_bytes, is_awaited }),
-        };
-        let kind = GroupKind {
-            mode,
-            may_share_sync,
-            is_small: filled_bytes < DIRECT_BYTES_MIN,
-            was_journaled: false,
-            epoch: group.epoch,
-        };
-        Some(self.frame(state, group.extent, filled_bytes, kind))
-    }
-
-    /// Frames the oldest groups in the journal as one group of a segment. With `is_awaited` something goes on when that is durable.
-    fn frame_journaled(
-        self: &Rc<Self>,
-        state: &mut LogState<D>,
-        is_awaited: bool,
-    ) -> Option<GroupWrite<D>> {
-        let active = state.active.as_ref()?;
-        let left = active.writer.file_bytes().saturating_sub(active.writer.point().position.0);
-        let left = usize::try_from(left).unwrap_or(usize::MAX).saturating_sub(GROUP_HEADER_BYTES);
-        let first_bytes = state.journaled.next_to_store(0).next()?.batches.len();
-        if !active.writer.fits(GROUP_HEADER_BYTES + first_bytes) && !self.roll_now(state) {
-            return None;
-        }
-        let mut bytes_max = if left < first_bytes { STORE_BYTES } else { left.min(STORE_BYTES) };
-        let (mut extent, count, bytes) = loop {
-            let (mut count, mut bytes) = (0, GROUP_HEADER_BYTES);
-            for group in state.journaled.next_to_store(bytes_max) {
-                count += 1;
-                bytes += group.batches.len();
-            }
-            let room = bytes.next_multiple_of(BLOCK_BYTES);
-            if let Some(extent) = self.context.allocate_to_store(room) {
-                break (extent, count, bytes);
-            }
-            if count == 1 {
-                self.resume_later();
-                return None;
-            }
-            // Where memory lies in pieces, a shorter group will do.
-            bytes_max /= 4;
-        };
-        let mut at = GROUP_HEADER_BYTES;
-        let mut epoch = Epoch::NONE;
-        for group in state.journaled.next_to_store(bytes_max) {
-            epoch = group.epoch;
-            let batches = group.batches.as_slice();
-            extent.as_mut_slice()[at..][..batches.len()].copy_from_slice(batches);
-            at += batches.len();
-        }
-        state.journaled.begin_storing(count);
-        self.context.journal.borrow_mut().note_stored(bytes - GROUP_HEADER_BYTES);
-        self.context.counters.stored_groups.add(1);
-        let active = state.active.as_ref().expect("a running log has an active segment");
-        let mode = match is_awaited || !self.context.may_sync_later() {
-            true => WriteMode::Durable,
-            false => self.context.storing.mode(active, bytes),
-        };
-        let kind =
-            GroupKind { mode, is_small: false, was_journaled: true, may_share_sync: true, epoch };
-        Some(self.frame(state, extent, bytes, kind))
-    }
-
-    /// Gives a group its place in the active segment, where it fits.
-    fn frame(
-        self: &Rc<Self>,
-        state: &mut LogState<D>,
-        mut extent: Extent,
-        filled_bytes: usize,
-        kind: GroupKind,
-    ) -> GroupWrite<D> {
-        let stored = state.stored;
-        let active = state.active.as_mut().expect("a running log has an active segment");
-        let base_offset = active.writer.point().offset;
-        // While nothing of this segment is durable its marks say 0.
-        let position = match active.durable.group {
-            0 => Position::ZERO,
-            _ => active.durable.position,
-        };
-        // What is durable by the journal alone does not count: the walk finds it elsewhere.
-        let durable = DurableMark { offset: stored, position };
-        let reserved = active
-            .writer
-            .frame(&mut extent, filled_bytes, durable)
-            .expect("a group that fits, or the first of its segment");
-        let file = active.file.clone().expect("a running log has opened its segment");
-        let end = GroupEnd {
-            segment: active.writer.segment(),
-            after: reserved.after,
-            epoch: kind.epoch,
-            submitted: self.context.clock.now().boottime,
-            bytes: reserved.bytes,
-            is_small: kind.is_small,
-        };
-        let after = LogPoint::new(kind.epoch, reserved.after.offset);
-        if kind.may_share_sync {
-            self.context.storing.begin();
-        }
-        let mode = if kind.may_share_sync { WriteMode::Durable } else { kind.mode };
-        let number = state.in_flight.submit(end, reserved.bytes, mode);
-        let extent = extent.freeze();
-        let batches = extent.slice(GROUP_HEADER_BYTES..filled_bytes);
-        match kind.was_journaled {
-            true => state.tail.replace(base_offset, after, batches),
-            false => state.tail.push(base_offset, after, batches),
-        }
-        if state.leading.is_some() {
-            self.context.note_news(self);
-        }
-        if kind.is_small {
-            self.context.small_in_flight.set(self.context.small_in_flight.get() + 1);
-            self.context.note_short_write();
-        }
-        let counters = &self.context.counters;
-        counters.groups.add(1);
-        counters.group_bytes.add(reserved.bytes as u64);
-        counters.groups_in_flight.add(1);
-        // As if the others were as long as this one.
-        let groups = usize::try_from(counters.groups_in_flight.get()).expect("each holds memory");
-        self.context.cold_lane.note_append(end.submitted, groups.saturating_mul(reserved.bytes));
-        GroupWrite { file, extent, position: reserved.position, number, kind }
-    }
-
     /// Tries again when memory may have come back: once, however many found none.
     pub(super) fn resume_later(self: &Rc<Self>) {
         if self.resumes_later.replace(true) {
@@ -270,24 +53,6 @@ impl<D: Disk> PartitionLog<D> {
             log.resumes_later.set(false);
             log.resume();
         }));
-    }
-
-    /// Begins the next segment with the next group, chained to the active one. No write is needed before.
-    ///
-    /// Returns `false` when no checkpoint names a next segment yet: the appends gather until one does.
-    fn roll_now(&self, state: &mut LogState<D>) -> bool {
-        let is_ready = state.next.as_ref().is_some_and(PreparedSegment::is_ready);
-        state.needs_roll = !is_ready || state.retiring.is_some() || state.is_retiring;
-        if state.needs_roll {
-            return false;
-        }
-        let next = state.next.take().expect("it is ready");
-        let old = state.active.take().expect("a running log has an active segment");
-        let before = old.writer.point();
-        state.active = Some(WrittenSegment::begun(next, before.offset, before.chain));
-        state.retiring = Some(old);
-        self.context.counters.rolls.add(1);
-        true
     }
 
     /// Takes the completion of a group.
@@ -421,7 +186,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Answers the accepted appends that waited for less to be gathered, if the gate still lets us.
-    fn acknowledge_accepted(&self) {
+    pub(super) fn acknowledge_accepted(&self) {
         let mut state = self.state.borrow_mut();
         if state.accepted.is_empty() || self.is_ahead(&state) {
             return;
