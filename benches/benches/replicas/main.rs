@@ -47,7 +47,7 @@ fn millis(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1e3
 }
 
-/// How long to rest between two failures. A node that was started again has its logs begin segments meanwhile.
+/// How long to rest between two failures among many partitions, a tenth of it among few. A node that was started again has its logs begin segments meanwhile.
 fn rest() -> Duration {
     let seconds = std::env::var("PALISADE_BENCH_REST");
     Duration::from_secs(seconds.map_or_else(|_| scaled(20), |it| it.parse().expect("seconds")))
@@ -241,7 +241,7 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, partitions: u64) {
             runtime.block_on(cluster.until_settled(count as usize));
             println!("{work}: {:?} ms for {owned} partitions", samples.last());
             if work != of_one {
-                pause(rest());
+                pause(if is_large { rest() } else { rest() / 10 });
             }
         }
         table.gathered(goal(work, bound), samples, before);
