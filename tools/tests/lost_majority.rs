@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::harness::partitions::{NODES, create, owner};
 use crate::harness::{Cluster, TWO_SECONDS};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
 use palisade_sidecar::wire::records::RecordBatch;
@@ -126,4 +127,22 @@ fn each_policy_does_what_the_table_says_and_everything_comes_back() {
         client.append("ledger").is_ok() && client.append("orders").is_ok()
     });
     assert!(client.read("orders").unwrap() >= 3, "nothing that was acknowledged is gone");
+}
+
+#[test]
+fn an_owner_whose_followers_are_dead_is_not_said_to_go_on() {
+    let mut cluster = Cluster::formed(3, 3);
+    create(&cluster, "orders", 1, "self-elect");
+    owner(&cluster, "v1", "orders");
+    cluster.kill("v2");
+    cluster.kill("v3");
+    let owner = owner(&cluster, "v1", "orders");
+
+    NODES.iter().filter(|node| **node != owner).for_each(|node| cluster.kill(node));
+
+    cluster.until("the voter that is left says so", || {
+        let status = cluster.status("v1");
+        lines(&status, "stops").contains("orders (self-elect): too few live replicas")
+            && !lines(&status, "continues").contains("orders")
+    });
 }

@@ -19,9 +19,12 @@ pub struct PolicyShape {
     pub streams: u64,
     /// The names of the first of them.
     pub names: Vec<String>,
-    /// Their partitions with a live owner.
+    /// Their partitions with a live owner, and enough live replicas to acknowledge.
     pub partitions: u64,
-    /// Their partitions without one.
+    /// Their partitions with a live owner, and too few.
+    #[serde(default)]
+    pub without_quorum: u64,
+    /// Their partitions without a live owner.
     pub without_owner: u64,
     /// How many of `partitions` would get another owner if theirs failed now. Voters count it for themselves: without
     /// them nobody is replaced.
@@ -46,6 +49,7 @@ impl PolicyShape {
             streams: 0,
             names: none,
             partitions: 0,
+            without_quorum: 0,
             without_owner: 0,
             replaceable: 0,
         };
@@ -58,7 +62,11 @@ impl PolicyShape {
                 let id = PartitionId { stream: stream.uuid, index };
                 let is_live = |node| is_there(node) && view.serves(node, id);
                 let is_owned = partition.owner().is_some_and(is_live);
-                shape.partitions += u64::from(is_owned);
+                let set = partition.descriptor.replica_set.iter();
+                let live = set.filter(|(node, _)| is_live(*node)).count();
+                let has_quorum = live >= usize::from(partition.descriptor.ack_quorum);
+                shape.partitions += u64::from(is_owned && has_quorum);
+                shape.without_quorum += u64::from(is_owned && !has_quorum);
                 shape.without_owner += u64::from(!is_owned);
                 shape.replaceable += u64::from(is_owned && is_replaceable(partition, is_live));
             }
@@ -133,6 +141,10 @@ pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String
         if shape.partitions > 0 {
             serving(seen, shape, &mut continues, &mut stops);
         }
+        if shape.without_quorum > 0 {
+            let partitions = shape.named(shape.without_quorum);
+            stops.push(format!("appends to {partitions}: too few live replicas to acknowledge"));
+        }
         if shape.without_owner > 0 {
             let until = if seen.held { "until one is elected or back" } else { "and get none now" };
             let partitions = shape.named(shape.without_owner);
@@ -179,7 +191,15 @@ mod tests {
     fn shape(policy: Policy, partitions: u64, without_owner: u64) -> PolicyShape {
         let names = vec!["a".to_owned(), "b".to_owned(), "c".to_owned()];
         let replaceable = partitions;
-        PolicyShape { policy, streams: 5, names, partitions, without_owner, replaceable }
+        PolicyShape {
+            policy,
+            streams: 5,
+            names,
+            partitions,
+            without_quorum: 0,
+            without_owner,
+            replaceable,
+        }
     }
 
     fn lost(age_ms: u64) -> Seen {
