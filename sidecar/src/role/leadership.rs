@@ -181,7 +181,10 @@ pub(super) async fn run_fence(voter: Arc<Voter>) {
         // A hand-over switches them off and on by itself.
         if is_stale != is_off && !voter.is_resigning.load(Ordering::Relaxed) {
             is_off = is_stale;
-            tracing::warn!(off = is_off, "a leader without a majority stops its heartbeats");
+            match is_off {
+                true => tracing::warn!("a leader without a majority stops its heartbeats"),
+                false => tracing::info!("heartbeats are no longer held back"),
+            }
             voter.raft.runtime_config().heartbeat(!is_off);
         }
         note_leader(&voter);

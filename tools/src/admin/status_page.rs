@@ -57,7 +57,9 @@ pub(super) fn page(status: &StatusReport, with_colours: bool) -> String {
     if !status.nodes.is_empty() {
         let _ = writeln!(text, "\n{}", nodes(status));
     }
-    let index = status.membership.index.map_or("none yet".to_owned(), |index| index.to_string());
+    let Some(index) = status.membership.index else {
+        return text + "\nno metadata is known here yet\n";
+    };
     let _ = writeln!(
         text,
         "\nmetadata as of {} ago; membership committed at index {index}",
@@ -123,6 +125,9 @@ fn load(status: &StatusReport) -> String {
         },
     );
     let metadata = &load.metadata;
+    if metadata.tightest.is_empty() {
+        return format!("\nload\n  records   {data}\n  metadata  no voter has told yet\n");
+    }
     format!(
         "\nload\n  records   {data}\n  metadata  {}{}, {}, {}, {}/s; {} % used of {}\n",
         strained(Job::Metadata),

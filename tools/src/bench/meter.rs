@@ -102,6 +102,10 @@ impl Meter {
                 all.merge(&look);
                 self.show(section.side, &look, &mut live, &mut plotted);
             }
+            // Beside the raw ring the sides take turns of less than a second.
+            if section.length < LIVE_LINE && !self.is_quiet {
+                eprintln!("{}", live.line(section.side, self.clock.elapsed()));
+            }
             // Read before the threads end and take their counters with them.
             let usage = Usage::now().since(usage);
             stop.set();
