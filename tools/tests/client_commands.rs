@@ -358,6 +358,10 @@ fn do_without_voters(cluster: &mut Cluster) {
     assert_eq!(after, [before.as_slice(), b"alone\n"].concat());
     let keyed = cluster.run(&["produce", "orders", "--nodes", &nodes, "--key", "k"], b"x\n");
     assert_eq!(keyed.status.code(), Some(3), "{keyed:?}");
+    let all = cluster.run(&["consume", "orders", "--nodes", &nodes], b"");
+    let said = String::from_utf8_lossy(&all.stderr);
+    assert_eq!(all.status.code(), Some(4), "there may be more partitions: {said}");
+    assert!(all.stdout.windows(6).any(|line| line == b"alone\n"), "{said}");
 }
 
 impl Cluster {

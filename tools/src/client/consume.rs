@@ -1,5 +1,6 @@
 //! `palisade consume`: the records of a stream to standard output, each partition in its order.
 
+use std::collections::BTreeSet;
 use std::io::{BufWriter, Write};
 use std::time::Duration;
 
@@ -47,11 +48,13 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     };
     // Without voters only those are known that somebody serves now.
     let known = client.partitions(&args.stream).await.map_err(super::explained)?;
-    for partition in read {
-        tokio::spawn(scan(partition, args.from).run(answers.clone()));
+    let is_whole = args.partition.is_some() || known.is_some_and(|all| all as usize == read.len());
+    for partition in &read {
+        tokio::spawn(scan(*partition, args.from).run(answers.clone()));
     }
-    if let Some(known) = known.filter(|_| args.follow && args.partition.is_none()) {
-        tokio::spawn(follow_growth(scan(known, Start::Oldest), answers.clone()));
+    if args.follow && args.partition.is_none() {
+        let later = scan(0, if is_whole { Start::Oldest } else { args.from });
+        tokio::spawn(follow_growth(later, read.into_iter().collect(), answers.clone()));
     }
     drop(answers);
     let mut output = BufWriter::new(std::io::stdout().lock());
@@ -71,18 +74,22 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
         }
         output.flush().context("writing records")?;
     }
-    Ok(Outcome::Done)
+    Ok(if is_whole { Outcome::Done } else { Outcome::Unknown })
 }
 
-/// Reads partitions that the stream is given later, from their first record on. `next` is the first of them.
-async fn follow_growth(mut next: Scan, answers: Sender<Answer>) {
+/// Reads, like `later`, partitions that are not `read` yet when they become known. Once a voter has told how many there are, more
+/// are new, and read from their first record on.
+async fn follow_growth(mut later: Scan, mut read: BTreeSet<u32>, answers: Sender<Answer>) {
     while !answers.is_closed() {
         sleep(GROWTH_PAUSE).await;
         // Who cannot be asked now is asked again.
-        let Ok(known) = next.client.owners(&next.stream).await else { continue };
-        while next.partition < known.partitions {
-            tokio::spawn(next.clone().run(answers.clone()));
-            next.partition += 1;
+        let Ok(known) = later.client.owners(&later.stream).await else { continue };
+        let served = known.owners.iter().map(|owner| owner.index);
+        for partition in served.chain(0..known.partitions).filter(|index| read.insert(*index)) {
+            tokio::spawn(Scan { partition, ..later.clone() }.run(answers.clone()));
+        }
+        if known.partitions > 0 {
+            later.from = Start::Oldest;
         }
     }
 }

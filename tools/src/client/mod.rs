@@ -32,10 +32,16 @@ async fn connect(args: &ClientArgs) -> anyhow::Result<DataClient> {
     if nodes.is_empty() {
         let admin = AdminClient::new(args.admin.clone());
         let known = admin.nodes(args.deadline).await.context("asking for the nodes")?;
-        nodes = known.into_iter().filter(|node| !node.gone).map(|node| node.data_address).collect();
+        // If all are gone, any may be back before the deadline.
+        let are_all_gone = known.iter().all(|node| node.gone);
+        nodes = known
+            .into_iter()
+            .filter(|node| are_all_gone || !node.gone)
+            .map(|node| node.data_address)
+            .collect();
     }
     if nodes.is_empty() {
-        bail!(Refusal("the cluster has no live node".to_owned()));
+        bail!(Refusal("the cluster has no node".to_owned()));
     }
     let config = DataClientConfig { deadline: args.deadline, ..DataClientConfig::new(nodes) };
     Ok(DataClient::new(config))
@@ -84,7 +90,7 @@ async fn partition_of_key(
     }
 }
 
-/// How many partitions a stream has; `None`: no voter can be asked. Waits for nodes that are just starting.
+/// How many partitions a stream has; `None`: no voter can be asked. Waits for nodes that are just starting, or electing themselves.
 async fn count(
     client: &DataClient,
     args: &ClientArgs,
@@ -94,9 +100,9 @@ async fn count(
     loop {
         match client.partitions(stream).await {
             Ok(count) => return Ok(count),
-            Err(ClientError::Unreachable { .. })
-                if SystemClock.now().elapsed_for_holder(started) < args.deadline =>
-            {
+            Err(
+                ClientError::Unreachable { .. } | ClientError::Data(DataError::Unavailable { .. }),
+            ) if SystemClock.now().elapsed_for_holder(started) < args.deadline => {
                 tokio::time::sleep(UNREACHABLE_PAUSE).await;
             }
             Err(error) => return Err(explained(error)),
