@@ -6,9 +6,9 @@ use std::time::Duration;
 use palisade_engine::id::{BLOCK_BYTES, Position};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{Durability, PromiseError, UnknownLog};
+use palisade_engine::partition::{AppendOptions, Durability, PromiseError, UnknownLog};
 use palisade_engine::replica::rules::Rules;
-use palisade_tests::Cluster;
+use palisade_tests::{Cluster, Workload, batch};
 
 use crate::{append, append_all, check_log};
 
@@ -94,6 +94,34 @@ fn write_that_a_power_cut_may_have_torn_is_dropped_without_doubt() {
     cluster.start(1);
 
     assert_eq!(answer(&cluster), Some(19));
+}
+
+/// Were it doubted, a device error on one node and the loss of another would leave nobody to seal.
+#[test]
+fn write_that_failed_half_way_is_dropped_without_doubt() {
+    let mut torn = 0;
+    for seed in 0..16 {
+        let cluster = Cluster::new(seed, 3);
+        cluster.run(cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)));
+        cluster.run(cluster.sleep(Duration::from_secs(1)));
+        cluster.storage(1).inject(Fault::new(DiskOperation::Write, FaultKind::Io));
+        let records = batch(&[Workload::new(seed).record(7_000)]);
+        cluster
+            .run(cluster.copy(0).append(records, AppendOptions::default()))
+            .expect("two have it");
+        cluster.run(cluster.sleep(Duration::from_secs(1)));
+        cluster.kill(1);
+        cluster.isolate(1, true);
+
+        cluster.start(1);
+
+        assert!(answer(&cluster).is_some(), "seed {seed}");
+        let recovery = cluster.engine(1).report().partitions[0].recovery.clone();
+        torn += recovery.expect("it was killed").torn_bytes;
+        cluster.run(cluster.sleep(Duration::from_secs(1)));
+        assert!(cluster.storage(1).files(Path::new("/data/journals")).is_empty());
+    }
+    assert!(torn > 0, "no write was left half way");
 }
 
 /// The next term may come only because the owner has died, and then needs this copy's answer.

@@ -21,6 +21,9 @@ const UNFINISHED: &str = ".new";
 /// What the name of its trace has behind it.
 const TRACE: &str = ".made";
 
+/// What the name has behind it of the empty file that says that its shard met a device error.
+const FAILED: &str = ".failed";
+
 /// How long to wait for memory.
 const RETRY_AFTER: std::time::Duration = std::time::Duration::from_millis(2);
 
@@ -40,7 +43,42 @@ pub(super) async fn has_trace<D: Disk>(
     directory: &Path,
     journal: JournalId,
 ) -> Result<bool, DiskError> {
-    match disk.open(&trace_path(directory, journal), OpenMode::Read).await {
+    exists(disk, &trace_path(directory, journal)).await
+}
+
+fn failure_path(directory: &Path, journal: JournalId) -> PathBuf {
+    directory.join(JOURNALS).join(format!("{journal}{EXTENSION}{FAILED}"))
+}
+
+/// Says for the next open that the shard of a journal, made or not, has met a device error. Not synced: it is of use only
+/// until the machine starts anew (ADR-0038).
+pub(crate) async fn note_failure<D: Disk>(
+    disk: &D,
+    directory: &Path,
+    journal: JournalId,
+) -> Result<(), DiskError> {
+    disk.create_directory(&directory.join(JOURNALS)).await?;
+    touch(disk, &failure_path(directory, journal)).await
+}
+
+/// Tells whether the shard of a journal has [said so](note_failure).
+pub(crate) async fn has_failed<D: Disk>(
+    disk: &D,
+    directory: &Path,
+    journal: JournalId,
+) -> Result<bool, DiskError> {
+    exists(disk, &failure_path(directory, journal)).await
+}
+
+async fn touch<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
+    match disk.open(path, OpenMode::CreateNew).await {
+        Err(error) if error.source.kind() != std::io::ErrorKind::AlreadyExists => Err(error),
+        _ => Ok(()),
+    }
+}
+
+async fn exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, DiskError> {
+    match disk.open(path, OpenMode::Read).await {
         Ok(_) => Ok(true),
         Err(error) if error.is_missing() => Ok(false),
         Err(error) => Err(error),
@@ -61,7 +99,9 @@ pub(crate) async fn list_journals<D: Disk>(
     directory: &Path,
 ) -> Result<Vec<JournalId>, DiskError> {
     let names = names(disk, directory).await?;
-    let journals = names.iter().map(|name| name.strip_suffix(TRACE).unwrap_or(name));
+    let journals = names
+        .iter()
+        .map(|name| name.strip_suffix(TRACE).or(name.strip_suffix(FAILED)).unwrap_or(name));
     let mut found: Vec<_> = journals.filter_map(journal_id_of_name).collect();
     found.sort();
     found.dedup();
@@ -113,12 +153,8 @@ pub(crate) async fn make_journal<D: Disk>(
     disk.rename(&unfinished, &path).await?;
     disk.sync_directory(&journals).await?;
     // Not before the name is durable: a power cut must leave no trace of a journal that never was.
-    match disk.open(&trace_path(directory, header.journal), OpenMode::CreateNew).await {
-        Err(error) if error.source.kind() != std::io::ErrorKind::AlreadyExists => {
-            return Err(error);
-        }
-        _ => disk.sync_directory(&journals).await?,
-    }
+    touch(disk, &trace_path(directory, header.journal)).await?;
+    disk.sync_directory(&journals).await?;
     // By its new name: errors say the path a file was opened by.
     disk.open(&path, OpenMode::Write).await
 }
@@ -130,6 +166,15 @@ pub(crate) async fn remove_journal<D: Disk>(
     journal: JournalId,
 ) -> Result<(), DiskError> {
     remove(disk, &journal_path(directory, journal)).await?;
+    remove_traces(disk, directory, journal).await
+}
+
+async fn remove_traces<D: Disk>(
+    disk: &D,
+    directory: &Path,
+    journal: JournalId,
+) -> Result<(), DiskError> {
+    remove(disk, &failure_path(directory, journal)).await?;
     remove(disk, &trace_path(directory, journal)).await
 }
 
@@ -151,7 +196,7 @@ pub(crate) async fn set_journal_aside<D: Disk>(
     disk.create_directory(&aside).await?;
     let kept = aside.join(format!("{journal}{EXTENSION}"));
     disk.rename(&journal_path(directory, journal), &kept).await?;
-    remove(disk, &trace_path(directory, journal)).await?;
+    remove_traces(disk, directory, journal).await?;
     disk.sync_directory(&aside).await?;
     disk.sync_directory(&directory.join(JOURNALS)).await?;
     Ok(kept)

@@ -16,7 +16,8 @@ mod walk;
 pub use fault::{JournalFault, JournalFaultKind};
 pub(crate) use frame::{FrameBuilder, FramePiece};
 pub(crate) use making::{
-    list_journals, make_journal, remove_journal, remove_unfinished_journals, set_journal_aside,
+    has_failed, list_journals, make_journal, note_failure, remove_journal,
+    remove_unfinished_journals, set_journal_aside,
 };
 pub(crate) use replay::{Behind, DamagedPlace, Following, Replay, replay};
 pub(crate) use state::{FRAME_ROOM_LARGE, FrameHold, FrameNumber, Journal, shorter_frame};

@@ -265,7 +265,7 @@ impl<D: Disk> PartitionLog<D> {
             let epoch = state.owned.map_or(state.promised, |owned| owned.epoch);
             self.context.gate.events.post(GateEvent::Stopped { partition, epoch, reason });
         }
-        self.context.counters.stopped.add(1);
+        self.context.count_stopped();
         if state.leading.is_some() {
             // It can promise nothing any more, so it would never learn who comes after it. A sole copy has no successor.
             state.owned = None;
@@ -293,6 +293,14 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> LogContext<D> {
+    fn count_stopped(self: &Rc<Self>) {
+        self.counters.stopped.add(1);
+        if self.counters.stopped.get() == 1 {
+            let context = self.clone();
+            self.runtime.spawn(Box::pin(async move { context.note_failure().await }));
+        }
+    }
+
     /// Notes that a group is not in flight any more.
     pub(super) fn uncount_group(&self, kind: GroupKind) {
         self.counters.groups_in_flight.set(self.counters.groups_in_flight.get() - 1);

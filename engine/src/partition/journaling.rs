@@ -19,7 +19,7 @@ use crate::id::{Epoch, JournalId, Offset, Position};
 use crate::io::arena::{Extent, SharedExtent};
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{
-    FRAME_ROOM_LARGE, FrameBuilder, FrameHold, FrameNumber, FramePiece, make_journal,
+    FRAME_ROOM_LARGE, FrameBuilder, FrameHold, FrameNumber, FramePiece, make_journal, note_failure,
     remove_journal, set_journal_aside, shorter_frame,
 };
 use crate::replica::LogPoint;
@@ -361,6 +361,14 @@ impl<D: Disk> LogContext<D> {
             context.runtime.sleep(MEMORY_RETRY_AFTER).await;
             context.mark_journal_dirty();
         }));
+    }
+
+    /// Tells the next open that a device error may have left a write half done, as far as the device lets it.
+    pub(crate) async fn note_failure(&self) {
+        let journal = self.journal.borrow().id();
+        if let Err(error) = note_failure(&self.disk, &self.directory, journal).await {
+            tracing::warn!(%error, "the next open may take a write that failed for damage");
+        }
     }
 
     /// Removes the journal's file: every partition is clean, so nothing in it counts.

@@ -21,7 +21,7 @@ use crate::format::{
 };
 use crate::id::{Epoch, Offset, PartitionId, SegmentId};
 use crate::io::disk::{Disk, DiskError};
-use crate::journal::DamagedPlace;
+use crate::journal::{DamagedPlace, has_failed};
 use crate::segment::{Tail, close_segment, segment_id_of_name, segment_path};
 
 /// A log that is whole again, and how it became so.
@@ -221,7 +221,7 @@ fn epochs_up_to(
 }
 
 /// Tells whether the log ends in a write that is not whole, in a segment or in the journal, although the machine has run ever
-/// since (ADR-0038).
+/// since and its shard met no device error (ADR-0038).
 async fn is_end_damaged<D: Disk>(
     context: &LogContext<D>,
     checkpoint: &Checkpoint,
@@ -234,6 +234,8 @@ async fn is_end_damaged<D: Disk>(
     let mut is_damaged = walked.last().is_some_and(|last| last.report.has_broken_end);
     if let Some(mark) = checkpoint.journal {
         is_damaged |= context.replay(mark.journal).await?.has_broken_end(partition);
+        let ask = async || has_failed(&context.disk, &context.directory, mark.journal).await;
+        is_damaged = is_damaged && !context.with_descriptor(ask).await?;
     }
     if is_damaged {
         tracing::error!(%partition,

@@ -75,7 +75,7 @@ pub struct Recovery {
     pub lost_end: Option<Offset>,
     /// A file was cut short behind the engine's back: nobody can tell what stood there.
     pub is_cut: bool,
-    /// The last write is not whole although no power cut can have torn it: it failed, or was damaged later. It was dropped like
+    /// The last write is not whole although no power cut can have torn it, and no device error is known. It was dropped like
     /// a torn one, but may have been acknowledged.
     pub is_end_damaged: bool,
     /// Damaged ranges that were put under quarantine.

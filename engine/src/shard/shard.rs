@@ -338,6 +338,9 @@ impl<D: Disk> Shard<D> {
         if report.unclean.is_empty() {
             self.context.remove_journal().await;
             self.context.remove_own_ledgers().await;
+        } else if self.context.counters.stopped.get() > 0 {
+            // The task that does so may not have come to it.
+            self.context.note_failure().await;
         }
         report.unclean.sort();
         for reply in self.setup.mailbox.take_closers() {
