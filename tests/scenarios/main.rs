@@ -31,6 +31,7 @@ mod recycling;
 mod reservations;
 mod retention;
 mod rolls;
+mod scans;
 mod stopping;
 mod storing;
 mod tails;

@@ -79,12 +79,13 @@ impl SimulatedWorld {
     /// Opens the engine from inside a simulation that runs already; the device may stand still before it is open.
     pub async fn run_open(&self) -> Engine {
         let config = self.next_config();
-        let environment = self.machine.environment(ARENA_BYTES);
+        let environment = self.machine.environment(config.arena_bytes);
         Engine::open_on(vec![environment], config).await.expect("the engine opens")
     }
 
     fn next_config(&self) -> EngineConfig {
         let mut config = EngineConfig::new(DIRECTORY);
+        config.arena_bytes = ARENA_BYTES;
         self.runs.set(self.runs.get() + 1);
         // Segment ids come from the seed, and are never used twice.
         config.seed = Some(self.seed.wrapping_mul(1_000) + self.runs.get());
@@ -127,7 +128,7 @@ impl World for SimulatedWorld {
     fn open_as(&self, change: impl FnOnce(&mut EngineConfig)) -> Result<Engine, OpenError> {
         let mut config = self.next_config();
         change(&mut config);
-        self.run(Engine::open_on(vec![self.machine.environment(ARENA_BYTES)], config))
+        self.run(Engine::open_on(vec![self.machine.environment(config.arena_bytes)], config))
     }
 
     fn run<F: Future>(&self, work: F) -> F::Output {

@@ -130,20 +130,22 @@ impl ReadAhead {
         self.bytes.get()
     }
 
-    /// The most that is read ahead of one reader: a third, so that one scan leaves room for others.
+    /// The most that is read ahead of one reader: a third. More makes it no faster (ADR-0040).
     pub(super) fn window_bytes_max(&self) -> usize {
         self.bytes_max / 3
     }
 
-    /// Begins a piece, if the budget has room for it. Pieces that nobody came for make room.
+    /// Begins a piece for a scan that has `ahead_bytes` already, if the budget has room for it and as much left as the scan has:
+    /// so scans come to equal shares, however many they are (ADR-0040). Pieces that nobody came for make room.
     pub(super) fn begin(
         &self,
         segment: SegmentId,
         positions: Range<Position>,
-        urgency: Urgency,
+        ahead_bytes: usize,
     ) -> Option<Piece> {
         let bytes = bytes_of(&positions);
-        while self.bytes.get().saturating_add(bytes) > self.bytes_max {
+        let urgency = if ahead_bytes == 0 { Urgency::Demanded } else { Urgency::Ahead };
+        while self.bytes.get().saturating_add(bytes.max(ahead_bytes)) > self.bytes_max {
             let too_old = self.clock.now().boottime.checked_sub(PIECE_AGE_MAX)?;
             if self.arrived.borrow().front().is_none_or(|(since, _)| *since > too_old) {
                 return None;
@@ -246,21 +248,18 @@ mod tests {
         let arena = Arena::new(16 << 20);
         let clock = Arc::new(SimulatedClock::new(&runtime));
         let read_ahead = ReadAhead::new(usize::MAX, arena.capacity_bytes(), clock);
-        let first = read_ahead.begin(SEGMENT, positions(0), Urgency::Ahead).unwrap();
-        let second = read_ahead.begin(SEGMENT, positions(1), Urgency::Ahead).unwrap();
-        assert!(
-            read_ahead.begin(SEGMENT, positions(2), Urgency::Ahead).is_none(),
-            "both are on their way"
-        );
+        let first = read_ahead.begin(SEGMENT, positions(0), 0).unwrap();
+        let second = read_ahead.begin(SEGMENT, positions(1), 0).unwrap();
+        assert!(read_ahead.begin(SEGMENT, positions(2), 0).is_none(), "both are on their way");
         arrive(&read_ahead, &first, &arena);
         arrive(&read_ahead, &second, &arena);
         assert!(
-            read_ahead.begin(SEGMENT, positions(2), Urgency::Ahead).is_none(),
+            read_ahead.begin(SEGMENT, positions(2), 0).is_none(),
             "their readers may still come"
         );
 
         runtime.run_for(2 * PIECE_AGE_MAX);
-        let third = read_ahead.begin(SEGMENT, positions(2), Urgency::Ahead).unwrap();
+        let third = read_ahead.begin(SEGMENT, positions(2), 0).unwrap();
 
         assert!(matches!(*first.slot.state.borrow(), PieceState::Gone));
         assert!(matches!(*second.slot.state.borrow(), PieceState::Ready(_)));
@@ -276,10 +275,10 @@ mod tests {
         let arena = Arena::new(16 << 20);
         let clock = Arc::new(SimulatedClock::new(&SimulatedRuntime::new(1)));
         let read_ahead = ReadAhead::new(2 << 20, arena.capacity_bytes(), clock);
-        let dropped = read_ahead.begin(SEGMENT, positions(0), Urgency::Ahead).unwrap();
+        let dropped = read_ahead.begin(SEGMENT, positions(0), 0).unwrap();
         arrive(&read_ahead, &dropped, &arena);
         drop(dropped);
-        let kept = read_ahead.begin(SEGMENT, positions(1), Urgency::Ahead).unwrap();
+        let kept = read_ahead.begin(SEGMENT, positions(1), 0).unwrap();
         arrive(&read_ahead, &kept, &arena);
 
         assert!(read_ahead.evict_oldest());

@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use super::cold_lane::Urgency;
 use super::cold_read::{Holder, Part, Patience, Reach, Source, bytes_of, closed_source};
 use super::log::{PartitionLog, Phase};
 use super::read_ahead::PieceSource;
@@ -84,11 +83,7 @@ impl<D: Disk> PartitionLog<D> {
         while scan.window.wants_more(scan.ahead_bytes()) {
             let start = scan.ahead_end(segment).unwrap_or(source.cursor.position);
             let Some(positions) = self.piece_after(source, start) else { return };
-            let urgency = match scan.pieces.is_empty() {
-                true => Urgency::Demanded,
-                false => Urgency::Ahead,
-            };
-            let begun = context.read_ahead.begin(segment, positions.clone(), urgency);
+            let begun = context.read_ahead.begin(segment, positions.clone(), scan.ahead_bytes());
             let Some(piece) = begun else { return };
             let piece_source: PieceSource<D> = PieceSource {
                 file: source.reader.file().clone(),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::retention::RetentionLimits;
+use super::scan_rule::SCANS_MAX;
 use crate::format::{BATCH_BYTES_MAX, StoredSettings};
 use crate::id::BLOCK_BYTES;
 
@@ -115,7 +116,7 @@ pub struct ShardLimits {
     pub producers_max: usize,
     /// Readers waiting at the tail.
     pub readers_waiting_max: usize,
-    /// Closed segments of one partition held open for reading.
+    /// Closed segments of one partition held open for reading. Readers that take turns in more than these open a file for each read.
     pub open_segments_max: usize,
 }
 
@@ -141,7 +142,7 @@ impl Default for ShardLimits {
             background_share: 16,
             producers_max: 256,
             readers_waiting_max: 16_384,
-            open_segments_max: 4,
+            open_segments_max: SCANS_MAX,
         }
     }
 }

@@ -1,0 +1,89 @@
+//! Several readers go through one partition in order, each at a place of its own. None pays for the others.
+
+use palisade_engine::id::Offset;
+use palisade_engine::partition::{AppendOptions, Read};
+use palisade_engine::{Engine, EngineConfig, Partition};
+use palisade_tests::world::name;
+use palisade_tests::{SimulatedWorld, Workload, World, batch};
+
+const RECORD_BYTES: usize = 60_000;
+const RECORDS_A_SEGMENT: u64 = 96;
+
+/// A log on disk alone, with a reader at the start of each of its closed segments.
+struct Scans {
+    engine: Engine,
+    partition: Partition,
+    next: Vec<Offset>,
+    world: SimulatedWorld,
+}
+
+impl Scans {
+    fn of(readers: u64) -> Scans {
+        let world = SimulatedWorld::new(1);
+        let roomy = |config: &mut EngineConfig| {
+            config.shards = 1;
+            config.arena_bytes = 64 << 20;
+            config.settings.first_segment_bytes = 6 << 20;
+            config.settings.segment_bytes = 6 << 20;
+        };
+        let open = || {
+            let engine = world.open_as(roomy).expect("the engine opens");
+            let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+            (engine, partition)
+        };
+        let (engine, partition) = open();
+        let one = batch(&[Workload::new(1).record(RECORD_BYTES)]);
+        for _ in 0..readers {
+            for _ in 0..RECORDS_A_SEGMENT {
+                let append = partition.append(one.clone(), AppendOptions::default());
+                world.run(append).expect("it is appended");
+            }
+            world.run(partition.roll()).expect("it rolls");
+        }
+        world.close(engine);
+        let (engine, partition) = open();
+        let next = (0..readers).map(|reader| Offset(reader * RECORDS_A_SEGMENT)).collect();
+        Scans { engine, partition, next, world }
+    }
+
+    /// The first `readers` read a record each, `rounds` times.
+    fn read_in_turn(&mut self, readers: usize, rounds: u64) {
+        for _ in 0..rounds {
+            for next in &mut self.next[..readers] {
+                let read = self.partition.read(Read { bytes_max: 1, ..Read::from(*next) });
+                let answer = self.world.run(read).expect("it is readable");
+                assert_eq!(answer.next_offset.0, next.0 + 1);
+                *next = answer.next_offset;
+            }
+        }
+    }
+
+    fn ahead_reads(&self) -> u64 {
+        self.engine.metrics().shards[0].ahead_reads
+    }
+}
+
+#[test]
+fn scan_that_comes_late_is_read_ahead_like_the_others() {
+    let mut scans = Scans::of(4);
+    scans.read_in_turn(3, 8);
+    // A first read is no scan yet.
+    scans.read_in_turn(4, 1);
+    let before = scans.ahead_reads();
+
+    scans.read_in_turn(4, 32);
+
+    assert_eq!(scans.ahead_reads() - before, 4 * 32);
+}
+
+#[test]
+fn eight_scans_do_not_close_each_others_segments() {
+    let mut scans = Scans::of(8);
+    scans.read_in_turn(8, 8);
+    let before = scans.world.storage().operations();
+
+    scans.read_in_turn(8, 32);
+
+    let operations = scans.world.storage().operations() - before;
+    assert!(operations < 8 * 32 / 4, "{operations}, though a piece holds eight records");
+}
