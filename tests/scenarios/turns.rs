@@ -1,7 +1,8 @@
 //! Long batches are taken in over several turns of the shard. Callers see nothing of that: no other order, and no refusal.
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
-use palisade_engine::partition::AppendOptions;
+use palisade_engine::partition::{AppendError, AppendOptions};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Workload, World, batch};
 
@@ -30,4 +31,19 @@ fn calls_that_wait_for_a_turn_keep_their_order_and_go_before_the_close() {
         let answers = world.run(join_all(appends)).into_iter();
         assert!(answers.map(|answer| answer.expect("it was in time").base_offset.0).eq(1..31));
     }
+}
+
+#[test]
+fn long_reservations_are_given_over_several_turns() {
+    let world = SimulatedWorld::new(1);
+    let engine = world.open_as(|config| config.arena_bytes = 64 << 20).expect("the engine opens");
+    let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+
+    let mut asked: Vec<_> = (0..16).map(|_| Box::pin(partition.reserve(64 << 10))).collect();
+    asked.retain_mut(|reservation| reservation.now_or_never().is_none());
+
+    assert_eq!(asked.len(), 12, "a turn takes 256 KiB");
+    assert!(world.run(join_all(asked)).iter().all(Result::is_ok));
+    let absurd = world.run(partition.reserve(usize::MAX));
+    assert!(matches!(absurd, Err(AppendError::BatchTooLarge { .. })), "{absurd:?}");
 }

@@ -20,10 +20,10 @@ pub(super) struct Intake {
 }
 
 impl Intake {
-    /// Notes a batch of `bytes`. The turn is full when one more like it would be too much, so that no group is begun for it.
+    /// Notes a batch or a reservation of `bytes`. The turn is full when one more like it would be too much, so that no group is begun for it.
     pub(super) fn note_batch(&self, bytes: usize) {
-        self.taken_bytes.set(self.taken_bytes.get() + bytes);
-        self.is_full.set(self.taken_bytes.get() + bytes > TURN_BYTES);
+        self.taken_bytes.set(self.taken_bytes.get().saturating_add(bytes));
+        self.is_full.set(self.taken_bytes.get().saturating_add(bytes) > TURN_BYTES);
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -411,7 +411,11 @@ impl<D: Disk> Shard<D> {
                 None => reply.send(Err(AppendError::Closed)),
             },
             Request::Reserve { slot, payload_bytes, reply } => match self.log(slot) {
-                Some(log) => log.reserve(payload_bytes, reply),
+                Some(log) => {
+                    // Its caller may fill it on this thread.
+                    self.intake.note_batch(payload_bytes);
+                    log.reserve(payload_bytes, reply);
+                }
                 None => reply.send(Err(AppendError::Closed)),
             },
             Request::Read { slot, read, payloads, reply } => match self.log(slot) {
