@@ -260,6 +260,14 @@ fn compare(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw, case: &Case) {
     }
 }
 
+/// Small appends in the segments that large groups have left, which may be only allocated (ADR-0035).
+fn compare_behind_large(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
+    let name = "durable, single records of 1 KiB, 64 in flight, behind large groups";
+    let allocated = log.engine.metrics().shards[0].allocated_segments;
+    table.note(format!("large groups have left {allocated} segments without zeros"));
+    compare(table, log, raw, &Case { name, goal: None, ..many_singles(scaled(16_384)) });
+}
+
 /// How many groups the engine has handed to the device, and their bytes.
 fn groups_of(log: &OpenLog) -> (u64, u64) {
     let metrics = log.engine.metrics();
@@ -401,6 +409,8 @@ fn main() {
     if is_measuring() {
         let mut table = RatioTable::new("append", env!("CARGO_TARGET_TMPDIR"));
         compare_lone(&mut table, &log, &mut raw);
+        compare(&mut table, &log, &mut raw, &many_singles(scaled(16_384)));
+        show_limits(&mut table, &log, &mut raw);
         compare(&mut table, &log, &mut raw, &large_groups(scaled(2_048)));
         compare(&mut table, &log, &mut raw, &accepted_groups(scaled(2_048)));
         compare(&mut table, &log, &mut raw, &unsynced_groups(scaled(2_048)));
@@ -410,8 +420,7 @@ fn main() {
             reserved(unsynced_groups(scaled(2_048)), "not synced, 64 KiB groups, reserved");
         compare(&mut table, &log, &mut raw, &unsynced);
         compare(&mut table, &log, &mut raw, &small_records(scaled(1_024)));
-        compare(&mut table, &log, &mut raw, &many_singles(scaled(16_384)));
-        show_limits(&mut table, &log, &mut raw);
+        compare_behind_large(&mut table, &log, &mut raw);
         compare_over_rolls(&mut table, &scratch, &mut raw);
         compare_seam(&mut table, &mut raw);
         table.finish();
