@@ -160,7 +160,8 @@ async fn take_over(state: &NodeState, engine: &Engine, due: Vec<PartitionId>) {
         async move { (id, gate.self_elect(id).await) }
     });
     let mut taking = stream::iter(taking).buffer_unordered(TAKEN_AT_A_TIME);
-    while let Some((partition, outcome)) = taking.next().await {
+    while let Some((id, outcome)) = taking.next().await {
+        let partition = engine.partition(&id).map_or(id.to_string(), |it| it.name().to_string());
         match outcome {
             Ok(taken) => tracing::warn!(%partition, epoch = %taken.epoch, "elected itself"),
             Err(error) => tracing::warn!(%partition, %error, "could not take over"),
