@@ -44,6 +44,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.policy }} streams have no owner that the voters know of."
+      - alert: PalisadePartitionsWithoutQuorum
+        expr: sum(palisade_partitions_cut_off) > 0 or sum(max by (policy) (palisade_partitions_without_quorum)) > 0
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions have an owner and too few copies to acknowledge an append."
       - alert: PalisadeStreamsUnclaimed
         expr: max(palisade_streams_unclaimed) > 0
         for: 30s

@@ -145,4 +145,36 @@ fn an_owner_whose_followers_are_dead_is_not_said_to_go_on() {
         lines(&status, "stops").contains("orders (self-elect): too few live replicas")
             && !lines(&status, "continues").contains("orders")
     });
+    assert_eq!(cluster.metric("v1", r#"partitions_without_quorum{policy="self-elect"}"#), Some(1));
+    let found = cluster.palisade(&["v1"], &["doctor"]).json.to_string();
+    assert!(found.contains("partitions_not_served"), "{found}");
+}
+
+#[test]
+fn an_owner_that_is_cut_off_says_so_with_no_voter_left() {
+    let mut cluster = Cluster::formed(1, 3);
+    create(&cluster, "orders", 1, "serve-settled");
+    let owner = owner(&cluster, "v1", "orders");
+    let followers = || NODES.iter().filter(|node| **node != owner);
+    let client = Client::of(&cluster);
+    cluster.until("it is served", || client.append("orders").is_ok());
+    cluster.kill("v1");
+
+    followers().for_each(|node| cluster.pause(node));
+
+    cluster.until("it is not ready", || cluster.get(&owner, "/ready/data").status == 503);
+    let said = format!("1 partition of orders: {owner} reaches too few copies");
+    assert!(cluster.get(&owner, "/ready/data").text.contains(&said));
+    assert!(lines(&cluster.status(&owner), "stops").contains(&said));
+    cluster.until("it promises nothing by what the voter knew", || {
+        let continues = lines(&cluster.status(&owner), "continues");
+        continues.lines().filter(|line| line.contains("orders")).all(|line| line.contains("unless"))
+    });
+    assert_eq!(cluster.metric(&owner, "partitions_cut_off"), Some(1));
+
+    followers().take(1).for_each(|node| cluster.resume(node));
+
+    cluster.until("it is ready again", || cluster.get(&owner, "/ready/data").status == 200);
+    assert!(!lines(&cluster.status(&owner), "stops").contains(&said));
+    assert_eq!(cluster.metric(&owner, "partitions_cut_off"), Some(0));
 }

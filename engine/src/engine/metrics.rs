@@ -36,6 +36,8 @@ pub struct PartitionStatus {
     pub damaged_segments: u64,
     /// Whether appends are refused for lack of room.
     pub is_disk_full: bool,
+    /// Whether this run owns it and has lost so many copies, two seconds ago or more, that nothing is committed until one is back.
+    pub is_cut_off: bool,
     /// Whether it was closed.
     pub is_closed: bool,
     /// The device error that stopped it.
@@ -58,6 +60,7 @@ impl PartitionStatus {
             preallocated_bytes: status.preallocated_bytes(),
             damaged_segments: status.damaged_segments(),
             is_disk_full: status.is_disk_full(),
+            is_cut_off: status.is_cut_off(),
             is_closed: status.is_closed(),
             stopped: status.stopped().cloned(),
         }

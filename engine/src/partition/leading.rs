@@ -430,6 +430,7 @@ async fn tell_while_cut_off<D: Disk>(
         let Some(leading) = leading else { return };
         if leading.progress.reaches_quorum() {
             leading.is_watched = false;
+            log.status.set_cut_off(Epoch::NONE);
             match leading.progress.refused_by() {
                 _ if !is_told => {}
                 // That needs a new term, and only the newest event of an epoch is kept.
@@ -442,6 +443,7 @@ async fn tell_while_cut_off<D: Disk>(
             return;
         }
         if !std::mem::replace(&mut is_told, true) {
+            log.status.set_cut_off(epoch);
             context.gate.events.post(GateEvent::CutOff { partition: log.id, epoch });
         }
     }

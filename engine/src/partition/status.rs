@@ -33,6 +33,8 @@ pub(crate) struct SharedStatus {
     owned: AtomicU64,
     /// The highest epoch that was taken back, whether the shard has come to that or not.
     taken_back: AtomicU64,
+    /// The epoch in which its owner reaches too few copies. It says nothing of a later one.
+    cut_off: AtomicU64,
     /// Who may elect itself, by the descriptor stored with the promise. Changes with the promise only.
     successors: Mutex<Vec<NodeId>>,
     segments: AtomicU64,
@@ -63,6 +65,15 @@ impl SharedStatus {
 
     pub(crate) fn is_taken_back(&self, epoch: Epoch) -> bool {
         epoch.packed() <= self.taken_back.load(Ordering::Acquire)
+    }
+
+    /// Notes in which epoch too few copies are reached; [`Epoch::NONE`]: they are back.
+    pub(crate) fn set_cut_off(&self, epoch: Epoch) {
+        self.cut_off.store(epoch.packed(), Ordering::Release);
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.owned().is_some_and(|owned| owned.packed() == self.cut_off.load(Ordering::Acquire))
     }
 
     pub(crate) fn set_successors(&self, successors: &[NodeId]) {

@@ -5,7 +5,7 @@ use std::fmt::{Display, Write as _};
 
 use super::messages::StatusReport;
 use super::source::{Readiness, Ready};
-use crate::role::Job;
+use crate::role::{Job, PolicyShape};
 
 /// What a figure is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,12 +84,16 @@ pub(super) fn of_status(status: &StatusReport, readiness: &Readiness, text: &mut
     }
     let live = status.voters.iter().map(|voter| (voter.name.clone(), u8::from(voter.live)));
     text.gauges("voter_live", "1: the voter answered lately", "voter", live);
-    let without = status.policies.iter().map(|shape| {
-        let policy = serde_json::json!(shape.policy);
-        (policy.as_str().unwrap_or_default().to_owned(), shape.without_owner)
-    });
+    let by_policy = |count: fn(&PolicyShape) -> u64| {
+        status.policies.iter().map(move |shape| {
+            let policy = serde_json::json!(shape.policy);
+            (policy.as_str().unwrap_or_default().to_owned(), count(shape))
+        })
+    };
     let help = "Partitions that nobody serves, by the policy of their stream";
-    text.gauges("partitions_without_owner", help, "policy", without);
+    text.gauges("partitions_without_owner", help, "policy", by_policy(|it| it.without_owner));
+    let help = "Partitions with an owner and too few live replicas to acknowledge";
+    text.gauges("partitions_without_quorum", help, "policy", by_policy(|it| it.without_quorum));
     let help = "Copies that take no part in their partition; the status names them";
     text.gauge("copies_failed", help, status.failed_copies.count);
     let load = &status.load;

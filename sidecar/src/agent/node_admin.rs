@@ -1,6 +1,6 @@
 //! A node as the source of its admin server: what it sees of the quorum, and itself; changes go to a voter.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::admin::{
     AdminAnswer, AdminClient, AdminSource, BoxFuture, ChangeRequest, MetricsText, NodeEntry, Page,
     Readiness, Ready, StatusReport,
 };
-use crate::role::QuorumStatus;
+use crate::role::{QuorumStatus, partitions_of};
 use crate::state::{Duty, Refusal, View};
 use crate::wire::session::Policy;
 
@@ -35,7 +35,9 @@ const ELSEWHERE_WITHIN: Duration = Duration::from_millis(1000);
 impl AdminSource for NodeAdmin {
     fn status(&self) -> StatusReport {
         let nodes = self.itself().into_iter().collect();
-        StatusReport::new(&self.state.config.name, self.quorum(), nodes)
+        let mut quorum = self.quorum();
+        quorum.stops.extend(self.cut_off());
+        StatusReport::new(&self.state.config.name, quorum, nodes)
     }
 
     fn view(&self) -> Option<Arc<View>> {
@@ -57,9 +59,10 @@ impl AdminSource for NodeAdmin {
             Phase::Waiting { .. } if self.serves() => Ready::Yes,
             // What the last voter that was tried said is only a sign of this.
             Phase::Waiting { reason } if live < needed => {
+                let reason = self.cut_off().unwrap_or(reason);
                 Ready::No { reason: format!("no metadata majority: {voters} ({reason})") }
             }
-            Phase::Waiting { reason } => Ready::No { reason },
+            Phase::Waiting { reason } => Ready::No { reason: self.cut_off().unwrap_or(reason) },
             Phase::Failed(error) => Ready::No { reason: error.to_string() },
         };
         let admin = if majority.held { Ready::Yes } else { Ready::No { reason: voters } };
@@ -93,16 +96,30 @@ impl NodeAdmin {
     /// Whether some epoch that this run owns takes appends now.
     fn serves(&self) -> bool {
         let Some(engine) = self.state.engine() else { return false };
+        let mut able = engine.partitions();
+        able.retain(|partition| partition.owned.is_some() && !partition.is_cut_off);
         if matches!(engine.gate().status().lease, LeaseState::Usable { .. }) {
-            return engine.partitions().iter().any(|partition| partition.owned.is_some());
+            return !able.is_empty();
         }
         let closed: HashSet<_> = {
             let inbox = self.state.inbox();
             let closed = inbox.held().filter(|grant| grant.policy == Policy::FailClosed);
             closed.map(|grant| partition_id(grant.partition)).collect()
         };
-        let mut partitions = engine.partitions().into_iter();
-        partitions.any(|partition| partition.owned.is_some() && !closed.contains(&partition.id))
+        able.iter().any(|partition| !closed.contains(&partition.id))
+    }
+
+    /// What stops because this node reaches too few copies. No voter may be left to know of it.
+    fn cut_off(&self) -> Option<String> {
+        let mut cut_off = self.state.engine()?.partitions();
+        cut_off.retain(|partition| partition.is_cut_off);
+        let streams: BTreeSet<_> = cut_off.iter().map(|it| it.name.stream.to_string()).collect();
+        let names = Vec::from_iter(streams);
+        (!names.is_empty()).then(|| {
+            let partitions = partitions_of(cut_off.len() as u64, &names, names.len() as u64);
+            let node = &self.state.config.name;
+            format!("appends to {partitions}: {node} reaches too few copies to acknowledge")
+        })
     }
 
     fn quorum(&self) -> QuorumStatus {

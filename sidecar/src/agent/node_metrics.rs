@@ -29,6 +29,8 @@ pub(super) fn write(state: &NodeState, text: &mut MetricsText) {
     text.gauge("partitions_stopped", "Partitions stopped by a device error", stopped);
     let full = count(|partition| partition.is_disk_full);
     text.gauge("partitions_disk_full", "Partitions that refuse appends for lack of room", full);
+    let help = "Partitions owned here that reach too few copies to acknowledge";
+    text.gauge("partitions_cut_off", help, count(|partition| partition.is_cut_off));
     let damaged = status.partitions.iter().map(|partition| partition.damaged_segments).sum::<u64>();
     text.gauge("segments_damaged", "Segments with records that cannot be read", damaged);
     text.gauge("files_set_aside", "Files not understood at open", status.set_aside.len());

@@ -95,6 +95,9 @@ pub struct NodePartition {
     pub damaged_segments: u64,
     /// Whether appends are refused for lack of room.
     pub is_disk_full: bool,
+    /// Whether this node owns it and reaches too few copies to acknowledge an append.
+    #[serde(default)]
+    pub is_cut_off: bool,
     /// The device error that stopped it.
     pub stopped: Option<String>,
 }
@@ -218,6 +221,7 @@ fn partition_of(status: &PartitionStatus, is_granted: bool) -> NodePartition {
         segment_bytes: status.segment_bytes,
         damaged_segments: status.damaged_segments,
         is_disk_full: status.is_disk_full,
+        is_cut_off: status.is_cut_off,
         stopped: status.stopped.as_ref().map(ToString::to_string),
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::goes_on::PolicyShape;
 use crate::state::FailedCopies;
 
 /// Wall clocks further apart than this make logs and retention hard to read.
@@ -102,6 +103,19 @@ pub(super) fn check_copies(failed: &FailedCopies) -> Option<Finding> {
     let what = format!("a copy takes no part: {first}{more}");
     let advice = "see the log of its node; a restart looks at the copy anew, `palisade partition replicas` puts another in its place";
     Some(finding("copy_failed", what, advice))
+}
+
+/// Looks for partitions that acknowledge nothing now.
+pub(super) fn check_served(policies: &[PolicyShape]) -> Option<Finding> {
+    let without_owner: u64 = policies.iter().map(|shape| shape.without_owner).sum();
+    let without_quorum: u64 = policies.iter().map(|shape| shape.without_quorum).sum();
+    (without_owner + without_quorum > 0).then(|| {
+        let what = format!(
+            "partitions without a live owner: {without_owner}; with one, and too few live replicas to acknowledge: {without_quorum}"
+        );
+        let advice = "bring back the nodes that `palisade status` shows as gone or silent";
+        finding("partitions_not_served", what, advice)
+    })
 }
 
 fn finding(code: &str, what: String, advice: &str) -> Finding {

@@ -164,6 +164,8 @@ fn serving(seen: &Seen, shape: &PolicyShape, continues: &mut Vec<String>, stops:
         continues.push(format!("appends and reads: {partitions}"));
         return;
     }
+    let doubt =
+        if seen.live == 0 { ", unless nodes have failed since the last voter did" } else { "" };
     match shape.policy {
         Policy::FailClosed => match seen.lease.checked_sub(seen.age) {
             Some(left) if !left.is_zero() => {
@@ -175,11 +177,11 @@ fn serving(seen: &Seen, shape: &PolicyShape, continues: &mut Vec<String>, stops:
             _ => stops.push(format!("appends and reads: {partitions}: their leases have ended")),
         },
         Policy::ServeSettled => {
-            continues.push(format!("appends and committed reads: {partitions}"));
+            continues.push(format!("appends and committed reads: {partitions}{doubt}"));
             stops.push(format!("replacing an owner that fails now: {partitions}"));
         }
         Policy::SelfElect => continues.push(format!(
-            "appends and committed reads: {partitions}; a successor takes over where an owner fails"
+            "appends and committed reads: {partitions}{doubt}; a successor takes over where an owner fails"
         )),
     }
 }

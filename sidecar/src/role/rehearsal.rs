@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::doctor::{Checkup, Finding, check_copies, check_copies_kept, check_streams, examine};
+use super::doctor::{
+    Checkup, Finding, check_copies, check_copies_kept, check_served, check_streams, examine,
+};
 use super::metadata_role::MetadataRole;
 use super::voter::{Voter, millis};
 use crate::raft::{Member, Request, Response};
@@ -31,6 +33,7 @@ impl MetadataRole {
         let serving = view.nodes().filter(|node| !node.gone && node.duty == Duty::Serving).count();
         findings.extend(check_copies_kept(alone, serving));
         findings.extend(check_copies(&view.name_failed_copies()));
+        findings.extend(check_served(&self.quorum_status().policies));
         findings
     }
 

@@ -45,11 +45,16 @@ fn table(nodes: &[NodeEntry]) -> String {
     table.load_preset(UTF8_FULL_CONDENSED);
     table.set_header(["node", "rack", "duty", "session", "owns", "replicas", "version"]);
     for node in nodes {
+        let session = match (node.gone, node.silent) {
+            (true, _) => "gone",
+            (false, true) => "silent",
+            (false, false) => "live",
+        };
         table.add_row([
             node.name.clone(),
             node.rack.clone(),
             word_of(&node.duty),
-            if node.gone { "gone" } else { "live" }.to_owned(),
+            session.to_owned(),
             node.partitions_owned.to_string(),
             node.replicas.to_string(),
             node.version.to_string(),
