@@ -123,6 +123,24 @@ fn owner_without_its_copies_says_so_and_trims_nothing() {
     });
 }
 
+#[test]
+fn owner_that_never_had_its_copies_shows_as_cut_off() {
+    let cluster = Cluster::new(6, 3);
+    cluster.run(async {
+        let set = cluster.set(&[0, 1, 2], 3);
+        let is_cut_off = || cluster.engine(0).partitions()[0].is_cut_off;
+        cluster.isolate(2, true);
+
+        let owned = cluster.elect(0, &set, &[0, 1, 2]).await.expect("the grant is the newest");
+        cluster.sleep(Duration::from_secs(10)).await;
+
+        assert!(is_cut_off());
+        cluster.isolate(2, false);
+        cluster.ready(0, owned.epoch).await;
+        assert!(!is_cut_off());
+    });
+}
+
 /// What the next owner appends does not reach the last one. Who waits there for more is told, whether the coordinator takes
 /// the epoch back or asks for a higher promise.
 #[test]

@@ -36,7 +36,8 @@ pub struct PartitionStatus {
     pub damaged_segments: u64,
     /// Whether appends are refused for lack of room.
     pub is_disk_full: bool,
-    /// Whether this run owns it and has lost so many copies, two seconds ago or more, that nothing is committed until one is back.
+    /// Whether this run owns it and has too few copies to commit anything: it lost them two seconds ago or more, or they have not
+    /// got its marker yet, as for a moment after each election.
     pub is_cut_off: bool,
     /// Whether it was closed.
     pub is_closed: bool,

@@ -71,6 +71,8 @@ impl<D: Disk> PartitionLog<D> {
                 progress,
                 acks,
             }));
+            // Elected is not ready, and may never be.
+            self.status.set_cut_off(epoch);
             // What was fetched to get here was taken as a follower takes it.
             state.following = None;
             nodes
@@ -256,6 +258,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let leading = state.leading.as_mut().expect("just seen");
         if !std::mem::replace(&mut leading.is_ready, true) {
+            self.status.set_cut_off(Epoch::NONE);
             if leading.progress.refused_by().is_some() {
                 self.tell_refused_later(leading.epoch);
             }
