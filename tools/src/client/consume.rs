@@ -145,7 +145,7 @@ impl Scan {
                 }
                 Err(ClientError::Data(DataError::BelowLogStart { log_start })) => {
                     eprintln!(
-                        "{stream}/{partition}: offsets {next} to {log_start} have been trimmed"
+                        "{stream}/{partition}: offset {next} has been trimmed; going on at {log_start}"
                     );
                     next = log_start;
                 }
