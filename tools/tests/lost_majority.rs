@@ -178,3 +178,42 @@ fn an_owner_that_is_cut_off_says_so_with_no_voter_left() {
     assert!(!lines(&cluster.status(&owner), "stops").contains(&said));
     assert_eq!(cluster.metric(&owner, "partitions_cut_off"), Some(0));
 }
+
+#[test]
+fn an_owner_that_has_started_again_is_not_said_to_serve() {
+    let mut cluster = Cluster::formed(3, 3);
+    create(&cluster, "orders", 1, "serve-settled");
+    owner(&cluster, "v1", "orders");
+    cluster.kill("v2");
+    cluster.kill("v3");
+    let owner = owner(&cluster, "v1", "orders");
+    let has_silent = |status: &Value| {
+        status["nodes"].as_array().unwrap().iter().any(|node| node["silent"] == true)
+    };
+    cluster.kill(&owner);
+    cluster.until("it is missed", || has_silent(&cluster.status("v1")));
+
+    cluster.start(&owner);
+
+    cluster.until("it is heard again", || !has_silent(&cluster.status("v1")));
+    cluster.until("it has a voter's word", || cluster.status(&owner)["majority"]["live"] == 1);
+    let status = cluster.status("v1");
+    assert!(lines(&status, "stops").contains("orders (serve-settled): no live owner"), "{status}");
+}
+
+#[test]
+fn a_drill_shows_leases_that_have_ended() {
+    let cluster = Cluster::formed(3, 3);
+    create(&cluster, "ledger", 1, "fail-closed");
+    owner(&cluster, "v1", "ledger");
+
+    let drill = cluster.palisade(&["v1"], &["drill", "lose-majority", "--for", "600s"]);
+
+    assert_eq!(drill.code, 0, "{drill:?}");
+    for name in cluster.names() {
+        cluster.until("everybody says so", || {
+            lines(&cluster.status(&name), "stops")
+                .contains("(fail-closed): their leases have ended")
+        });
+    }
+}

@@ -1,6 +1,6 @@
 //! What a voter counts beside its work, for the status: the load of both jobs, and the streams by policy.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(super) struct Figures {
 struct Counted {
     index: u64,
     /// The nodes that were there, where the metadata alone did not say.
-    heard: Option<BTreeSet<NodeId>>,
+    heard: Option<BTreeMap<NodeId, u64>>,
     policies: Arc<Vec<PolicyShape>>,
     metadata: MetadataLoad,
     /// Not counted again before.
@@ -67,7 +67,7 @@ impl Voter {
     /// The streams by policy, and how many of what there are; a moment old when there are very many.
     pub(super) fn counted(
         &self,
-        heard: Option<BTreeSet<NodeId>>,
+        heard: Option<BTreeMap<NodeId, u64>>,
     ) -> (Arc<Vec<PolicyShape>>, MetadataLoad) {
         let mut counted = lock(&self.figures.counted);
         let view = self.machine.view();
@@ -77,8 +77,7 @@ impl Voter {
         {
             return (Arc::clone(&last.policies), last.metadata.clone());
         }
-        let is_there = |node: NodeId| heard.as_ref().is_none_or(|heard| heard.contains(&node));
-        let policies = Arc::new(PolicyShape::all(&view, is_there));
+        let policies = Arc::new(PolicyShape::all(&view, heard.as_ref()));
         let metadata = MetadataLoad::counted(&view);
         let next = Instant::now() + began.elapsed() * COUNTING_SHARE;
         *counted = Some(Counted {

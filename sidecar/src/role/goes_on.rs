@@ -1,5 +1,6 @@
 //! What goes on and what stops right now, from what exists: the table of docs/FENCING.md for this cluster. Pure.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -33,16 +34,17 @@ pub struct PolicyShape {
 }
 
 impl PolicyShape {
-    /// The policies in use, in the order of their strictness. `is_there`: nodes that the metadata takes for live and nobody has
-    /// looked after since may be gone.
+    /// The policies in use, in the order of their strictness. `heard`: the nodes that are there and their incarnations, where no
+    /// leader has kept the metadata up with that.
     #[must_use]
-    pub fn all(view: &View, is_there: impl Fn(NodeId) -> bool) -> Vec<PolicyShape> {
+    pub fn all(view: &View, heard: Option<&BTreeMap<NodeId, u64>>) -> Vec<PolicyShape> {
         let policies = [Policy::FailClosed, Policy::ServeSettled, Policy::SelfElect];
-        let shapes = policies.map(|policy| PolicyShape::of(view, policy, &is_there));
+        let shapes = policies.map(|policy| PolicyShape::of(view, policy, heard));
         shapes.into_iter().filter(|shape| shape.streams > 0).collect()
     }
 
-    fn of(view: &View, policy: Policy, is_there: &impl Fn(NodeId) -> bool) -> PolicyShape {
+    fn of(view: &View, policy: Policy, heard: Option<&BTreeMap<NodeId, u64>>) -> PolicyShape {
+        let is_there = |node| heard.is_none_or(|heard| heard.contains_key(&node));
         let none = Vec::new();
         let mut shape = PolicyShape {
             policy,
@@ -61,7 +63,10 @@ impl PolicyShape {
             for (index, partition) in (0u32..).zip(&stream.partitions) {
                 let id = PartitionId { stream: stream.uuid, index };
                 let is_live = |node| is_there(node) && view.serves(node, id);
-                let is_owned = partition.owner().is_some_and(is_live);
+                // An owner that has started again has its copy, and owns nothing.
+                let is_same =
+                    |node| heard.is_none_or(|it| it.get(&node) == Some(&partition.incarnation));
+                let is_owned = partition.owner().is_some_and(|node| is_live(node) && is_same(node));
                 let set = partition.descriptor.replica_set.iter();
                 let live = set.filter(|(node, _)| is_live(*node)).count();
                 let has_quorum = live >= usize::from(partition.descriptor.ack_quorum);
@@ -146,7 +151,13 @@ pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String
             stops.push(format!("appends to {partitions}: too few live replicas to acknowledge"));
         }
         if shape.without_owner > 0 {
-            let until = if seen.held { "until one is elected or back" } else { "and get none now" };
+            let until = match shape.policy {
+                _ if seen.held => "until one is elected or back",
+                Policy::SelfElect => {
+                    "unless a successor has elected itself, which only it can tell"
+                }
+                Policy::FailClosed | Policy::ServeSettled => "and get none now",
+            };
             let partitions = shape.named(shape.without_owner);
             stops.push(format!("appends to {partitions}: no live owner, {until}"));
         }

@@ -193,7 +193,7 @@ pub(super) async fn run_fence(voter: Arc<Voter>) {
 }
 
 fn note_leader(voter: &Voter) {
-    let leader = voter.leader();
+    let leader = voter.leader().filter(|_| voter.drill_left().is_none());
     let now = Instant::now();
     let mut ages = voter.ages();
     if leader.as_deref() == Some(voter.name()) {

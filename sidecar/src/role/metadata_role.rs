@@ -186,8 +186,8 @@ impl MetadataRole {
     }
 
     /// Takes note that a node has asked this voter something.
-    pub(crate) fn hear_node(&self, node: NodeId) {
-        self.voter.sightings.note(node);
+    pub(crate) fn hear_node(&self, node: NodeId, incarnation: u64) {
+        self.voter.sightings.note(node, incarnation);
     }
 
     /// Live nodes, by the metadata, that this voter has not heard lately although nobody leads who would look after them.
@@ -196,7 +196,7 @@ impl MetadataRole {
         let Some(heard) = self.voter.nodes_heard() else { return Vec::new() };
         let view = self.view();
         let live = view.nodes().filter(|node| !node.gone).map(|node| node.id);
-        live.filter(|node| !heard.contains(node)).collect()
+        live.filter(|node| !heard.contains_key(node)).collect()
     }
 
     /// What this voter sees of the quorum, without asking anybody.

@@ -1,7 +1,7 @@
 //! Which nodes have asked this voter something lately. While nobody leads there are no sessions, and nothing else tells whether a
 //! node is alive: nodes then ask every voter at each renewal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -9,27 +9,27 @@ use tokio::time::Instant;
 
 use crate::state::NodeId;
 
-/// When each node was last heard.
+/// When each node was last heard, and which incarnation of it.
 #[derive(Debug, Default)]
-pub(super) struct Sightings(Mutex<BTreeMap<NodeId, Instant>>);
+pub(super) struct Sightings(Mutex<BTreeMap<NodeId, (Instant, u64)>>);
 
 impl Sightings {
-    pub(super) fn note(&self, node: NodeId) {
-        self.lock().insert(node, Instant::now());
+    pub(super) fn note(&self, node: NodeId, incarnation: u64) {
+        self.lock().insert(node, (Instant::now(), incarnation));
     }
 
-    /// The nodes heard within so long.
-    pub(super) fn within(&self, time: Duration) -> BTreeSet<NodeId> {
+    /// The nodes heard within so long, each with its incarnation.
+    pub(super) fn within(&self, time: Duration) -> BTreeMap<NodeId, u64> {
         let heard = self.lock();
-        let lately = heard.iter().filter(|(_, at)| at.elapsed() <= time);
-        lately.map(|(node, _)| *node).collect()
+        let lately = heard.iter().filter(|(_, (at, _))| at.elapsed() <= time);
+        lately.map(|(node, (_, incarnation))| (*node, *incarnation)).collect()
     }
 
     pub(super) fn is_any_after(&self, time: Instant) -> bool {
-        self.lock().values().any(|at| *at > time)
+        self.lock().values().any(|(at, _)| *at > time)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Instant>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Instant, u64)>> {
         // An entry is whole at every step.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

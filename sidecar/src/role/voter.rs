@@ -1,6 +1,6 @@
 //! One voter's parts, shared by its tasks: the Raft core, its stores, the contacts, the queues.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -358,7 +358,7 @@ impl Voter {
 
     /// The nodes that are there as far as this voter can tell by itself. `None`: as the metadata says, because a leader has
     /// looked after it lately.
-    pub(super) fn nodes_heard(&self) -> Option<BTreeSet<NodeId>> {
+    pub(super) fn nodes_heard(&self) -> Option<BTreeMap<NodeId, u64>> {
         // Nodes go round all voters in it, whoever does not answer.
         let round = self.config.timings.lease * 2;
         let led = self.ages().led.unwrap_or(self.started);
@@ -406,9 +406,9 @@ impl Voter {
         self.members().by_name(name).filter(|member| member.id != self.id).cloned()
     }
 
-    /// Takes over what a leader tells.
+    /// Takes over what a leader tells. One in a drill grants no lease and looks after no node: it is as good as none.
     pub(super) fn note_report(&self, report: &PeerReport) {
-        if !report.leads {
+        if !report.leads || report.drill_ms_left.is_some() {
             return;
         }
         if let Some(load) = &report.load {

@@ -19,10 +19,11 @@ pub(super) async fn serve(
     shared: Arc<Shared>,
     mut stream: TcpStream,
     node: Option<NodeId>,
+    incarnation: u64,
 ) -> Result<(), WireError> {
     loop {
         let question: Lookup = within(IDLE_WAIT, receive(&mut stream, HELLO_BYTES_MAX)).await?;
-        node.into_iter().for_each(|node| shared.role.hear_node(node));
+        node.into_iter().for_each(|node| shared.role.hear_node(node, incarnation));
         let answer = match question {
             Lookup::Stream { name } => owners_of(&shared.role.view(), &name),
             Lookup::Quorum => LookupAnswer::Quorum(Box::new(shared.role.quorum_status())),

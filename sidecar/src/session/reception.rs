@@ -110,7 +110,7 @@ async fn serve(
         Lane::Lease => lease_lane::serve(shared, stream, &hello).await,
         Lane::Lookup => {
             let node = hello.node.map(NodeId);
-            apart(shared, lookup::serve(shared.clone(), stream, node)).await
+            apart(shared, lookup::serve(shared.clone(), stream, node, hello.incarnation)).await
         }
         Lane::Data => Ok(()),
     }
