@@ -96,8 +96,8 @@ fn each_policy_does_what_the_table_says_and_everything_comes_back() {
 
     // serve-settled goes on; fail-closed ends with its lease, and says so.
     cluster.until("the leases have ended", || client.append("ledger").is_err());
-    let refused = client.append("ledger").unwrap_err();
-    assert!(refused.contains("lease"), "{refused}");
+    // Until the next tick of its clock it admits more, and acknowledges none of them.
+    cluster.until("it says why", || client.append("ledger").unwrap_err().contains("lease"));
     assert!(client.read("ledger").is_err(), "a fail-closed owner without a lease reads nothing");
     assert_eq!(client.append("orders"), Ok(1));
     // A load balancer leaves the node where it is: what it owns goes on.
