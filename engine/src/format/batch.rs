@@ -150,7 +150,18 @@ impl BatchHeader {
     ///
     /// [`FormatError`] names what is wrong; none of the bytes can be used as a batch.
     pub fn decode(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
-        let (mut fields, header_crc) = ENVELOPE.open(bytes)?;
+        let (fields, header_crc) = ENVELOPE.open(bytes)?;
+        BatchHeader::of_fields(fields, header_crc)
+    }
+
+    /// The same without comparing its checksum, for a header that this process has written or decoded. Never for what a disk or
+    /// a peer gave.
+    pub(crate) fn decode_own(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
+        let (fields, header_crc) = ENVELOPE.reopen(bytes)?;
+        BatchHeader::of_fields(fields, header_crc)
+    }
+
+    fn of_fields(mut fields: FieldReader<'_>, header_crc: u32) -> Result<BatchHeader, FormatError> {
         let total_bytes = fields.u32()?;
         let base_offset = Offset(fields.u64()?);
         let epoch = Epoch::from_packed(fields.u64()?);

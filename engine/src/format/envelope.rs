@@ -77,6 +77,14 @@ impl Envelope {
         Ok((FieldReader::at(header, ENVELOPE_BYTES, what), stored))
     }
 
+    /// As [`open`](Self::open), for a header that this process has written or checked: it is not checked again.
+    pub(super) fn reopen(self, bytes: &[u8]) -> Result<(FieldReader<'_>, u32), FormatError> {
+        debug_assert!(self.open(bytes).is_ok());
+        let mut fields = FieldReader::at(bytes, CRC_AT, self.what);
+        let stored = fields.u32()?;
+        Ok((fields, stored))
+    }
+
     /// Tells whether a header of a group or a frame was written at the head of `bytes`, whatever has become of it: the random id
     /// of its file is intact, or half of that and its magic or position. Each field comes with where it lies.
     ///

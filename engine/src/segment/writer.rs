@@ -282,7 +282,7 @@ struct GatheredBatches {
 impl GatheredBatches {
     fn walk(batches: &[u8], before: Chain) -> GatheredBatches {
         let decode =
-            |batches| BatchHeader::decode(batches).expect("the caller wrote whole batches");
+            |batches| BatchHeader::decode_own(batches).expect("the caller wrote whole batches");
         let mut header = decode(batches);
         let mut gathered = GatheredBatches {
             count: 0,
