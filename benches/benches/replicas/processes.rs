@@ -1,6 +1,7 @@
 //! Three voters and three nodes, each a process of its own that can be killed, stopped where it stands, and started again.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -73,6 +74,8 @@ pub(crate) struct Processes {
     nodes: Vec<Process>,
     admin: AdminClient,
     client: DataClient,
+    /// One for each partition. Of hundreds it would forget some, and then take no first batch that is sent again.
+    producers: RefCell<BTreeMap<u32, ProducerClient>>,
 }
 
 impl Drop for Processes {
@@ -127,7 +130,8 @@ impl Processes {
             AdminClient::new(voters.iter().map(|voter: &Process| voter.admin.clone()).collect());
         let addresses = nodes.iter().map(|node: &Process| node.listen.clone()).collect();
         let config = DataClientConfig { deadline: PATIENCE, ..DataClientConfig::new(addresses) };
-        let mut cluster = Processes { voters, nodes, admin, client: DataClient::new(config) };
+        let (client, producers) = (DataClient::new(config), RefCell::default());
+        let mut cluster = Processes { voters, nodes, admin, client, producers };
         cluster.voters.iter_mut().chain(&mut cluster.nodes).for_each(Process::start);
         cluster.until("every node serves", |nodes| nodes.len() == 3).await;
         let stream = CreateStreamRequest {
@@ -174,7 +178,7 @@ impl Processes {
                     .partitions
                     .iter()
                     .map(|copy| (copy.name.clone(), copy.watermarks.committed));
-                ends.collect::<std::collections::BTreeMap<_, _>>()
+                ends.collect::<BTreeMap<_, _>>()
             };
             let first = nodes.first().map(ends).unwrap_or_default();
             let is_same = nodes.iter().all(|node| ends(node) == first);
@@ -249,9 +253,14 @@ impl Processes {
     async fn append(&self, partition: u32) {
         let mut batch = RecordBatch::builder(16);
         batch.push(b"record").expect("a short record");
-        let mut producer = ProducerClient::new(self.client.clone(), STREAM, partition);
-        let appended = producer.append(batch.finish(), AppendOptions::default()).await;
-        appended.expect("somebody serves it again");
+        let known = self.producers.borrow_mut().remove(&partition);
+        let mut producer =
+            known.unwrap_or_else(|| ProducerClient::new(self.client.clone(), STREAM, partition));
+        let clock = Stopwatch::start();
+        if let Err(error) = producer.append(batch.finish(), AppendOptions::default()).await {
+            panic!("{STREAM}/{partition} is not served after {:?}: {error}", clock.elapsed());
+        }
+        self.producers.borrow_mut().insert(partition, producer);
     }
 
     /// Moves the first partition to another replica while one append follows the other; returns the longest that one took.
