@@ -106,12 +106,19 @@ pub async fn send<T: Serialize, W: AsyncWrite + Unpin>(
     writer: &mut W,
     message: &T,
 ) -> Result<(), WireError> {
+    send_encoded(writer, &encode(message)).await
+}
+
+/// Writes one message that is encoded already.
+pub(super) async fn send_encoded<W: AsyncWrite + Unpin>(
+    writer: &mut W,
+    body: &[u8],
+) -> Result<(), WireError> {
     // One write a message: these connections have no delay for small segments to fill.
-    let body = encode(message);
     let length = frame_length(body.len())?;
     let mut frame = Vec::with_capacity(4 + body.len());
     frame.extend_from_slice(&length.to_le_bytes());
-    frame.extend_from_slice(&body);
+    frame.extend_from_slice(body);
     writer.write_all(&frame).await?;
     Ok(())
 }

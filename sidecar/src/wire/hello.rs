@@ -4,8 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::WIRE_VERSION;
 use super::port::Port;
+use super::version::NEWEST_VERSION;
 
 /// The longest name of a node, a voter or a client, in bytes.
 pub const NAME_BYTES_MAX: usize = 200;
@@ -97,7 +97,7 @@ pub struct Welcome {
     pub node: u32,
     /// Which run of the node this is; 0 at a voter.
     pub incarnation: u64,
-    /// What the accepting side speaks.
+    /// The newest wire version that the accepting side speaks; it speaks the older ones too.
     pub version: u8,
 }
 
@@ -105,7 +105,7 @@ impl Welcome {
     /// Welcomes in the name of a voter.
     #[must_use]
     pub fn of_voter(cluster: u128, name: &str) -> Welcome {
-        Welcome { cluster, name: name.to_owned(), node: 0, incarnation: 0, version: WIRE_VERSION }
+        Welcome { cluster, name: name.to_owned(), node: 0, incarnation: 0, version: NEWEST_VERSION }
     }
 }
 

@@ -11,12 +11,13 @@ pub mod records;
 pub(crate) mod resolver;
 pub mod session;
 pub(crate) mod strangers;
+pub(crate) mod version;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The version of everything in this module. It moves when a variant or a field does; enum variants are
-/// only ever appended.
+/// The version of the public messages in this module. Their layouts never change: a later message
+/// carries a later version, and is sent only to a peer that speaks it.
 pub const WIRE_VERSION: u8 = 9;
 
 /// Encodes a value behind the version byte.

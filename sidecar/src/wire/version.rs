@@ -1,0 +1,114 @@
+//! Lets two builds agree on a wire version, so that a cluster is upgraded one process at a time.
+//!
+//! The first byte of a frame is the version that introduced its message, and a message never
+//! changes its layout. The hello is a message of version 9, which every build reads. The answer,
+//! [`Welcome`], names the newest version that the accepting side speaks. The connecting side sends
+//! a newer message only if the welcome allows it, and the accepting side only after it received one.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::frame::{read_frame, send_encoded};
+use super::hello::Welcome;
+use super::{WIRE_VERSION, WireError, decode_as, encode_as};
+
+/// The version of the messages that were added after [`WIRE_VERSION`].
+pub(crate) const VERSION_10: u8 = 10;
+/// The newest version that this build speaks.
+pub(crate) const NEWEST_VERSION: u8 = VERSION_10;
+
+/// A message of either version on one lane.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Versioned<Old, New> {
+    /// Every build reads it.
+    V9(Old),
+    /// Only for a peer that speaks version 10.
+    V10(New),
+}
+
+impl Welcome {
+    /// Tells whether the accepting side reads messages of version 10.
+    pub(crate) fn speaks_v10(&self) -> bool {
+        self.version >= VERSION_10
+    }
+}
+
+impl<Old: Serialize, New: Serialize> Versioned<Old, New> {
+    /// Encodes the message behind its version byte.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        match self {
+            Versioned::V9(message) => encode_as(WIRE_VERSION, message),
+            Versioned::V10(message) => encode_as(VERSION_10, message),
+        }
+    }
+
+    /// Writes the message as one frame.
+    pub(crate) async fn send<W: AsyncWrite + Unpin>(
+        &self,
+        writer: &mut W,
+    ) -> Result<(), WireError> {
+        send_encoded(writer, &self.encode()).await
+    }
+}
+
+impl<Old: DeserializeOwned, New: DeserializeOwned> Versioned<Old, New> {
+    /// Reads the version byte first, and decodes the rest as a message of that version.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        match *bytes.first().ok_or(WireError::Empty)? {
+            WIRE_VERSION => decode_as(WIRE_VERSION, bytes).map(Versioned::V9),
+            VERSION_10 => decode_as(VERSION_10, bytes).map(Versioned::V10),
+            found => Err(WireError::Version { found, supported: NEWEST_VERSION }),
+        }
+    }
+
+    /// Reads one frame of at most `bytes_max`. A peer that closed is [`WireError::Closed`].
+    pub(crate) async fn receive<R: AsyncRead + Unpin>(
+        reader: &mut R,
+        bytes_max: usize,
+    ) -> Result<Self, WireError> {
+        Self::decode(&read_frame(reader, bytes_max).await?.ok_or(WireError::Closed)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type Message = Versioned<u8, String>;
+
+    #[tokio::test]
+    async fn messages_of_both_versions_share_a_connection() {
+        let messages = [Message::V9(7), Message::V10("new".to_owned())];
+        let mut sent = Vec::new();
+
+        for message in &messages {
+            message.send(&mut sent).await.unwrap();
+        }
+
+        let mut reader = sent.as_slice();
+        for message in messages {
+            assert_eq!(Message::receive(&mut reader, 16).await.unwrap(), message);
+        }
+    }
+
+    #[test]
+    fn old_message_keeps_the_bytes_that_old_builds_read() {
+        assert_eq!(Message::V9(7).encode(), crate::wire::encode(&7u8));
+    }
+
+    #[test]
+    fn unknown_version_is_refused_before_the_message_is_read() {
+        let refused = Message::decode(&[NEWEST_VERSION + 1, 0xff]);
+
+        assert!(matches!(refused, Err(WireError::Version { supported: NEWEST_VERSION, .. })));
+    }
+
+    #[test]
+    fn welcome_says_what_may_be_sent() {
+        let welcome = Welcome::of_voter(1, "v1");
+
+        assert!(welcome.speaks_v10());
+        assert!(!Welcome { version: WIRE_VERSION, ..welcome }.speaks_v10());
+    }
+}
