@@ -2,9 +2,11 @@
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::Engine;
 use super::config::EngineConfig;
 use super::open_error::OpenError;
 use crate::format::{DirectoryMode, FormatError, Identity};
@@ -17,7 +19,7 @@ pub(crate) const IDENTITY: &str = "identity";
 /// Keeps every other engine out of the directory until dropped.
 #[derive(Debug)]
 pub(super) struct Lock {
-    _identity: LockedFile,
+    identity: LockedFile,
 }
 
 /// A file whose lock ends when this is dropped.
@@ -47,12 +49,50 @@ impl Lock {
             .open(&path)
             .map_err(|source| disk_error(DiskOperation::Open, &path, source))?;
         match rustix::fs::flock(&identity, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(Lock { _identity: LockedFile(identity) }),
+            Ok(()) => Ok(Lock { identity: LockedFile(identity) }),
             Err(rustix::io::Errno::WOULDBLOCK) => {
                 Err(OpenError::Locked { path: directory.to_owned() })
             }
             Err(error) => Err(disk_error(DiskOperation::Open, &path, error.into()).into()),
         }
+    }
+}
+
+impl Engine {
+    /// Gives a closed data directory the storage id `to` in place of `from`, durably.
+    ///
+    /// A coordinator calls this for a directory that was restored from a backup. Such a directory has
+    /// forgotten records and promises, so it must not answer for the replicas that it was. It keeps
+    /// its records, and counts again in each replica set that names the new id. Repeating the call
+    /// changes nothing, and neither does a call on a directory that no engine has opened.
+    ///
+    /// # Errors
+    ///
+    /// - [`OpenError::Locked`]: an engine has the directory open; close it first.
+    /// - [`OpenError::OtherStorage`]: the directory has neither id.
+    /// - Any other: the identity file cannot be read or written.
+    pub fn change_storage_id(
+        directory: &Path,
+        from: StorageId,
+        to: StorageId,
+    ) -> Result<(), OpenError> {
+        let lock = Lock::take(directory)?;
+        let path = directory.join(IDENTITY);
+        let bytes = std::fs::read(&path);
+        let bytes = bytes.map_err(|source| disk_error(DiskOperation::Read, &path, source))?;
+        if bytes.iter().all(|byte| *byte == 0) {
+            return Ok(());
+        }
+        let found = decode(&path, &bytes)?;
+        if found.storage != from && found.storage != to {
+            let path = directory.to_owned();
+            return Err(OpenError::OtherStorage { path, found: found.storage, expected: from });
+        }
+        // Only bytes of the first sector change, so a power cut leaves one id or the other.
+        let file = &lock.identity.0;
+        let written = file.write_all_at(&Identity { storage: to, ..found }.encode(), 0);
+        let synced = written.and_then(|()| file.sync_all());
+        Ok(synced.map_err(|source| disk_error(DiskOperation::Write, &path, source))?)
     }
 }
 
@@ -107,12 +147,7 @@ pub(super) async fn claim<D: Disk>(
         file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await?;
         identity
     } else {
-        let identity = Identity::decode(&found).map_err(|source| match source {
-            FormatError::NewerVersion { .. } => {
-                OpenError::NewerVersion { path: path.clone(), source }
-            }
-            source => OpenError::BadIdentity { path: path.clone(), source },
-        })?;
+        let identity = decode(&path, &found)?;
         check(identity, config)?;
         identity
     };
@@ -121,6 +156,14 @@ pub(super) async fn claim<D: Disk>(
     disk.sync_directory(directory).await?;
     sync_names_above(disk, directory).await?;
     Ok(identity)
+}
+
+fn decode(path: &Path, bytes: &[u8]) -> Result<Identity, OpenError> {
+    let path = path.to_owned();
+    Identity::decode(bytes).map_err(|source| match source {
+        FormatError::NewerVersion { .. } => OpenError::NewerVersion { path, source },
+        source => OpenError::BadIdentity { path, source },
+    })
 }
 
 /// Makes the names that lead to the directory durable: it may have been made just now, with some of those above it.
@@ -194,6 +237,27 @@ fn check(found: Identity, config: &EngineConfig) -> Result<(), OpenError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn closed_directory_takes_a_new_storage_id_once() {
+        let scratch = tempfile::tempdir_in(".").unwrap();
+        let open = |storage| {
+            let builder = Engine::builder(scratch.path()).shards(1).storage(StorageId(storage));
+            builder.io(crate::engine::IoChoice::Blocking).open()
+        };
+        let change =
+            |from, to| Engine::change_storage_id(scratch.path(), StorageId(from), StorageId(to));
+        let engine = open(1).unwrap();
+        assert!(matches!(change(1, 2), Err(OpenError::Locked { .. })));
+        drop(engine);
+
+        change(1, 2).unwrap();
+        change(1, 2).unwrap();
+
+        assert!(matches!(change(1, 3), Err(OpenError::OtherStorage { .. })));
+        assert!(matches!(open(1), Err(OpenError::OtherStorage { .. })));
+        assert_eq!(open(2).unwrap().storage(), StorageId(2));
+    }
 
     #[test]
     fn a_copy_in_a_process_being_started_keeps_no_lock() {
