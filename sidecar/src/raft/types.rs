@@ -4,7 +4,7 @@ use std::io::Cursor;
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::{Outcome, Proposal, StorageId};
+use crate::state::{AnyProposal, Outcome, StorageId};
 
 /// A member's id in the Raft group. Founders have their rank among the sorted names of the first `--peers`, from 1;
 /// whoever was added later has [`id_of_disk`].
@@ -40,7 +40,7 @@ openraft::declare_raft_types!(
 /// One entry of the log: many proposals, applied in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Change {
-    pub(crate) proposals: Vec<Proposal>,
+    pub(crate) proposals: Vec<AnyProposal>,
 }
 
 /// The outcomes of one entry, in the order of its proposals.

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::snapshot;
 use super::types::{self, RaftId, TypeConfig};
-use crate::state::{Stored, version1};
+use crate::state::{AnyProposal, Stored, version1};
 
 impl Stored for openraft::Entry<TypeConfig> {
     type Version1 = Entry;
@@ -74,7 +74,8 @@ impl From<Entry> for openraft::Entry<TypeConfig> {
         let payload = match old.payload {
             Payload::Blank => EntryPayload::Blank,
             Payload::Normal(change) => {
-                let proposals = change.proposals.into_iter().map(Into::into).collect();
+                let proposals = change.proposals.into_iter();
+                let proposals = proposals.map(|old| AnyProposal::Public(old.into())).collect();
                 EntryPayload::Normal(types::Change { proposals })
             }
             Payload::Membership(membership) => EntryPayload::Membership(membership.into()),
@@ -137,7 +138,7 @@ mod tests {
                 EntryPayload::Normal(change) => change.proposals.as_slice(),
                 _ => &[],
             };
-            view.apply(entry.log_id.index, proposals);
+            view.apply_any(entry.log_id.index, proposals);
         }
 
         assert_eq!(view, stored);

@@ -17,7 +17,10 @@ use super::proposer::Asked;
 use super::quorum_status::QuorumStatus;
 use super::start;
 use super::voter::Voter;
-use crate::state::{Command, NodeId, OperationId, Outcome, Proposal, View};
+use crate::state::{
+    AnyProposal, Command, DirectoryCommand, NEWEST_LAYOUT, NodeId, OperationId, Outcome, Proposal,
+    View,
+};
 use crate::stop_flag::raised;
 
 /// The first bytes a node sends on a connection to a voter's `--listen` address, to reach its session server. The voter
@@ -156,7 +159,29 @@ impl MetadataRole {
         command: Command,
         deadline: Duration,
     ) -> Answer {
-        self.voter.propose_in(term, command, deadline).await
+        let proposal = Proposal { operation: OperationId::random(), command };
+        self.voter.propose_in(term, proposal.into(), deadline).await
+    }
+
+    /// Proposes a command of layout 3 as the leader of `term`, once the role
+    /// [tracks directories](Self::tracks_directories).
+    pub(crate) async fn propose_directory_in(
+        &self,
+        term: u64,
+        command: DirectoryCommand,
+        deadline: Duration,
+    ) -> Answer {
+        self.voter.propose_in(term, AnyProposal::Directory(command), deadline).await
+    }
+
+    /// Tells whether the metadata may remember data directories: every member reads layout 3.
+    pub(crate) fn tracks_directories(&self) -> bool {
+        self.view().has_directories() || self.layout_read_by_all() >= NEWEST_LAYOUT
+    }
+
+    /// The newest metadata layout that every member reads. Voters talk only to their own version.
+    fn layout_read_by_all(&self) -> u8 {
+        NEWEST_LAYOUT
     }
 
     /// Waits until this voter leads or knows who does, for as long as `within`.

@@ -12,7 +12,7 @@ use super::answer::Answer;
 use super::changes::VoterRequest;
 use super::voter::{Route, Voter, millis};
 use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
-use crate::state::{Command, OperationId, Outcome, Proposal, Refusal, encode};
+use crate::state::{AnyProposal, Command, OperationId, Outcome, Proposal, Refusal, encode};
 use crate::stop_flag::raised;
 
 /// How many proposals may wait on the leader.
@@ -33,7 +33,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// One proposal in the leader's queue.
 #[derive(Debug)]
 pub(super) struct Waiting {
-    proposal: Proposal,
+    proposal: AnyProposal,
     bytes: usize,
     /// Dropped without an answer if the entry was not seen to be committed.
     answer: oneshot::Sender<(u64, Outcome)>,
@@ -194,11 +194,10 @@ impl Voter {
     pub(super) async fn propose_in(
         &self,
         term: u64,
-        command: Command,
+        proposal: AnyProposal,
         deadline: Duration,
     ) -> Answer {
-        let proposal = Proposal { operation: OperationId::random(), command };
-        let operation_id = proposal.operation;
+        let operation_id = operation_of(&proposal);
         let bytes = match self.sized(&proposal) {
             Ok(bytes) => bytes,
             Err(refused) => return refused,
@@ -214,7 +213,7 @@ impl Voter {
     }
 
     /// The bytes of a proposal, if they fit into an entry.
-    fn sized(&self, proposal: &Proposal) -> Result<usize, Answer> {
+    fn sized(&self, proposal: &impl serde::Serialize) -> Result<usize, Answer> {
         let bytes = encode(proposal).len();
         if bytes <= COMMAND_BYTES_MAX {
             return Ok(bytes);
@@ -226,11 +225,12 @@ impl Voter {
     /// Puts a proposal into this voter's queue and waits for its outcome.
     pub(super) async fn propose_here(
         &self,
-        proposal: Proposal,
+        proposal: impl Into<AnyProposal>,
         bytes: usize,
         until: Instant,
     ) -> Local {
-        let operation_id = proposal.operation;
+        let proposal = proposal.into();
+        let operation_id = operation_of(&proposal);
         let (answer, answered) = oneshot::channel();
         match self.proposals.try_send(Waiting { proposal, bytes, answer }) {
             Ok(()) => {}
@@ -268,6 +268,14 @@ impl Voter {
             Err(error) if error.may_have_arrived() => Local::Lost,
             Err(_) => Local::NotLeading,
         }
+    }
+}
+
+/// The id that an answer names. A command without one is never asked about again.
+fn operation_of(proposal: &AnyProposal) -> OperationId {
+    match proposal {
+        AnyProposal::Public(proposal) => proposal.operation,
+        AnyProposal::Directory(_) => OperationId(uuid::Uuid::nil()),
     }
 }
 
@@ -314,7 +322,7 @@ fn gather(first: Waiting, queue: &mut mpsc::Receiver<Waiting>) -> Vec<Waiting> {
 async fn commit(voter: &Voter, entry: Vec<Waiting>) {
     let (proposals, answers): (Vec<_>, Vec<_>) =
         entry.into_iter().map(|waiting| (waiting.proposal, waiting.answer)).unzip();
-    let changes = proposals.iter().filter(|proposal| proposal.command != Command::Noop).count();
+    let changes = proposals.iter().filter(|proposal| proposal.is_change()).count();
     let written = tokio::select! {
         biased;
         written = voter.raft.client_write(Change { proposals }) => written,

@@ -1,16 +1,18 @@
 //! Values as bytes: one version byte, then postcard. Postcard is not self-describing, so the byte comes first and
 //! another layout gets another version.
 //!
-//! The layout of a release is frozen in a module of its own (`version1.rs`) with golden files. Until the next release the
-//! living types may change as they like; afterwards a field costs a version.
+//! Layout 2 is released, and golden files hold its bytes. Layout 3 only adds to it: a kind of log item
+//! (`any_proposal.rs`) and a table behind the view (`View::encode`). `version1.rs` reads layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::version1;
 
-/// The version this program writes, of entries and of the view alike.
+/// The version byte of log entries, and of a view that remembers no data directories.
 pub const STATE_VERSION: u8 = 2;
+/// The newest layout that this program reads.
+pub(crate) const NEWEST_LAYOUT: u8 = 3;
 
 /// A value that is kept on disk, and so has older layouts.
 pub(crate) trait Stored: Serialize + DeserializeOwned {
@@ -47,7 +49,12 @@ pub enum DecodeError {
 ///
 /// Never for the types of this crate: they hold nothing postcard cannot encode.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![STATE_VERSION]).expect("plain values encode")
+    encode_as(STATE_VERSION, value)
+}
+
+/// Encodes a value behind the version byte of another layout.
+pub(super) fn encode_as<T: Serialize>(layout: u8, value: &T) -> Vec<u8> {
+    postcard::to_extend(value, vec![layout]).expect("plain values encode")
 }
 
 /// Decodes what [`encode`] made, in this version or an older one.
@@ -60,11 +67,11 @@ pub(crate) fn decode<T: Stored>(bytes: &[u8]) -> Result<T, DecodeError> {
     match found {
         version1::VERSION => take::<T::Version1>(rest).map(Into::into),
         STATE_VERSION => take(rest),
-        _ => Err(DecodeError::NewerVersion { found, supported: STATE_VERSION }),
+        _ => Err(DecodeError::NewerVersion { found, supported: NEWEST_LAYOUT }),
     }
 }
 
-fn take<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+pub(super) fn take<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
         Ok(_) => Err(DecodeError::Malformed { source: postcard::Error::DeserializeBadEncoding }),

@@ -154,9 +154,13 @@ impl View {
             && self.copy_fault(node, partition).is_none()
     }
 
-    /// Why a copy takes no part, if its node's present run has said so.
+    /// Why a copy does not count: its node's present run has said so, or has another directory
+    /// than the set names.
     #[must_use]
     pub fn copy_fault(&self, node: NodeId, partition: PartitionId) -> Option<CopyFault> {
+        if self.is_replaced(node, partition) {
+            return Some(CopyFault::Missing);
+        }
         let fault = *self.failed_copies.get(&(node, partition))?;
         self.node(node).is_some_and(|node| node.opened == node.incarnation).then_some(fault)
     }

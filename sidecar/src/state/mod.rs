@@ -2,12 +2,17 @@
 //!
 //! No I/O, no clock, no randomness: every id, term and uuid comes from a counter in the state.
 
+mod any_proposal;
 mod apply;
 #[cfg(test)]
 mod apply_tests;
 mod codec;
 mod command;
 mod copies;
+mod directories;
+mod directory_history;
+#[cfg(test)]
+mod directory_tests;
 mod id;
 pub(crate) mod name;
 mod node;
@@ -23,17 +28,23 @@ pub(crate) mod version1;
 mod view;
 mod work;
 
+pub(crate) use any_proposal::AnyProposal;
 pub use apply::{
     NODES_MAX, OPERATIONS_MAX, PARTITIONS_MAX, REPLICAS_MAX, Recovery, STREAMS_MAX, TOMBSTONES_MAX,
     VOTERS_MAX,
 };
 pub use codec::{DecodeError, STATE_VERSION};
-pub(crate) use codec::{Stored, decode, encode};
+pub(crate) use codec::{NEWEST_LAYOUT, Stored, decode, encode};
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
     RecordOwner, RegisterNode, STREAM_PARTITIONS_MAX, Won,
 };
 pub use copies::{CopiesTold, CopyFault, FailedCopies, FailedCopy, Kept, KeptBecause};
+// For the simulator, which runs the real state machine.
+#[doc(hidden)]
+pub use directories::DirectoryCommand;
+#[doc(hidden)]
+pub use directory_history::{DirectoryHistory, Stamp};
 pub use id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
 pub use node::{Duty, Node};
 pub use outcome::{Done, Operation, Outcome};

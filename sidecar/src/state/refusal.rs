@@ -120,7 +120,10 @@ pub enum Refusal {
         found: u64,
     },
     /// The node came back with another data directory.
-    #[error("the node {name:?} is known with another data directory; register it under a new name")]
+    #[error(
+        "the node {name:?} is known with another data directory; upgrade it and all voters so that \
+         it can return with a new one, or register it under a new name"
+    )]
     OtherStorage {
         /// The node.
         name: String,
@@ -307,6 +310,20 @@ pub enum Refusal {
         /// Which.
         partition: String,
     },
+    /// The node's data directory lacks a generation that the metadata remembers.
+    #[error("the data directory of node {name:?} is older than the cluster remembers it")]
+    DirectoryBehind {
+        /// The node's name.
+        name: String,
+    },
+    /// A node gets another data directory only after its last run was declared gone.
+    #[error("node {name:?} ran at {address} with another data directory and is not gone yet")]
+    NodeRunning {
+        /// The node's name.
+        name: String,
+        /// Where its last run served.
+        address: String,
+    },
 }
 
 impl Refusal {
@@ -360,6 +377,8 @@ impl Refusal {
             Refusal::KeptOut { .. } => "kept_out",
             Refusal::NodeAdmitted { .. } => "node_admitted",
             Refusal::NothingLost { .. } => "nothing_lost",
+            Refusal::DirectoryBehind { .. } => "directory_behind",
+            Refusal::NodeRunning { .. } => "node_running",
         }
     }
 }

@@ -298,6 +298,7 @@ impl From<View> for view::View {
             operations: old.operations.into_iter().map(|o| Arc::new(o.into())).collect(),
             recoveries: Vec::new(),
             failed_copies: SharedMap::default(),
+            directories: super::directories::Directories::default(),
             derived: view::Derived::default(),
         }
     }

@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::apply::Recovery;
-use super::codec::{self, DecodeError};
+use super::codec::{self, DecodeError, NEWEST_LAYOUT};
 use super::copies::CopyFault;
+use super::directories::Directories;
 use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
 use super::name::parse_duration;
 use super::node::Node;
@@ -49,6 +50,9 @@ pub struct View {
     pub(super) recoveries: Vec<Recovery>,
     /// Copies that take no part in their partition.
     pub(super) failed_copies: SharedMap<(NodeId, PartitionId), CopyFault>,
+    /// Stored behind the fields of layout 2; see [`View::encode`].
+    #[serde(skip)]
+    pub(super) directories: Directories,
     #[serde(skip)]
     pub(super) derived: Derived,
 }
@@ -104,7 +108,11 @@ impl View {
     /// Encodes the stored part, for a snapshot.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        codec::encode(self)
+        // Voters that read layout 2 only can take snapshots until all have been upgraded.
+        match self.directories.is_empty() {
+            true => codec::encode(self),
+            false => codec::encode_as(NEWEST_LAYOUT, &(self, &self.directories)),
+        }
     }
 
     /// Decodes what [`View::encode`] made and rebuilds what is derived.
@@ -113,7 +121,13 @@ impl View {
     ///
     /// [`DecodeError`]: the bytes are no view of a version this program knows.
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
-        let mut view: View = codec::decode(bytes)?;
+        let mut view: View = match bytes.split_first() {
+            Some((&NEWEST_LAYOUT, rest)) => {
+                let (view, directories) = codec::take(rest)?;
+                View { directories, ..view }
+            }
+            _ => codec::decode(bytes)?,
+        };
         view.derive();
         Ok(view)
     }

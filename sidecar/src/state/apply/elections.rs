@@ -173,8 +173,9 @@ impl View {
         let descriptor = &next.descriptor;
         let sole = match descriptor.replica_set[..] {
             _ if next.must_ask.is_some() || self.may_hold_lease(&next) => None,
-            [(sole, _)] if descriptor.seal_sets.iter().all(|(set, _)| set.len() == 1) => {
-                descriptor.seal_sets.iter().all(|(set, _)| set[0].0 == sole).then_some(sole)
+            // A directory that took the place of the lone replica has promised nothing for it.
+            [sole] if self.is_present(sole) => {
+                descriptor.seal_sets.iter().all(|(set, _)| set[..] == [sole]).then_some(sole.0)
             }
             _ => None,
         };

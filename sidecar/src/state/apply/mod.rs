@@ -3,6 +3,7 @@
 
 mod alterations;
 mod cluster;
+mod directories;
 mod elections;
 mod nodes;
 mod recovery;
@@ -12,8 +13,10 @@ mod tables;
 
 use std::sync::Arc;
 
+use super::any_proposal::AnyProposal;
 use super::codec;
 use super::command::{Command, Proposal};
+use super::directories::DirectoryCommand;
 use super::id::{NodeId, PartitionId};
 use super::outcome::{Done, Operation, Outcome};
 use super::refusal::Refusal;
@@ -46,9 +49,32 @@ impl View {
     ///
     /// If `index` is not above that of the last entry: entries are applied once, in order.
     pub fn apply(&mut self, index: u64, proposals: &[Proposal]) -> Vec<Outcome> {
+        self.begin_entry(index);
+        proposals.iter().map(|proposal| self.apply_one(proposal)).collect()
+    }
+
+    /// Applies one entry that holds one command about data directories. For the simulator.
+    #[doc(hidden)]
+    pub fn apply_directory(&mut self, index: u64, command: &DirectoryCommand) -> Outcome {
+        self.begin_entry(index);
+        self.run_directory(command).map_or_else(Outcome::Refused, Outcome::Done)
+    }
+
+    /// Applies one entry of the log, as [`View::apply`] does, with items of every layout.
+    pub(crate) fn apply_any(&mut self, index: u64, proposals: &[AnyProposal]) -> Vec<Outcome> {
+        self.begin_entry(index);
+        let apply = |proposal: &AnyProposal| match proposal {
+            AnyProposal::Public(proposal) => self.apply_one(proposal),
+            AnyProposal::Directory(command) => {
+                self.run_directory(command).map_or_else(Outcome::Refused, Outcome::Done)
+            }
+        };
+        proposals.iter().map(apply).collect()
+    }
+
+    fn begin_entry(&mut self, index: u64) {
         assert!(index > self.index || self.index == 0, "entry {index} after {}", self.index);
         self.index = index;
-        proposals.iter().map(|proposal| self.apply_one(proposal)).collect()
     }
 
     /// Tells what a command would answer now, changing nothing.

@@ -13,12 +13,19 @@ use crate::state::stream::Reason;
 use crate::state::view::View;
 use crate::state::{ADMISSION, MANUAL};
 
+impl RegisterNode {
+    /// Refuses a name, rack or address that breaks its rule.
+    pub(super) fn check(&self) -> Result<(), Refusal> {
+        name::check_node_name(&self.name)?;
+        name::check_rack(&self.rack)?;
+        name::check_address(&self.data_address)?;
+        name::check_address(&self.admin_address)
+    }
+}
+
 impl View {
     pub(super) fn register_node(&mut self, register: &RegisterNode) -> Result<Done, Refusal> {
-        name::check_node_name(&register.name)?;
-        name::check_rack(&register.rack)?;
-        name::check_address(&register.data_address)?;
-        name::check_address(&register.admin_address)?;
+        register.check()?;
         let known = self.node_by_name(&register.name).cloned();
         let (id, is_new_run) = match &known {
             None => {
@@ -75,7 +82,7 @@ impl View {
         Ok(Done::NodeRegistered { node: id, cluster })
     }
 
-    fn admits_by_hand(&self) -> bool {
+    pub(super) fn admits_by_hand(&self) -> bool {
         self.config.get(ADMISSION).is_some_and(|entry| entry.value == MANUAL)
     }
 

@@ -173,12 +173,12 @@ impl View {
     /// Checks who is to have the partition, and names them with their storage.
     fn new_set(
         &self,
-        id: PartitionId,
+        partition_id: PartitionId,
         partition: &Partition,
         replicas: &[NodeId],
     ) -> Result<ReplicaSet, Refusal> {
         let (created_with, chosen, policy) = self
-            .stream(id.stream)
+            .stream(partition_id.stream)
             .map_or((1, 1, Policy::ServeSettled), |s| (s.replicas, s.ack_quorum, s.policy));
         let distinct = replicas.iter().collect::<BTreeSet<_>>().len();
         let copies = u8::try_from(distinct).unwrap_or(REPLICAS_MAX);
@@ -201,7 +201,7 @@ impl View {
             let node = self.node(*id);
             let node = node.ok_or_else(|| Refusal::NodeNotFound { name: id.to_string() })?;
             match partition.has_replica(*id) {
-                true => staying += 1,
+                true => staying += u32::from(!self.is_replaced(*id, partition_id)),
                 false if node.gone || node.duty != Duty::Serving => {
                     return Err(Refusal::NotAReplica { node: node.name.clone() });
                 }
@@ -229,11 +229,10 @@ impl View {
         if partition.owner().is_some() && self.check_goes_on(partition, None).is_ok() {
             return Err(Refusal::NothingLost { partition: id.to_string() });
         }
-        let members = &partition.descriptor.replica_set;
-        let survivor = members.iter().copied().find(|(node, storage)| {
-            let known = self.node(*node);
-            *node == replica && known.is_some_and(|node| !node.gone && node.storage == *storage)
-        });
+        // Under its present storage id: a restored directory has what is left of the replica.
+        let survivor =
+            self.node(replica).filter(|node| !node.gone && partition.has_replica(replica));
+        let survivor = survivor.map(|node| (replica, node.storage));
         let name = self.name_of(replica);
         let survivor = survivor.ok_or_else(|| Refusal::NotAReplica { node: name.clone() })?;
         let mut next = self.next_term(id)?;

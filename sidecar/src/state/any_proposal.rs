@@ -1,0 +1,78 @@
+//! One item of a Raft log entry: a public [`Proposal`], or a command of metadata layout 3.
+//!
+//! [`Command`] is exhaustive and public, so it cannot grow. Both kinds are stored as a pair:
+//!
+//! | first | second | layout |
+//! |---|---|---|
+//! | operation id, 16 bytes behind their length | [`Command`] | 2 |
+//! | no bytes: a length of 0 | [`DirectoryCommand`] | 3 |
+
+use std::fmt;
+
+use serde::de::{self, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use uuid::Uuid;
+
+use super::command::{Command, Proposal};
+use super::directories::DirectoryCommand;
+use super::id::OperationId;
+
+/// Anything that the leader can propose.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum AnyProposal {
+    Public(Proposal),
+    /// Proposed only once every voter reads layout 3. It repeats harmlessly, so it needs no id.
+    Directory(DirectoryCommand),
+}
+
+impl AnyProposal {
+    /// Tells whether it counts as a change, unlike what the cluster proposes while it is idle.
+    pub(crate) fn is_change(&self) -> bool {
+        match self {
+            AnyProposal::Public(proposal) => proposal.command != Command::Noop,
+            AnyProposal::Directory(command) => !matches!(command, DirectoryCommand::NoteStamps(_)),
+        }
+    }
+}
+
+impl From<Proposal> for AnyProposal {
+    fn from(proposal: Proposal) -> AnyProposal {
+        AnyProposal::Public(proposal)
+    }
+}
+
+impl Serialize for AnyProposal {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            AnyProposal::Public(proposal) => proposal.serialize(serializer),
+            AnyProposal::Directory(command) => (Vec::<u8>::new(), command).serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for AnyProposal {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<AnyProposal, D::Error> {
+        deserializer.deserialize_tuple(2, PairVisitor)
+    }
+}
+
+struct PairVisitor;
+
+impl<'de> Visitor<'de> for PairVisitor {
+    type Value = AnyProposal;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an operation id and a command")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut pair: A) -> Result<AnyProposal, A::Error> {
+        let missing = |index| de::Error::invalid_length(index, &PairVisitor);
+        let operation: Vec<u8> = pair.next_element()?.ok_or_else(|| missing(0))?;
+        if operation.is_empty() {
+            return pair.next_element()?.map(AnyProposal::Directory).ok_or_else(|| missing(1));
+        }
+        let operation = OperationId(Uuid::from_slice(&operation).map_err(de::Error::custom)?);
+        let command = pair.next_element()?.ok_or_else(|| missing(1))?;
+        Ok(AnyProposal::Public(Proposal { operation, command }))
+    }
+}

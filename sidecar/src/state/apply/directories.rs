@@ -1,0 +1,97 @@
+//! Registers nodes by the history of their data directory, and moves a node to another storage id.
+
+use std::sync::Arc;
+
+use crate::state::command::RegisterNode;
+use crate::state::directories::DirectoryCommand;
+use crate::state::directory_history::{DirectoryHistory, Stamp};
+use crate::state::id::{NodeId, PartitionId, StorageId};
+use crate::state::node::{Duty, Node};
+use crate::state::outcome::Done;
+use crate::state::refusal::Refusal;
+use crate::state::stream::Partition;
+use crate::state::view::View;
+
+impl View {
+    pub(super) fn run_directory(&mut self, command: &DirectoryCommand) -> Result<Done, Refusal> {
+        match command {
+            DirectoryCommand::Register(register, history) => self.register_start(register, history),
+            DirectoryCommand::NoteStamps(stamps) => {
+                for &(node, incarnation, stamp) in stamps {
+                    let run = self.node(node).filter(|node| node.incarnation == incarnation);
+                    if let Some(storage) = run.map(|node| node.storage) {
+                        self.directories.note(node, storage, stamp);
+                    }
+                }
+                Ok(Done::Nothing)
+            }
+        }
+    }
+
+    fn register_start(
+        &mut self,
+        register: &RegisterNode,
+        history: &DirectoryHistory,
+    ) -> Result<Done, Refusal> {
+        let mut register = RegisterNode { storage: history.storage(), ..register.clone() };
+        register.check()?;
+        if self.is_behind(&register.name, register.incarnation, history) {
+            return Err(Refusal::DirectoryBehind { name: register.name });
+        }
+        if let Some(known) = self.node_by_name(&register.name).cloned() {
+            // Each start gets an incarnation of its own, so two processes never hold one epoch.
+            let is_new_start = !self.is_registered_start(&register.name, history);
+            let least = known.incarnation.saturating_add(u64::from(is_new_start));
+            register.incarnation = register.incarnation.max(least);
+            if known.storage != register.storage {
+                self.replace_storage(&known, &register)?;
+            }
+        }
+        let done = self.register_node(&register)?;
+        let node = self.node_by_name(&register.name).expect("it has just registered").id;
+        self.directories.note(node, register.storage, history.stamp());
+        Ok(done)
+    }
+
+    /// Gives a node another storage id. The sets go on naming the old one until each is changed.
+    fn replace_storage(&mut self, known: &Node, register: &RegisterNode) -> Result<(), Refusal> {
+        let name = known.name.clone();
+        let is_empty_disk = register.known_as.is_none();
+        if known.duty == Duty::Retired && !is_empty_disk {
+            return Err(Refusal::NodeRetired { name });
+        }
+        // A node that waits to be admitted has no session, and is never declared gone.
+        if !known.gone && known.duty != Duty::Waiting {
+            return Err(Refusal::NodeRunning { name, address: known.data_address.clone() });
+        }
+        let duty = match known.duty {
+            // An empty disk proves no more than a new node does.
+            _ if is_empty_disk && self.admits_by_hand() => Duty::Waiting,
+            Duty::Retired => Duty::Serving,
+            duty => duty,
+        };
+        if self.directories.stamp(known.id, known.storage).is_none() {
+            // Without a stamp the old directory could not be told from a backup of it.
+            self.directories.note(known.id, known.storage, Stamp::UNREACHABLE);
+        }
+        let node = Node { storage: register.storage, duty, ..known.clone() };
+        self.nodes.insert(known.id, Arc::new(node));
+        self.replace_joining_storage(known.id, register.storage);
+        Ok(())
+    }
+
+    /// Makes the sets that are being prepared wait for the node's new storage instead of the old.
+    fn replace_joining_storage(&mut self, node: NodeId, storage: StorageId) {
+        let changed = self.partitions().filter_map(|(id, _, partition)| {
+            let (mut set, ack_quorum) = partition.joining.clone()?;
+            set.iter_mut().find(|(member, _)| *member == node)?.1 = storage;
+            let joining = Some((set, ack_quorum));
+            Some((id, Partition { joining, version: self.index, ..partition.clone() }))
+        });
+        for (id, partition) in changed.collect::<Vec<(PartitionId, Partition)>>() {
+            let owner = partition.owner();
+            self.put_partition(id, partition);
+            owner.into_iter().for_each(|owner| self.touch_grants(owner));
+        }
+    }
+}
