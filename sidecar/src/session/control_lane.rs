@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -12,22 +11,20 @@ use tokio::sync::{mpsc, watch};
 
 use super::elector::{News, Promise};
 use super::grant_set::{GrantSet, frame_of, id_of, parts_of, told_of};
-use super::lease_lane::{self, micros};
 use super::lease_table::Run;
 use super::reading::Reading;
+use super::registration::{self, Applicant};
 use super::server::Shared;
-use crate::role::{Answer, Confirmed};
-use crate::state::{
-    Command, Done, Duty, Epoch, LogPoint, Node, NodeId, Refusal, RegisterNode, StorageId, View,
-};
+use crate::state::{Duty, Epoch, LogPoint, Node, NodeId, StorageId, View};
 use crate::wire::WireError;
-use crate::wire::frame::{HELLO_BYTES_MAX, MESSAGE_BYTES_MAX, receive, send, within};
+use crate::wire::directory::{DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage};
+use crate::wire::frame::{MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, send, within};
 use crate::wire::hello::Hello;
 use crate::wire::session::{
     FromNode, FromVoter, GrantReport, GrantReportOutcome, MetadataPoint, NotLeading, Peer,
-    PromiseOutcome, PromiseReport, Push, Registered, Registration, RegistrationRefusal,
-    RenewalOutcome,
+    PromiseOutcome, PromiseReport, Push,
 };
+use crate::wire::version::Versioned::{V9, V10};
 
 /// Messages of the node that may wait to be looked at.
 const MESSAGES_MAX: usize = 64;
@@ -38,23 +35,42 @@ pub(super) async fn serve(
     mut stream: TcpStream,
     hello: Hello,
 ) -> Result<(), WireError> {
-    let patience = shared.timings.lease;
-    let message: FromNode = within(patience, receive(&mut stream, HELLO_BYTES_MAX)).await?;
-    let FromNode::Register(registration) = message else {
-        return Err(WireError::Unexpected { expected: "a registration" });
+    let first = NodeMessage::receive(&mut stream, RENEWAL_BYTES_MAX);
+    let (registration, history) = match within(shared.timings.lease, first).await? {
+        V9(FromNode::Register(registration)) => (registration, None),
+        V10(DirectoryRequest::Register(registration, history)) => (registration, Some(history)),
+        V10(DirectoryRequest::Check(history)) => {
+            let answer =
+                match shared.role.view().is_behind(&hello.name, hello.incarnation, &history) {
+                    true => DirectoryAnswer::Behind,
+                    false => DirectoryAnswer::NotBehind,
+                };
+            return VoterMessage::V10(answer).send(&mut stream).await;
+        }
+        _ => return Err(WireError::Unexpected { expected: "a registration" }),
     };
     if registration.name != hello.name || registration.incarnation != hello.incarnation {
         return Err(WireError::Unexpected { expected: "the registration of who said hello" });
     }
-    let answer = register(&shared, &registration, hello.node.map(NodeId)).await;
-    send(&mut stream, &answer).await?;
-    let FromVoter::Registered(registered) = answer else { return Ok(()) };
-    let run = Run { node: registered.node, incarnation: registration.incarnation };
+    let applicant = Applicant { registration, known_as: hello.node.map(NodeId), history };
+    let (run, registered) = match registration::register(&shared, &applicant).await {
+        Ok(admitted) => admitted,
+        Err(refusal) => return refusal.send(&mut stream).await,
+    };
+    let since = registered.at;
+    let answer: VoterMessage = match applicant.history {
+        Some(_) => V10(DirectoryAnswer::Admitted { registered, incarnation: run.incarnation }),
+        None => V9(FromVoter::Registered(registered)),
+    };
+    if let Err(error) = answer.send(&mut stream).await {
+        shared.leases().disconnect(run);
+        return Err(error);
+    }
     let (told, questions) = shared.take_control(run.node);
     shared.elector().connect(run, Reading::now());
     shared.stirred.notify_one();
-    tracing::info!(node = registration.name, incarnation = run.incarnation, "session");
-    let outcome = converse(&shared, stream, run, registered.at, told.clone(), questions).await;
+    tracing::info!(node = hello.name, incarnation = run.incarnation, "session");
+    let outcome = converse(&shared, stream, run, since, told.clone(), questions).await;
     // A lane that another has replaced says nothing about the node.
     if shared.drop_control(run.node, &told) {
         shared.leases().disconnect(run);
@@ -79,7 +95,11 @@ async fn converse(
     listening.spawn(listen(reader, sender));
     let reports = async {
         while let Some(message) = messages.recv().await {
-            note(shared, run, since, message?);
+            match message? {
+                V9(message) => note(shared, run, since, message),
+                V10(DirectoryRequest::Advanced(stamp)) => shared.stamps.report(run, stamp),
+                V10(_) => return Err(WireError::Unexpected { expected: "a report" }),
+            }
         }
         Ok(())
     };
@@ -97,10 +117,10 @@ async fn superseded(mut told: watch::Receiver<()>) {
 
 async fn listen<R: AsyncRead + Unpin>(
     mut reader: R,
-    sender: mpsc::Sender<Result<FromNode, WireError>>,
+    sender: mpsc::Sender<Result<NodeMessage, WireError>>,
 ) {
     loop {
-        let message = receive(&mut reader, MESSAGE_BYTES_MAX).await;
+        let message = NodeMessage::receive(&mut reader, MESSAGE_BYTES_MAX).await;
         let is_over = message.is_err();
         if sender.send(message).await.is_err() || is_over {
             return;
@@ -291,114 +311,4 @@ fn next_pushes(
 
 fn point_of(view: &View) -> MetadataPoint {
     MetadataPoint { lineage: view.lineage, index: view.index }
-}
-
-/// `known_as` is the id the node remembers, which a recovery may have lost.
-async fn register(
-    shared: &Arc<Shared>,
-    registration: &Registration,
-    known_as: Option<NodeId>,
-) -> FromVoter {
-    let confirmed = match confirm(shared).await {
-        Ok(confirmed) => confirmed,
-        Err(not_leading) => return FromVoter::NotLeading(not_leading),
-    };
-    let at = MetadataPoint { lineage: confirmed.lineage, index: confirmed.index };
-    let view = shared.role.view();
-    if let Some((node, cluster)) = registered_already(&view, registration, at) {
-        return admit(shared, registration, node, cluster, at);
-    }
-    let command = Command::RegisterNode(RegisterNode {
-        name: registration.name.clone(),
-        rack: registration.rack.clone(),
-        incarnation: registration.incarnation,
-        storage: StorageId(uuid::Uuid::from_u128(registration.storage_id)),
-        data_address: registration.data_address.clone(),
-        admin_address: registration.admin_address.clone(),
-        known_as,
-    });
-    let timings = shared.timings;
-    match shared.role.propose(command, timings.lease / 2).await {
-        Answer::Admitted { index, response: Done::NodeRegistered { node, cluster }, .. } => {
-            let at = MetadataPoint { index: index.max(at.index), ..at };
-            admit(shared, registration, node, cluster.as_u128(), at)
-        }
-        Answer::Admitted { .. } => refuse_later("an answer of another kind", timings.retry_after),
-        Answer::Refused { reason, retry_after, .. } => refuse(reason, retry_after),
-        Answer::Unknown { .. } => refuse_later("the answer was lost", timings.renew),
-    }
-}
-
-/// Proves that this voter leads, or says who does. While nobody does, an election is being held: the question is kept,
-/// instead of a thousand nodes knocking again and again at voters that are busy with it.
-async fn confirm(shared: &Shared) -> Result<Confirmed, NotLeading> {
-    shared.role.leader_known(shared.timings.lease / 5).await;
-    shared.confirm().await
-}
-
-fn admit(
-    shared: &Arc<Shared>,
-    registration: &Registration,
-    node: NodeId,
-    cluster: u128,
-    at: MetadataPoint,
-) -> FromVoter {
-    if shared.role.view().node(node).is_some_and(|known| known.duty == Duty::Waiting) {
-        let reason = format!("it waits to be admitted: palisade node admit {}", registration.name);
-        return refuse_later(&reason, shared.timings.retry_after);
-    }
-    let run = Run { node: node.0, incarnation: registration.incarnation };
-    shared.leases().register(run, Reading::now());
-    // A majority has confirmed this leader since the node spoke: that is all a renewal needs.
-    let lease_at = match lease_lane::renew(shared, run) {
-        RenewalOutcome::Renewed { at, .. } => Some(at),
-        _ => None,
-    };
-    FromVoter::Registered(Registered {
-        node: node.0,
-        cluster,
-        at,
-        lease_us: micros(shared.timings.lease),
-        renew_every_us: micros(shared.timings.renew),
-        lease_at,
-    })
-}
-
-/// A run that only changed voters needs no change of the metadata.
-fn registered_already(
-    view: &View,
-    registration: &Registration,
-    at: MetadataPoint,
-) -> Option<(NodeId, u128)> {
-    if point_of(view) < at {
-        return None;
-    }
-    let node = view.node_by_name(&registration.name)?;
-    let is_same = !node.gone
-        && node.incarnation == registration.incarnation
-        && node.storage.0.as_u128() == registration.storage_id
-        && node.data_address == registration.data_address
-        && node.admin_address == registration.admin_address
-        && node.rack == registration.rack;
-    is_same.then_some((node.id, view.cluster?.as_u128()))
-}
-
-fn refuse(reason: Refusal, retry_after: Duration) -> FromVoter {
-    match reason {
-        Refusal::StaleIncarnation { found, given } if found == given => {
-            FromVoter::Refused(RegistrationRefusal::DeclaredGone)
-        }
-        Refusal::StaleIncarnation { found, .. } => {
-            FromVoter::Refused(RegistrationRefusal::Superseded { current: found })
-        }
-        reason if retry_after.is_zero() => {
-            FromVoter::Refused(RegistrationRefusal::Never { reason: reason.to_string() })
-        }
-        reason => refuse_later(&reason.to_string(), retry_after),
-    }
-}
-
-fn refuse_later(reason: &str, retry_after: Duration) -> FromVoter {
-    let retry_after_ms = u64::try_from(retry_after.as_millis()).unwrap_or(u64::MAX);
-    FromVoter::Refused(RegistrationRefusal::Later { reason: reason.to_owned(), retry_after_ms })
 }

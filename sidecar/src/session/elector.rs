@@ -15,7 +15,7 @@ use palisade_engine::replica::seal::Answer;
 use super::gathering::{Gathering, choose, last_owned, member_of, members, point_of, won};
 use super::lease_table::Run;
 use super::lost_terms::{Inquiry, Told};
-use super::mover::next_moves;
+use super::mover::{next_moves, next_rejoins};
 use super::reading::Reading;
 use super::returns::Returns;
 use super::sight::{ElectorRules, Seat, Sight};
@@ -299,7 +299,9 @@ impl Elector {
         }
         if self.moved.is_none_or(|moved| sight.is_due(moved)) {
             self.moved = Some(now);
-            decisions.moved = next_moves(view, |node| sight.is_live(&self.seats, node));
+            let is_live = |node| sight.is_live(&self.seats, node);
+            decisions.moved = next_moves(view, is_live);
+            decisions.moved.extend(next_rejoins(view, is_live));
         }
         decisions
     }
@@ -459,8 +461,11 @@ impl Elector {
             let (there, away): (Vec<_>, Vec<_>) =
                 joining.iter().map(|(node, _)| *node).partition(is_there);
             // A lone replica's first companion is a member already, and is waited for like any new copy.
-            let has_newcomer = joining.iter().any(|(node, _)| !partition.has_replica(*node));
-            let may_be_away = |node: &NodeId| has_newcomer && partition.has_replica(*node);
+            let members = &partition.descriptor.replica_set;
+            let has_newcomer = joining.iter().any(|member| !members.contains(member));
+            let may_be_away = |node: &NodeId| {
+                has_newcomer && partition.has_replica(*node) && !sight.view.is_replaced(*node, *id)
+            };
             // One change at a time: the last one has to have settled (`PROTOCOL.md` 18).
             if away.iter().all(may_be_away)
                 && there.len() >= usize::from(*ack_quorum)

@@ -101,7 +101,10 @@ impl Gathering {
                 && !self.has_promised(*node)
                 && self.asked.is_due(*node, sight)
         };
-        members(partition).into_iter().filter(is_to_ask).collect()
+        // A node that has another directory by now cannot answer for the one that a set names.
+        let present = storages(partition).filter(|member| sight.view.is_present(*member));
+        let present: BTreeSet<NodeId> = present.map(|(node, _)| node).collect();
+        present.into_iter().filter(is_to_ask).collect()
     }
 
     pub(super) fn has_promised(&self, node: NodeId) -> bool {
@@ -124,9 +127,14 @@ pub(super) fn last_owned(partition: &Partition) -> Option<Epoch> {
 
 /// The nodes whose promises the term needs, each once.
 pub(super) fn members(partition: &Partition) -> BTreeSet<NodeId> {
+    storages(partition).map(|(node, _)| node).collect()
+}
+
+/// The members of the term's set and of the sets that it must seal.
+fn storages(partition: &Partition) -> impl Iterator<Item = (NodeId, StorageId)> {
     let descriptor = &partition.descriptor;
     let sealed = descriptor.seal_sets.iter().flat_map(|(set, _)| set);
-    sealed.chain(&descriptor.replica_set).map(|(node, _)| *node).collect()
+    sealed.chain(&descriptor.replica_set).copied()
 }
 
 /// Chooses the owner among the members of the term's set: who was named, who has not failed before, who has the records
@@ -145,7 +153,9 @@ pub(super) fn choose(
     };
     let is_serving =
         |node: &NodeId| view.node(*node).is_some_and(|node| node.duty == Duty::Serving);
-    let members = partition.descriptor.replica_set.iter().map(|(node, _)| *node).enumerate();
+    let members =
+        partition.descriptor.replica_set.iter().filter(|member| view.is_present(**member));
+    let members = members.map(|(node, _)| *node).enumerate();
     let able = members.filter_map(|(place, node)| Some((place, node, able(node)?)));
     let best = able.max_by_key(|(place, node, has_failed)| {
         let load = view.owned_count(*node) + wins.get(node).copied().unwrap_or(0);

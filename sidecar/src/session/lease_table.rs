@@ -64,6 +64,17 @@ pub enum NotRenewed {
     Condemned,
 }
 
+/// Whether the registered run of a node is still running, as far as the leader can tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Presence {
+    /// Its session is open, and it renews its lease.
+    Connected,
+    /// This leader is new, and the run has not had the time to register with it.
+    Expected,
+    /// Its session has closed, or it is silent.
+    Absent,
+}
+
 /// What a leader knows of the leases in force.
 #[derive(Debug)]
 pub struct LeaseTable {
@@ -255,6 +266,14 @@ impl LeaseTable {
     pub fn is_renewing(&self, node: NodeId, now: Reading) -> bool {
         let lease = self.nodes.get(&node.0);
         lease.is_some_and(|lease| now.since(lease.heard) <= self.rules.node_silent)
+    }
+
+    pub(super) fn presence(&self, node: NodeId, now: Reading) -> Presence {
+        match self.nodes.get(&node.0).filter(|_| self.is_renewing(node, now)) {
+            Some(lease) if lease.is_connected => Presence::Connected,
+            Some(lease) if !lease.is_registered => Presence::Expected,
+            _ => Presence::Absent,
+        }
     }
 
     fn lease_of(&mut self, run: Run) -> Option<&mut NodeLease> {

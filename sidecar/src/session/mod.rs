@@ -17,9 +17,11 @@ mod mover;
 mod questions;
 mod reading;
 mod reception;
+mod registration;
 mod returns;
 mod server;
 mod sight;
+mod stamps;
 mod unclaimed;
 
 pub use elector::{Decisions, Elector, HANDED_OVER_MAX, News, Promise};

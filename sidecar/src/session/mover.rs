@@ -1,10 +1,10 @@
-//! Moves the copies of nodes that are being emptied, a few at a time. Pure.
+//! Moves the copies of nodes that are being emptied or have a new directory, a few at a time. Pure.
 //!
 //! Keeps nothing: what is under way stands in the metadata as the set there is to be, so any leader goes on with it.
 
 use std::collections::BTreeMap;
 
-use crate::state::{Duty, Moved, NodeId, View, replacement};
+use crate::state::{Duty, Moved, NodeId, ReplicaSet, View, replacement};
 
 /// How many partitions may have new copies on their way at a time.
 const MOVING_MAX: usize = 64;
@@ -53,5 +53,34 @@ pub(super) fn next_moves(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<M
         *coming.entry(to).or_default() += 1;
         moves.push(Moved { partition: id, expected_epoch: partition.epoch, from, to });
     }
+    moves
+}
+
+/// Names the next partitions in which a node's new directory is to take the place of its old one.
+/// It catches up as a learner first, like any new replica.
+pub(super) fn next_rejoins(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<Moved> {
+    if !view.has_replaced_directories() {
+        return Vec::new();
+    }
+    let can_seal = |(set, ack_quorum): &ReplicaSet| {
+        let answering = set.iter().filter(|member| view.is_present(**member) && is_live(member.0));
+        answering.count() + usize::from(*ack_quorum) > set.len()
+    };
+    let stays = |node: NodeId| view.node(node).is_some_and(|node| node.duty != Duty::Emptying);
+    let (mut under_way, mut moves) = (0, Vec::new());
+    for (id, _, partition) in view.partitions() {
+        let mut members = partition.descriptor.replica_set.iter();
+        let replaced = members.find(|it| !view.is_present(**it) && is_live(it.0) && stays(it.0));
+        let Some(&(node, _)) = replaced else { continue };
+        if partition.joining.is_some() {
+            under_way += 1;
+        } else if partition.owner().is_some()
+            && matches!(&partition.open_sets()[..], [set] if can_seal(set))
+        {
+            let expected_epoch = partition.epoch;
+            moves.push(Moved { partition: id, expected_epoch, from: node, to: node });
+        }
+    }
+    moves.truncate(MOVING_MAX.saturating_sub(under_way));
     moves
 }

@@ -20,8 +20,9 @@ use super::left_copies::is_left;
 use super::reading::Reading;
 use super::reception::Places;
 use super::sight::ElectorRules;
+use super::stamps::ReportedStamps;
 use super::unclaimed::Unclaimed;
-use super::{elections, reception};
+use super::{elections, reception, stamps};
 use crate::role::{
     Confirmed, DataLoad, MetadataRole, NodeLoad, NotLeading as RoleNotLeading, Timings,
 };
@@ -118,6 +119,7 @@ pub(super) struct Shared {
     pub(super) stranded: AtomicUsize,
     health: Mutex<HashMap<u32, NodeHealth>>,
     pub(super) unclaimed: Unclaimed,
+    pub(super) stamps: ReportedStamps,
     pub(super) leading: watch::Sender<bool>,
     pub(super) counters: Counters,
     is_doubting: std::sync::atomic::AtomicBool,
@@ -165,6 +167,7 @@ impl SessionServer {
             stranded: AtomicUsize::new(0),
             health: Mutex::default(),
             unclaimed: Unclaimed::default(),
+            stamps: ReportedStamps::default(),
             leading: watch::channel(false).0,
             counters: Counters::default(),
             is_doubting: false.into(),
@@ -174,6 +177,7 @@ impl SessionServer {
         tasks.spawn(reception::accept(shared.clone(), connections, stopped.clone()));
         tasks.spawn(watch_leases(shared.clone(), stopped.clone()));
         tasks.spawn_on(elections::run(shared.clone(), stopped.clone()), side.handle());
+        tasks.spawn_on(stamps::commit(shared.clone(), stopped.clone()), side.handle());
         tasks.spawn_on(tell_changes(shared.clone(), stopped), side.handle());
         SessionServer { shared, stop, tasks, side }
     }

@@ -4,6 +4,7 @@
 //! panic, and their lengths are bounded before anything is allocated.
 
 pub mod data;
+pub(crate) mod directory;
 pub mod frame;
 pub mod hello;
 pub mod port;

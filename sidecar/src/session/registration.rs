@@ -1,0 +1,187 @@
+//! Decides whether a node that asks to register gets a session.
+//!
+//! It must never let a second process take the place of a node whose session is alive.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::lease_lane::{self, micros};
+use super::lease_table::{Presence, Run};
+use super::reading::Reading;
+use super::server::Shared;
+use crate::role::{Answer, Confirmed};
+use crate::state::{
+    Command, DirectoryCommand, DirectoryHistory, Done, Duty, NodeId, Refusal, RegisterNode,
+    StorageId, View,
+};
+use crate::wire::directory::DirectoryAnswer;
+use crate::wire::session::{
+    FromVoter, MetadataPoint, NotLeading, Registered, Registration, RegistrationRefusal,
+    RenewalOutcome,
+};
+use crate::wire::version::Versioned;
+
+/// Why a registration gave no session, as the node is told.
+pub(super) type NoSession = crate::wire::directory::VoterMessage;
+
+/// A node that asks for a session.
+#[derive(Debug)]
+pub(super) struct Applicant {
+    pub(super) registration: Registration,
+    /// The id that the node remembers, which a recovery of the metadata may have lost.
+    pub(super) known_as: Option<NodeId>,
+    /// `None` from a node that speaks wire version 9 only.
+    pub(super) history: Option<DirectoryHistory>,
+}
+
+/// Admits the applicant's run, and returns it with the terms of its session.
+pub(super) async fn register(
+    shared: &Arc<Shared>,
+    applicant: &Applicant,
+) -> Result<(Run, Registered), NoSession> {
+    let confirmed = confirm(shared).await;
+    let confirmed = confirmed.map_err(|hint| Versioned::V9(FromVoter::NotLeading(hint)))?;
+    let mut at = MetadataPoint { lineage: confirmed.lineage, index: confirmed.index };
+    let history = applicant.history.as_ref().filter(|_| shared.role.tracks_directories());
+    let registration = &applicant.registration;
+    let view = shared.role.view();
+    let is_registered_start =
+        |view: &View| history.is_none_or(|it| view.is_registered_start(&registration.name, it));
+    if !is_registered_start(&view) {
+        check_name_is_free(shared, &view, registration)?;
+    }
+    let is_current = MetadataPoint { lineage: view.lineage, index: view.index } >= at;
+    if !(is_current && is_registered_start(&view) && is_unchanged(&view, registration)) {
+        at.index = at.index.max(propose(shared, applicant, history, confirmed.term).await?);
+    }
+    let view = shared.role.view();
+    let node = view.node_by_name(&registration.name).filter(|_| is_registered_start(&view));
+    let (Some(node), Some(cluster)) = (node, view.cluster) else {
+        return Err(refuse_later("another process has registered meanwhile", shared.timings.renew));
+    };
+    if node.duty == Duty::Waiting {
+        let reason = format!("it waits to be admitted: palisade node admit {}", registration.name);
+        return Err(refuse_later(&reason, shared.timings.retry_after));
+    }
+    let incarnation = history.map_or(registration.incarnation, |_| node.incarnation);
+    let run = Run { node: node.id.0, incarnation };
+    Ok((run, begin_session(shared, run, cluster.as_u128(), at)))
+}
+
+/// Proves that this voter leads, or says who does. During an election the question waits here, so
+/// that a thousand nodes do not retry at voters that are busy with it.
+async fn confirm(shared: &Shared) -> Result<Confirmed, NotLeading> {
+    shared.role.leader_known(shared.timings.lease / 5).await;
+    shared.confirm().await
+}
+
+/// Refuses a new process while the registered one may still be running.
+fn check_name_is_free(
+    shared: &Shared,
+    view: &View,
+    registration: &Registration,
+) -> Result<(), NoSession> {
+    let Some(node) = view.node_by_name(&registration.name) else { return Ok(()) };
+    let is_in_use = match shared.leases().presence(node.id, Reading::now()) {
+        Presence::Connected => true,
+        // Two processes cannot serve at one address, so a plain restart need not wait.
+        Presence::Expected => node.data_address != registration.data_address,
+        Presence::Absent => false,
+    };
+    match is_in_use {
+        true => Err(Versioned::V10(DirectoryAnswer::InUse { address: node.data_address.clone() })),
+        false => Ok(()),
+    }
+}
+
+/// A run that has only changed voters needs no change of the metadata.
+fn is_unchanged(view: &View, registration: &Registration) -> bool {
+    view.node_by_name(&registration.name).is_some_and(|node| {
+        !node.gone
+            && node.incarnation == registration.incarnation
+            && node.storage.0.as_u128() == registration.storage_id
+            && node.data_address == registration.data_address
+            && node.admin_address == registration.admin_address
+            && node.rack == registration.rack
+    })
+}
+
+/// Commits the registration, waits until this voter has applied it, and returns its index.
+async fn propose(
+    shared: &Shared,
+    applicant: &Applicant,
+    history: Option<&DirectoryHistory>,
+    term: u64,
+) -> Result<u64, NoSession> {
+    let registration = &applicant.registration;
+    let register = RegisterNode {
+        name: registration.name.clone(),
+        rack: registration.rack.clone(),
+        incarnation: registration.incarnation,
+        storage: StorageId(uuid::Uuid::from_u128(registration.storage_id)),
+        data_address: registration.data_address.clone(),
+        admin_address: registration.admin_address.clone(),
+        known_as: applicant.known_as,
+    };
+    let timings = shared.timings;
+    let answer = match history {
+        Some(history) => {
+            let command = DirectoryCommand::Register(register, history.clone());
+            shared.role.propose_directory_in(term, command, timings.lease / 2).await
+        }
+        None => {
+            shared.role.propose_in(term, Command::RegisterNode(register), timings.lease / 2).await
+        }
+    };
+    match answer {
+        Answer::Admitted { index, response: Done::NodeRegistered { .. }, .. } => Ok(index),
+        Answer::Admitted { .. } => {
+            Err(refuse_later("an answer of another kind", timings.retry_after))
+        }
+        Answer::Refused { reason: reason @ Refusal::NodeRunning { .. }, .. } => {
+            Err(refuse_later(&reason.to_string(), timings.renew))
+        }
+        Answer::Refused { reason, retry_after, .. } => Err(refuse(reason, retry_after)),
+        Answer::Unknown { .. } => Err(refuse_later("the answer was lost", timings.renew)),
+    }
+}
+
+fn begin_session(shared: &Shared, run: Run, cluster: u128, at: MetadataPoint) -> Registered {
+    shared.leases().register(run, Reading::now());
+    // A majority has confirmed this leader since the node spoke: that is all a renewal needs.
+    let lease_at = match lease_lane::renew(shared, run) {
+        RenewalOutcome::Renewed { at, .. } => Some(at),
+        _ => None,
+    };
+    Registered {
+        node: run.node,
+        cluster,
+        at,
+        lease_us: micros(shared.timings.lease),
+        renew_every_us: micros(shared.timings.renew),
+        lease_at,
+    }
+}
+
+fn refuse(reason: Refusal, retry_after: Duration) -> NoSession {
+    let refusal = match reason {
+        Refusal::DirectoryBehind { .. } => return Versioned::V10(DirectoryAnswer::Behind),
+        Refusal::StaleIncarnation { found, given } if found == given => {
+            RegistrationRefusal::DeclaredGone
+        }
+        Refusal::StaleIncarnation { found, .. } => {
+            RegistrationRefusal::Superseded { current: found }
+        }
+        reason if retry_after.is_zero() => {
+            RegistrationRefusal::Never { reason: reason.to_string() }
+        }
+        reason => return refuse_later(&reason.to_string(), retry_after),
+    };
+    Versioned::V9(FromVoter::Refused(refusal))
+}
+
+fn refuse_later(reason: &str, retry_after: Duration) -> NoSession {
+    let retry_after_ms = u64::try_from(retry_after.as_millis()).unwrap_or(u64::MAX);
+    let refusal = RegistrationRefusal::Later { reason: reason.to_owned(), retry_after_ms };
+    Versioned::V9(FromVoter::Refused(refusal))
+}

@@ -1,0 +1,62 @@
+//! Gathers the stamps that nodes report of their directories, and commits them in batches.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::sync::{Notify, watch};
+
+use super::lease_table::Run;
+use super::server::Shared;
+use crate::role::Answer;
+use crate::state::{DirectoryCommand, NodeId, Stamp};
+use crate::stop_flag::raised;
+
+/// How many stamps one command takes; a command has 256 KiB.
+const STAMPS_MAX: usize = 4096;
+
+/// The newest stamp of each run that has not been proposed yet.
+#[derive(Debug, Default)]
+pub(super) struct ReportedStamps {
+    stamps: Mutex<BTreeMap<Run, Stamp>>,
+    reported: Notify,
+}
+
+impl ReportedStamps {
+    pub(super) fn report(&self, run: Run, stamp: Stamp) {
+        self.stamps.lock().unwrap_or_else(PoisonError::into_inner).insert(run, stamp);
+        self.reported.notify_one();
+    }
+
+    /// Waits for a report, and takes all of them.
+    async fn take(&self) -> Vec<(NodeId, u64, Stamp)> {
+        self.reported.notified().await;
+        let taken =
+            std::mem::take(&mut *self.stamps.lock().unwrap_or_else(PoisonError::into_inner));
+        taken.into_iter().map(|(run, stamp)| (NodeId(run.node), run.incarnation, stamp)).collect()
+    }
+}
+
+/// Commits what nodes report, at most once per renewal interval, until the server stops.
+pub(super) async fn commit(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
+    let committing = async {
+        loop {
+            let stamps = shared.stamps.take().await;
+            let term = shared.leases().leading_term();
+            if let Some(term) = term.filter(|_| shared.role.tracks_directories()) {
+                for part in stamps.chunks(STAMPS_MAX) {
+                    let command = DirectoryCommand::NoteStamps(part.to_vec());
+                    let deadline = shared.timings.lease / 4;
+                    let answer = shared.role.propose_directory_in(term, command, deadline).await;
+                    if !matches!(answer, Answer::Admitted { .. }) {
+                        tracing::debug!(?answer, "stamps were not admitted; the next ones may be");
+                    }
+                }
+            }
+            tokio::time::sleep(shared.timings.renew).await;
+        }
+    };
+    tokio::select! {
+        () = committing => {}
+        () = raised(&mut stopped) => {}
+    }
+}
