@@ -8,10 +8,14 @@ use std::time::Duration;
 
 use crate::io::clock::ClockReading;
 
-/// How far the two lease clocks may part before the lease is dropped.
-///
-/// NTP slews CLOCK_BOOTTIME by at most 500 ppm: 2 ms over a lease of 4 s. Ten times that is no slew.
+/// How far the two lease clocks may always part before the lease is dropped. As the lease ages, they
+/// may part by an eighth of its age, so that a time service that slews the clock drops no lease.
 pub const CLOCKS_PARTED_MAX: Duration = Duration::from_millis(20);
+
+/// The clocks may part by one part in so many of a lease's age. That is safe because the faster
+/// clock ends the lease. Source: chrony.conf(5), `maxslewrate`: one part in twelve by default, and
+/// Linux allows one in ten.
+const SLEW_SHARE: u64 = 8;
 
 /// What one look at the lease says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +45,7 @@ impl LeaseTerm {
     #[must_use]
     pub fn state_at(self, now: ClockReading) -> LeaseState {
         let deadline = Deadline::of(self);
-        deadline.state_at(now, true)
+        deadline.state_at(now, true, || nanoseconds(self.duration))
     }
 }
 
@@ -63,7 +67,13 @@ impl Deadline {
     }
 
     /// Both deadlines carry the same duration, so their difference is the clocks' difference when sent.
-    fn state_at(self, now: ClockReading, whole: bool) -> LeaseState {
+    /// `duration_ns` is asked for only if the clocks have parted, which keeps it off the append path.
+    fn state_at(
+        self,
+        now: ClockReading,
+        whole: bool,
+        duration_ns: impl FnOnce() -> u64,
+    ) -> LeaseState {
         if self == Deadline::NONE {
             return LeaseState::Expired;
         }
@@ -78,7 +88,11 @@ impl Deadline {
         }
         let apart_then = i128::from(self.boottime_ns) - i128::from(self.monotonic_raw_ns);
         let apart_now = i128::from(boottime) - i128::from(raw);
-        if whole && apart_then.abs_diff(apart_now) > CLOCKS_PARTED_MAX.as_nanos() {
+        let parted = apart_then.abs_diff(apart_now);
+        if whole
+            && parted > CLOCKS_PARTED_MAX.as_nanos()
+            && parted > u128::from(duration_ns().saturating_sub(left) / SLEW_SHARE)
+        {
             return LeaseState::ClocksParted;
         }
         LeaseState::Usable { left: Duration::from_nanos(left) }
@@ -99,11 +113,13 @@ pub struct SharedLease {
     version: AtomicU64,
     boottime_ns: AtomicU64,
     monotonic_raw_ns: AtomicU64,
+    duration_ns: AtomicU64,
 }
 
 impl SharedLease {
     /// Takes a new lease. Calls must not overlap: the gate's lock sees to that.
     pub fn set(&self, lease: LeaseTerm) {
+        self.duration_ns.store(nanoseconds(lease.duration), Ordering::Release);
         self.store(Deadline::of(lease));
     }
 
@@ -122,7 +138,7 @@ impl SharedLease {
         };
         let after = self.version.load(Ordering::Acquire);
         let whole = before == after && before.is_multiple_of(2);
-        deadline.state_at(now, whole)
+        deadline.state_at(now, whole, || self.duration_ns.load(Ordering::Acquire))
     }
 
     fn store(&self, deadline: Deadline) {
@@ -172,6 +188,21 @@ mod tests {
             lease().state_at(reading(10_100, 9_120)),
             LeaseState::Usable { left: Duration::from_millis(880) }
         );
+    }
+
+    #[test]
+    fn slewing_by_a_tenth_keeps_the_lease_until_the_faster_clock_ends_it() {
+        let shared = SharedLease::default();
+        shared.set(lease());
+
+        for raw in (0..900).step_by(10) {
+            for boottime in [raw + raw / 10, raw - raw / 10] {
+                let left = SECOND - Duration::from_millis(raw.max(boottime));
+                let state = shared.state_at(reading(10_000 + boottime, 9_000 + raw));
+                assert_eq!(state, LeaseState::Usable { left }, "{raw} {boottime}");
+            }
+        }
+        assert_eq!(shared.state_at(reading(10_800, 9_600)), LeaseState::ClocksParted);
     }
 
     #[test]
