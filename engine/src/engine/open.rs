@@ -73,17 +73,34 @@ impl Engine {
     ///
     /// If the system has no thread to wait on.
     pub fn open(config: EngineConfig) -> Result<Engine, OpenError> {
+        Engine::open_with_clock(config, Arc::new(SystemClock))
+    }
+
+    /// Opens the engine like [`Engine::open`], and takes append times and the time of retention
+    /// from `clock`. Its other readings must be those of [`SystemClock`].
+    ///
+    /// # Errors
+    ///
+    /// As [`Engine::open`].
+    ///
+    /// # Panics
+    ///
+    /// As [`Engine::open`].
+    pub fn open_with_clock(
+        config: EngineConfig,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Engine, OpenError> {
         // A thread of our own may wait where the caller's runtime forbids it.
-        let opened = std::thread::scope(|scope| scope.spawn(|| Engine::open_here(config)).join());
+        let open = || Engine::open_here(config, clock);
+        let opened = std::thread::scope(|scope| scope.spawn(open).join());
         opened.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
-    fn open_here(config: EngineConfig) -> Result<Engine, OpenError> {
+    fn open_here(config: EngineConfig, clock: Arc<dyn Clock>) -> Result<Engine, OpenError> {
         let config = bounded(config);
         let lock = Arc::new(Lock::take(&config.data_directory)?);
         let opened_at_once = opened_at_once(raise_open_files(), config.shards);
         let is_ring = choose(&config)?;
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let plan = Plan::new(config, clock, opened_at_once);
         let mut threads = Vec::new();
         let opened = plan.start_threads(is_ring, &lock, &mut threads);

@@ -64,4 +64,10 @@ pub trait Clock: Send + Sync + std::fmt::Debug + 'static {
 
     /// Reads wall time. It may jump in either direction; nothing about safety may depend on it.
     fn wall(&self) -> WallTime;
+
+    /// Tells whether records may expire by [`wall`](Self::wall). A clock that is checked against
+    /// other clocks answers `false` until they have confirmed it; retention by age waits meanwhile.
+    fn is_wall_trusted(&self) -> bool {
+        true
+    }
 }

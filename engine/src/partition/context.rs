@@ -231,11 +231,15 @@ impl<D: Disk> LogContext<D> {
         newest.unwrap_or(WallTime::UNKNOWN)
     }
 
-    /// The wall time that retention goes by.
+    /// The wall time that retention goes by; unknown while the clock is not trusted.
     pub(super) fn retention_time(&self) -> WallTime {
         let (mut clock, boottime) = (self.retention_clock.get(), self.clock.now().boottime);
         if clock.is_new() {
             clock.begin(self.newest_time(), boottime);
+        }
+        if !self.clock.is_wall_trusted() {
+            self.retention_clock.set(clock);
+            return WallTime::UNKNOWN;
         }
         let (was_doubting, wall) = (clock.is_doubting(), self.clock.wall());
         let time = clock.read(wall, boottime);
