@@ -28,6 +28,7 @@ mod open_error;
 mod partition;
 mod promising;
 mod reader;
+mod replica_lag;
 mod replica_port;
 mod reservation;
 mod serving;

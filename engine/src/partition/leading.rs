@@ -9,6 +9,7 @@ use super::append::{AppendError, Durability, UnknownReason};
 use super::context::LogContext;
 use super::gate_events::GateEvent;
 use super::grant::GrantError;
+use super::lag_meter::LagMeter;
 use super::log::{LogState, PartitionLog, PendingAck};
 use crate::format::Member;
 use crate::id::{Epoch, NodeId, Offset, StorageId};
@@ -44,6 +45,7 @@ pub(super) struct Leading {
     /// Somebody waits whether enough copies come back.
     is_watched: bool,
     pub(super) progress: Progress,
+    lag: LagMeter,
     /// Appends that wait for `w` members.
     pub(super) acks: VecDeque<PendingAck>,
 }
@@ -61,6 +63,9 @@ impl<D: Disk> PartitionLog<D> {
             let own = self.context.identity.storage;
             let progress = Progress::new(epoch, set, own, self.context.gate.rules);
             let nodes = progress.copies.iter().map(|copy| copy.member.node).collect();
+            let now = self.context.clock.now().boottime;
+            let mut lag = LagMeter::new(&progress, LogPoint::new(epoch, start), now);
+            self.status.set_lagging(lag.sample(&progress, state.durable_point(), now));
             let acks = VecDeque::new();
             state.leading = Some(Box::new(Leading {
                 epoch,
@@ -69,6 +74,7 @@ impl<D: Disk> PartitionLog<D> {
                 is_ready: false,
                 is_watched: false,
                 progress,
+                lag,
                 acks,
             }));
             // Elected is not ready, and may never be.
@@ -83,6 +89,15 @@ impl<D: Disk> PartitionLog<D> {
                 self.peer_connected(node, storage);
             }
         }
+    }
+
+    /// Shows other threads which replicas are not in sync. `now` is on CLOCK_BOOTTIME.
+    pub(crate) fn sample_lag(&self, now: Duration) {
+        let mut state = self.state.borrow_mut();
+        let durable = state.durable_point();
+        let leading = state.leading.as_deref_mut();
+        let lagging = leading.map(|leading| leading.lag.sample(&leading.progress, durable, now));
+        self.status.set_lagging(lagging.unwrap_or_default());
     }
 
     /// Brings copies up that are to become members, and says how far all copies have come.

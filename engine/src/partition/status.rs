@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use super::lag_meter::ReplicaLag;
 use super::watermarks::SharedWatermarks;
 use crate::id::{Epoch, NodeId};
 use crate::io::disk::DiskError;
@@ -37,6 +38,8 @@ pub(crate) struct SharedStatus {
     cut_off: AtomicU64,
     /// Who may elect itself, by the descriptor stored with the promise. Changes with the promise only.
     successors: Mutex<Vec<NodeId>>,
+    /// The replicas that were not in sync at the owner's last sample.
+    lagging: Mutex<Vec<ReplicaLag>>,
     segments: AtomicU64,
     segment_bytes: AtomicU64,
     preallocated_bytes: AtomicU64,
@@ -79,6 +82,14 @@ impl SharedStatus {
     pub(crate) fn set_successors(&self, successors: &[NodeId]) {
         // Assigned as a whole, so a panic elsewhere harms nothing.
         successors.clone_into(&mut self.successors.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    pub(crate) fn set_lagging(&self, lagging: Vec<ReplicaLag>) {
+        *self.lagging.lock().unwrap_or_else(PoisonError::into_inner) = lagging;
+    }
+
+    pub(crate) fn lagging(&self) -> Vec<ReplicaLag> {
+        self.lagging.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub(crate) fn set_segments(&self, count: usize, bytes: u64) {

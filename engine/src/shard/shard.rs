@@ -42,6 +42,9 @@ pub(super) const CREATED_AT_ONCE: usize = 256;
 /// How often the watchdog sends a no-op through the ring.
 const WATCHDOG_EVERY: Duration = Duration::from_millis(100);
 
+/// Watchdog rounds between two samples of replica lag: 0.5 s.
+const LAG_EVERY: u32 = 5;
+
 /// Watchdog rounds between two looks at damaged segments: 1 s.
 const REPAIR_EVERY: u32 = 10;
 
@@ -304,6 +307,10 @@ impl<D: Disk> Shard<D> {
         let logs = self.logs();
         self.context.note_oldest_write(logs.iter());
         self.context.note_preallocated(logs.iter());
+        if round.is_multiple_of(LAG_EVERY) {
+            let now = clock.now().boottime;
+            logs.iter().for_each(|log| log.sample_lag(now));
+        }
         if round.is_multiple_of(REPAIR_EVERY) {
             logs.iter().for_each(|log| log.repair_if_due());
         }

@@ -1,0 +1,21 @@
+//! Lists the replicas that lag behind the partitions which this engine owns.
+
+use super::Engine;
+use crate::id::PartitionId;
+use crate::partition::ReplicaLag;
+
+impl Engine {
+    /// Lists the replicas that are not in sync with the partitions that this node owns.
+    ///
+    /// A replica is in sync while it is connected and has synced everything that its owner had two
+    /// seconds ago. Each shard samples that twice a second, and this call asks no shard.
+    #[must_use]
+    pub fn lagging_replicas(&self) -> Vec<(PartitionId, ReplicaLag)> {
+        self.shared.catalog(|catalog| {
+            let owned = catalog.records().filter(|record| record.status.owned().is_some());
+            let lagging = owned
+                .flat_map(|record| record.status.lagging().into_iter().map(|lag| (record.id, lag)));
+            lagging.collect()
+        })
+    }
+}
