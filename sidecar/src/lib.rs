@@ -9,8 +9,10 @@
 pub mod admin;
 pub mod agent;
 pub mod client;
+mod descriptors;
 mod locked_file;
 mod raft;
+mod rare_warning;
 pub mod recovery;
 pub mod role;
 pub mod session;

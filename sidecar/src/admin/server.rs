@@ -19,6 +19,7 @@ use super::messages::AdminAnswer;
 use super::source::AdminSource;
 use super::visitors::{REQUEST_WITHIN, VISITORS_MAX, Visit, Visitors, take_whole};
 use super::{changes, show, voters};
+use crate::descriptors::Descriptors;
 use crate::stop_flag::raised;
 
 /// The largest body a request may have.
@@ -61,7 +62,8 @@ impl AdminServer {
                 // An error means that the server's handle was dropped: stop as well.
                 raised(&mut stopping).await;
             };
-            let visitors = Visitors::new(listener, VISITORS_MAX, REQUEST_WITHIN);
+            let places = Descriptors::of_process().for_admin(VISITORS_MAX);
+            let visitors = Visitors::new(listener, places, REQUEST_WITHIN);
             let service = router(source).into_make_service_with_connect_info::<Visit>();
             let serving = axum::serve(visitors, service).with_graceful_shutdown(stopped);
             if let Err(error) = serving.await {

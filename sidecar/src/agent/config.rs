@@ -64,6 +64,31 @@ impl NodeConfig {
     }
 }
 
+/// Further settings of a node, for [`NodeAgent::start_with`](super::NodeAgent::start_with).
+///
+/// ```
+/// let mut options = palisade_sidecar::agent::NodeOptions::default();
+/// options.advertise = Some("n1.example.org:7410".to_owned());
+/// ```
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct NodeOptions {
+    /// The `host:port` at which clients and other nodes reach the data port, if that is not
+    /// [`NodeConfig::listen`]. Port 0 stands for the port that the node has bound.
+    pub advertise: Option<String>,
+    /// The same for the admin API and [`NodeConfig::admin_listen`].
+    pub advertise_admin: Option<String>,
+}
+
+/// Returns the address that others are told for a socket bound to `bound`.
+pub(super) fn advertised(advertise: Option<&str>, bound: SocketAddr) -> String {
+    let Some(advertise) = advertise else { return bound.to_string() };
+    match advertise.strip_suffix(":0") {
+        Some(host) => format!("{host}:{}", bound.port()),
+        None => advertise.to_owned(),
+    }
+}
+
 /// Why a node did not start, or ended.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]

@@ -222,13 +222,12 @@ async fn register(
 fn registration(state: &NodeState, name: &str, incarnation: u64, storage_id: u128) -> Registration {
     // Before the engine is open, the port is the configured one; if that is "any", what it came out as is
     // registered right after.
-    let data_address = state.data_address().unwrap_or(state.config.listen);
     Registration {
         name: name.to_owned(),
         incarnation,
         storage_id,
-        data_address: data_address.to_string(),
-        admin_address: state.admin_address.to_string(),
+        data_address: state.advertised_address(),
+        admin_address: state.advertised_admin_address(),
         rack: state.config.rack.clone(),
     }
 }
@@ -276,7 +275,7 @@ async fn serve(
         () = raised(&mut stopping) => return Ok(SessionEnd::Lost),
     }
     let Some(engine) = state.engine().cloned() else { return Ok(SessionEnd::Again) };
-    if state.data_address().is_some_and(|address| address.to_string() != session.data_address) {
+    if state.advertised_address() != session.data_address {
         return Ok(SessionEnd::Again);
     }
     state.inbox().begin_session();

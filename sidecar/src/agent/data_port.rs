@@ -25,6 +25,8 @@ use super::grant_applier::partition_id;
 use super::guests::{Guest, Guests, Seated};
 use super::node_state::{NodeState, lock};
 use super::owner_lookup;
+use crate::descriptors::Descriptors;
+use crate::rare_warning::RareWarning;
 use crate::stop_flag::raised;
 use crate::wire::data::{AppendRequest, DataError, ReadRequest, Request, Response, head, split};
 use crate::wire::frame::HELLO_BYTES_MAX;
@@ -33,7 +35,7 @@ use crate::wire::port::Port;
 use crate::wire::session::PartitionKey;
 use crate::wire::{WIRE_VERSION, WireError};
 
-/// Clients of one data port.
+/// Clients of one data port; fewer where the limit on open files is low.
 pub const CONNECTIONS_MAX: usize = 4_096;
 /// Connections that have not said yet whether they are a client's or another node's.
 pub(super) const GREETINGS_MAX: usize = 1_024;
@@ -52,6 +54,8 @@ const READ_WAIT_MAX: Duration = Duration::from_secs(30);
 const HELLO_WAIT: Duration = Duration::from_secs(5);
 /// How long to pause after the system refused to accept, for lack of file descriptors for example.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// A pause that is just long enough to let the ring submit and complete what is waiting.
+const RING_TURN: Duration = Duration::from_micros(200);
 
 /// Where the port listens, or why it does not.
 type Started = oneshot::Sender<Result<std::net::SocketAddr, TransportError>>;
@@ -116,12 +120,20 @@ impl ShardMain for DataPort {
 }
 
 async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn Runtime>) {
+    let greetings_max = Descriptors::of_process().for_strangers(GREETINGS_MAX);
     let rooms = Rc::new(Rooms {
-        strangers: Guests::new(Arc::new(Semaphore::new(GREETINGS_MAX))),
+        strangers: Guests::new(Arc::new(Semaphore::new(greetings_max))),
         clients: Guests::new(served.state.data_connections.clone()),
     });
+    runtime.spawn(Box::pin(follow_limit(served.state.clone(), rooms.clone())));
     let mut stopping = served.state.stopping.subscribe();
-    loop {
+    let not_accepted = RareWarning::default();
+    for attempt in 1usize.. {
+        // A full queue is accepted without a turn of the ring. Until that turn no hello is read, and
+        // connections that gave way keep their descriptors.
+        if attempt.is_multiple_of(greetings_max / 2) {
+            runtime.sleep(RING_TURN).await;
+        }
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             () = raised(&mut stopping) => return,
@@ -129,7 +141,11 @@ async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn R
         let connection = match accepted {
             Ok(connection) => connection,
             Err(error) => {
-                tracing::warn!(%error, "the data port accepted nothing");
+                if not_accepted.is_due() {
+                    tracing::warn!(%error, "the data port cannot accept connections");
+                }
+                // The usual cause is that something else in the process has used up the descriptors.
+                count_given_way(&served.state, rooms.clients.dismiss(1));
                 runtime.sleep(ACCEPT_PAUSE).await;
                 continue;
             }
@@ -142,17 +158,39 @@ async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn R
             requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
             reads: Arc::new(Semaphore::new(READS_IN_FLIGHT_MAX)),
         };
-        runtime.spawn(Box::pin(serve(Rc::new(client))));
+        // Seated before the next accept, so that a burst of connections waits in the kernel's queue
+        // and takes no descriptors.
+        match seat(&client, &rooms.strangers).await {
+            Some(stranger) => runtime.spawn(Box::pin(serve(Rc::new(client), stranger))),
+            None => client.connection.close(),
+        }
     }
 }
 
-async fn serve<C: Connection>(client: Rc<Client<C>>) {
+/// Closes idle connections when the node's partitions need their descriptors.
+async fn follow_limit(state: Arc<NodeState>, rooms: Rc<Rooms>) {
+    let (mut places, mut stopping) = (state.client_places.subscribe(), state.stopping.subscribe());
+    loop {
+        let places_max = *places.borrow_and_update();
+        count_given_way(&state, rooms.clients.limit_to(places_max));
+        tokio::select! {
+            changed = places.changed() => if changed.is_err() { return },
+            () = raised(&mut stopping) => return,
+        }
+    }
+}
+
+fn count_given_way(state: &NodeState, connections: usize) {
+    state.connections_given_way.fetch_add(connections as u64, Ordering::Relaxed);
+}
+
+async fn serve<C: Connection>(client: Rc<Client<C>>, stranger: Rc<Guest>) {
     let peer = client.connection.peer();
     let mut stopping = client.served.state.stopping.subscribe();
     // Kept until the last answer has gone out: a node that stops waits for that.
     let mut place = None;
     let outcome = tokio::select! {
-        outcome = converse(&client, &mut place) => outcome,
+        outcome = converse(&client, stranger, &mut place) => outcome,
         () = raised(&mut stopping) => {
             drain(&client).await;
             Ok(())
@@ -186,13 +224,16 @@ enum ConnectionError {
 
 async fn converse<C: Connection>(
     client: &Rc<Client<C>>,
+    stranger: Rc<Guest>,
     place: &mut Option<Rc<Guest>>,
 ) -> Result<(), ConnectionError> {
-    let Some(first) = first_word(client).await? else { return Ok(()) };
+    let Some(first) = first_word(client, &stranger).await? else { return Ok(()) };
     if is_hello(&first) {
+        drop(stranger);
         return serve_replica(client, first).await;
     }
     *place = seat(client, &client.rooms.clients).await;
+    drop(stranger);
     greet(client, first, place.is_some()).await?;
     let Some(guest) = place else { return Ok(()) };
     tokio::select! {
@@ -202,10 +243,12 @@ async fn converse<C: Connection>(
 }
 
 /// What the connection says first; `None`: nothing, for so long that somebody else gets its place.
-async fn first_word<C: Connection>(client: &Client<C>) -> Result<Option<Bytes>, ConnectionError> {
-    let stranger = seat(client, &client.rooms.strangers).await;
-    let Some(stranger) = stranger else { return Ok(None) };
+async fn first_word<C: Connection>(
+    client: &Client<C>,
+    stranger: &Guest,
+) -> Result<Option<Bytes>, ConnectionError> {
     let first = tokio::select! {
+        biased;
         frame = client.connection.receive_up_to(HELLO_BYTES_MAX) => frame,
         () = client.runtime.sleep(HELLO_WAIT) => return Ok(None),
         () = stranger.gives_way() => return Ok(None),
@@ -228,7 +271,7 @@ async fn seat<C>(client: &Client<C>, guests: &Guests) -> Option<Rc<Guest>> {
     match guests.seat(&client.requests, &*client.runtime).await {
         Seated::Free(guest) => Some(guest),
         Seated::GivenWay(guest) => {
-            state.connections_given_way.fetch_add(1, Ordering::Relaxed);
+            count_given_way(state, 1);
             Some(guest)
         }
         Seated::Full => {
@@ -286,7 +329,8 @@ async fn greet<C: Connection>(
         }
         Err(error) => return Err(error.into()),
     };
-    let is_full = HelloRefusal::TooMany { connections: CONNECTIONS_MAX };
+    let is_full =
+        HelloRefusal::TooMany { connections: *client.served.state.client_places.borrow() };
     let checked = checked.and(if has_place { Ok(()) } else { Err(is_full) });
     let answer = match &checked {
         Ok(()) => HelloAnswer::Welcome(Welcome {

@@ -16,6 +16,10 @@ const LEAVE_WITHIN: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub(super) struct Guests {
     places: Arc<Semaphore>,
+    /// How many permits `places` has in all.
+    places_total: usize,
+    /// How many of them may be taken now.
+    places_max: Cell<usize>,
     /// Rises with everything that a guest asks for.
     asked: Cell<u64>,
     present: RefCell<Vec<Weak<Guest>>>,
@@ -47,18 +51,53 @@ pub(super) enum Seated {
 
 impl Guests {
     pub(super) fn new(places: Arc<Semaphore>) -> Guests {
-        Guests { places, asked: Cell::default(), present: RefCell::default() }
+        let places_total = places.available_permits();
+        let places_max = Cell::new(places_total);
+        Guests {
+            places,
+            places_total,
+            places_max,
+            asked: Cell::default(),
+            present: RefCell::default(),
+        }
+    }
+
+    /// Changes how many places may be taken, and returns how many idle guests have to leave for that.
+    pub(super) fn limit_to(&self, places_max: usize) -> usize {
+        self.places_max.set(places_max);
+        self.dismiss(self.taken().saturating_sub(places_max))
+    }
+
+    /// Tells up to `count` guests to leave, the longest idle first, and returns how many it told.
+    pub(super) fn dismiss(&self, count: usize) -> usize {
+        if count == 0 {
+            return 0;
+        }
+        let present = self.present.borrow();
+        let idle = present.iter().filter_map(Weak::upgrade);
+        let mut idle: Vec<_> =
+            idle.filter(|guest| guest.is_idle() && !guest.is_leaving.get()).collect();
+        if count < idle.len() {
+            idle.select_nth_unstable_by_key(count, |guest| guest.asked.get());
+            idle.truncate(count);
+        }
+        for guest in &idle {
+            guest.is_leaving.set(true);
+            guest.leave.notify_one();
+        }
+        idle.len()
     }
 
     /// Finds a place for a connection with these permits for its requests.
     pub(super) async fn seat(&self, requests: &Arc<Semaphore>, runtime: &dyn Runtime) -> Seated {
-        if let Ok(place) = self.places.clone().try_acquire_owned() {
+        if self.taken() < self.places_max.get()
+            && let Ok(place) = self.places.clone().try_acquire_owned()
+        {
             return Seated::Free(self.welcome(requests, place));
         }
-        let Some(idlest) = self.idlest() else { return Seated::Full };
-        idlest.is_leaving.set(true);
-        idlest.leave.notify_one();
-        drop(idlest);
+        if self.dismiss(1) == 0 {
+            return Seated::Full;
+        }
         tokio::select! {
             place = self.places.clone().acquire_owned() => match place {
                 Ok(place) => Seated::GivenWay(self.welcome(requests, place)),
@@ -93,11 +132,8 @@ impl Guests {
         guest
     }
 
-    fn idlest(&self) -> Option<Rc<Guest>> {
-        let present = self.present.borrow();
-        let idle = present.iter().filter_map(Weak::upgrade);
-        let idle = idle.filter(|guest| guest.is_idle() && !guest.is_leaving.get());
-        idle.min_by_key(|guest| guest.asked.get())
+    fn taken(&self) -> usize {
+        self.places_total - self.places.available_permits()
     }
 }
 
@@ -128,6 +164,28 @@ mod tests {
 
     fn requests() -> Arc<Semaphore> {
         Arc::new(Semaphore::new(REQUESTS))
+    }
+
+    #[test]
+    fn lower_limit_dismisses_the_longest_idle_guests() {
+        let runtime = SimulatedRuntime::new(1);
+        let guests = Guests::new(Arc::new(Semaphore::new(8)));
+        runtime.block_on(async {
+            let mut seated = Vec::new();
+            for _ in 0..4 {
+                let Seated::Free(guest) = guests.seat(&requests(), &runtime).await else {
+                    panic!()
+                };
+                seated.push(guest);
+            }
+            guests.hear(&seated[0]);
+
+            assert_eq!(guests.limit_to(2), 2);
+
+            let leaving: Vec<_> = seated.iter().map(|guest| guest.is_leaving.get()).collect();
+            assert_eq!(leaving, [false, true, true, false]);
+            assert!(matches!(guests.seat(&requests(), &runtime).await, Seated::GivenWay(_)));
+        });
     }
 
     #[test]

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
 
+use super::data_port::CONNECTIONS_MAX;
 use super::node_state::{NodeState, lock};
+use crate::descriptors::Descriptors;
 use crate::role::NodeLoad;
 
 /// Over how long rates are taken.
@@ -35,8 +37,11 @@ impl LoadMeter {
         if !self.rates(now, Counted { appended, read }) {
             return;
         }
-        let connections_max = super::CONNECTIONS_MAX;
-        let connections = connections_max - state.data_connections.available_permits();
+        let partitions = engine.partitions();
+        let connections_max =
+            Descriptors::of_process().for_clients(partitions.len(), CONNECTIONS_MAX);
+        state.client_places.send_replace(connections_max);
+        let connections = CONNECTIONS_MAX - state.data_connections.available_permits();
         let (disk_bytes, disk_free_bytes) = match rustix::fs::statvfs(&state.config.data_directory)
         {
             Ok(disk) => {
@@ -55,7 +60,7 @@ impl LoadMeter {
             read_bytes_per_s: self.rates.read,
             connections: count(connections),
             connections_max: count(connections_max),
-            stored_bytes: engine.partitions().iter().map(|partition| partition.segment_bytes).sum(),
+            stored_bytes: partitions.iter().map(|partition| partition.segment_bytes).sum(),
             disk_bytes,
             disk_free_bytes,
         };

@@ -26,6 +26,7 @@ mod node_state;
 mod node_status;
 mod opening;
 mod owner_lookup;
+mod peer_addresses;
 mod peers;
 mod promising;
 mod push_inbox;
@@ -39,7 +40,7 @@ mod tombstones;
 mod voter_choice;
 mod voter_link;
 
-pub use config::{NodeConfig, NodeError};
+pub use config::{NodeConfig, NodeError, NodeOptions};
 pub use data_port::{CONNECTIONS_MAX, READ_BYTES_MAX, READS_IN_FLIGHT_MAX, REQUESTS_IN_FLIGHT_MAX};
 pub use node_agent::{NodeAgent, StopReport};
 pub use node_identity::{IdentityError, Membership, NodeIdentity};

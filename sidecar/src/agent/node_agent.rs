@@ -13,7 +13,7 @@ use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use tokio::sync::{mpsc, oneshot};
 
-use super::config::{NodeConfig, NodeError};
+use super::config::{NodeConfig, NodeError, NodeOptions};
 use super::node_admin::NodeAdmin;
 use super::node_identity::IdentityFile;
 use super::node_state::{NodeState, Phase, lock};
@@ -62,7 +62,19 @@ impl NodeAgent {
     /// [`NodeError`]: the directory is in use, another node's or another cluster's, or the engine does not
     /// open. Nothing is left running.
     pub async fn start(config: NodeConfig) -> Result<NodeAgent, NodeError> {
-        check(&config)?;
+        NodeAgent::start_with(config, NodeOptions::default()).await
+    }
+
+    /// Starts a node like [`start`](Self::start), with further settings.
+    ///
+    /// # Errors
+    ///
+    /// As [`start`](Self::start). [`NodeError::Config`]: an advertised address is not `host:port`.
+    pub async fn start_with(
+        config: NodeConfig,
+        options: NodeOptions,
+    ) -> Result<NodeAgent, NodeError> {
+        check(&config, &options)?;
         let (directory, name) = (config.data_directory.clone(), config.name.clone());
         let taking =
             tokio::task::spawn_blocking(move || IdentityFile::begin_run(&directory, &name));
@@ -71,7 +83,8 @@ impl NodeAgent {
         let identity = identity?;
         let (admin, admin_address) = bind_admin(config.admin_listen)?;
         let (questions, asked) = mpsc::channel(owner_lookup::QUESTIONS_MAX);
-        let state = Arc::new(NodeState::new(config, identity, clock, admin_address, questions));
+        let state =
+            Arc::new(NodeState::new(config, options, identity, clock, admin_address, questions));
         let (started, starting) = oneshot::channel();
         let (stopped, stopping) = oneshot::channel();
         let of_session = state.clone();
@@ -208,7 +221,11 @@ fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> NodeError {
     NodeError::Listen { address, reason: error.to_string() }
 }
 
-fn check(config: &NodeConfig) -> Result<(), NodeError> {
+fn check(config: &NodeConfig, options: &NodeOptions) -> Result<(), NodeError> {
+    for address in [&options.advertise, &options.advertise_admin].into_iter().flatten() {
+        let checked = crate::state::name::check_address(address);
+        checked.map_err(|refusal| NodeError::Config { what: refusal.to_string() })?;
+    }
     if config.sidecars.is_empty() {
         let what = "no voter is configured; name at least one".to_owned();
         return Err(NodeError::Config { what });

@@ -12,12 +12,14 @@ use palisade_engine::partition::Renewal;
 use tokio::net::TcpSocket;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
-use super::config::{NodeConfig, NodeError};
+use super::config::{NodeConfig, NodeError, NodeOptions, advertised};
+use super::data_port::CONNECTIONS_MAX;
 use super::node_identity::{IdentityError, IdentityFile, Membership, NodeIdentity};
 use super::owner_lookup::Question;
 use super::peers::Peers;
 use super::push_inbox::PushInbox;
 use super::quorum_watch::QuorumKnown;
+use crate::descriptors::Descriptors;
 use crate::role::{NodeLoad, Timings};
 use crate::wire::resolver::Resolver;
 use crate::wire::session::{
@@ -28,6 +30,7 @@ use crate::wire::session::{
 #[derive(Debug)]
 pub(super) struct NodeState {
     pub(super) config: NodeConfig,
+    pub(super) options: NodeOptions,
     pub(super) clock: Arc<dyn Clock>,
     /// Finds the voters' hosts.
     pub(super) resolver: Resolver,
@@ -65,6 +68,8 @@ pub(super) struct NodeState {
     pub(super) stopping: watch::Sender<bool>,
     /// One permit for every connection the data port may have open.
     pub(super) data_connections: Arc<Semaphore>,
+    /// How many of them the limit on open files allows now.
+    pub(super) client_places: watch::Sender<usize>,
     /// Connections that asked for nothing and were closed because others came.
     pub(super) connections_given_way: AtomicU64,
     /// Connections for which there was no place.
@@ -135,6 +140,7 @@ pub(super) enum SessionEnd {
 impl NodeState {
     pub(super) fn new(
         config: NodeConfig,
+        options: NodeOptions,
         identity: IdentityFile,
         clock: Arc<dyn Clock>,
         admin_address: SocketAddr,
@@ -143,6 +149,7 @@ impl NodeState {
         let phase = Phase::Waiting { reason: "starting".to_owned() };
         NodeState {
             config,
+            options,
             clock,
             resolver: Resolver::default(),
             identity: Mutex::new(identity),
@@ -164,7 +171,11 @@ impl NodeState {
             ended: watch::channel((0, SessionEnd::Lost)).0,
             phase: watch::channel(phase).0,
             stopping: watch::channel(false).0,
-            data_connections: Arc::new(Semaphore::new(super::CONNECTIONS_MAX)),
+            data_connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            client_places: watch::channel(
+                Descriptors::of_process().for_clients(0, CONNECTIONS_MAX),
+            )
+            .0,
             connections_given_way: AtomicU64::new(0),
             connections_refused: AtomicU64::new(0),
             questions,
@@ -203,6 +214,18 @@ impl NodeState {
 
     pub(super) fn data_address(&self) -> Option<SocketAddr> {
         self.data_address.get().copied()
+    }
+
+    /// Where others are told to find the data port. Until the port is open, the configured address
+    /// stands in for the bound one.
+    pub(super) fn advertised_address(&self) -> String {
+        let bound = self.data_address().unwrap_or(self.config.listen);
+        advertised(self.options.advertise.as_deref(), bound)
+    }
+
+    /// Where others are told to find the admin API.
+    pub(super) fn advertised_admin_address(&self) -> String {
+        advertised(self.options.advertise_admin.as_deref(), self.admin_address)
     }
 
     pub(super) fn set_data_address(&self, address: SocketAddr) {
@@ -313,7 +336,7 @@ impl NodeState {
     pub(super) fn own_partitions(&self, stream: &str) -> Option<StreamOwners> {
         let engine = self.engine()?;
         let node = self.identity().membership?.node;
-        let address = self.data_address()?.to_string();
+        let address = self.data_address().map(|_open| self.advertised_address())?;
         let mut owners = StreamOwners {
             stream: 0,
             at: MetadataPoint::default(),

@@ -23,7 +23,7 @@ pub struct NodeStatus {
     pub incarnation: u64,
     /// Where clients connect, once the port is open.
     pub data_address: Option<String>,
-    /// Where its admin API listens.
+    /// Where its admin API is reached.
     pub admin_address: String,
     /// Whether it has a session and has taken up its grants.
     pub is_serving: bool,
@@ -157,8 +157,8 @@ impl NodeStatus {
             node: membership.map(|membership| membership.node),
             cluster: membership.map(|membership| format!("{:032x}", membership.cluster)),
             incarnation: identity.incarnation,
-            data_address: state.data_address().map(|address| address.to_string()),
-            admin_address: state.admin_address.to_string(),
+            data_address: state.data_address().map(|_open| state.advertised_address()),
+            admin_address: state.advertised_admin_address(),
             is_serving,
             reason,
             voter,

@@ -5,7 +5,6 @@
 //! again, and a file that is lost or damaged is made anew.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -13,6 +12,7 @@ use palisade_engine::id::NodeId;
 
 use super::framed_file;
 use super::node_state::NodeState;
+use super::peer_addresses::PeerAddresses;
 use crate::stop_flag::raised;
 use crate::wire::session::Peer;
 use crate::wire::{decode_as, encode_as};
@@ -22,7 +22,7 @@ const MAGIC: &[u8; 8] = b"PALPEER1";
 const VERSION: u8 = 2;
 const FILE_NAME: &str = "peers";
 
-/// Names are resolved again after so many renewals, those that failed included.
+/// Names are resolved again after so many renewals; after one if a name did not resolve.
 const RENEWALS_BETWEEN: u32 = 10;
 
 /// Each node that is known.
@@ -40,6 +40,7 @@ pub(super) async fn run(state: Arc<NodeState>) {
 async fn keep(state: &NodeState) {
     let path = state.config.data_directory.join(FILE_NAME);
     let mut stored = load(&path);
+    let mut addresses = PeerAddresses::default();
     let mut news = state.peers.subscribe();
     state.peers.send_modify(|known| {
         for (node, peer) in &stored {
@@ -56,8 +57,15 @@ async fn keep(state: &NodeState) {
         let pause = match state.engine() {
             Some(engine) if !known.is_empty() => {
                 engine.gate().name_peers(names_of(&known));
-                engine.gate().set_peers(resolve_all(&known).await);
-                state.timings().renew * RENEWALS_BETWEEN
+                // Nodes that advertise an IP address do not wait for a name server.
+                let before = addresses.of(&known);
+                engine.gate().set_peers(before.clone());
+                let is_complete = addresses.refresh(&known).await;
+                let after = addresses.of(&known);
+                if after != before {
+                    engine.gate().set_peers(after);
+                }
+                state.timings().renew * if is_complete { RENEWALS_BETWEEN } else { 1 }
             }
             _ => state.timings().renew,
         };
@@ -94,30 +102,6 @@ fn load(path: &Path) -> Peers {
 
 fn names_of(known: &Peers) -> BTreeMap<NodeId, String> {
     known.values().filter_map(|peer| Some((NodeId::new(peer.node)?, peer.name.clone()))).collect()
-}
-
-async fn resolve_all(known: &Peers) -> BTreeMap<NodeId, SocketAddr> {
-    let mut reached = BTreeMap::new();
-    for peer in known.values() {
-        let Some(node) = NodeId::new(peer.node) else { continue };
-        if let Some(address) = resolve(&peer.address).await {
-            reached.insert(node, address);
-        }
-    }
-    reached
-}
-
-async fn resolve(address: &str) -> Option<SocketAddr> {
-    if let Ok(address) = address.parse() {
-        return Some(address);
-    }
-    match tokio::net::lookup_host(address).await {
-        Ok(mut found) => found.next(),
-        Err(error) => {
-            tracing::warn!(address, %error, "a node's address does not resolve; trying again");
-            None
-        }
-    }
 }
 
 #[cfg(test)]

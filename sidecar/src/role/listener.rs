@@ -13,10 +13,12 @@ use tokio::time::{sleep, timeout};
 use super::handover;
 use super::metadata_role::{SESSION_MAGIC, SessionConnection};
 use super::voter::Voter;
+use crate::descriptors::Descriptors;
 use crate::raft::{
     FRAME_BYTES_MAX, FrameError, Greeting, Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION,
     Request, Response, VOTER_MAGIC, check_identity, id_of_disk, read_frame, write_frame,
 };
+use crate::rare_warning::RareWarning;
 use crate::wire::port::{Port, http_refusal, say_goodbye};
 use crate::wire::strangers::{Strangers, Unknown};
 use crate::wire::{WIRE_VERSION, data, frame, hello};
@@ -35,13 +37,16 @@ const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
 /// Accepts for ever.
 pub(super) async fn run_listener(voter: Arc<Voter>, listener: TcpListener) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let (mut strangers, mut connections) = (Strangers::new(STRANGERS_MAX), JoinSet::new());
+    let mut strangers = Strangers::new(Descriptors::of_process().for_strangers(STRANGERS_MAX));
+    let (mut connections, not_accepted) = (JoinSet::new(), RareWarning::default());
     loop {
         while connections.try_join_next().is_some() {}
         let (stream, from) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "a connection was not accepted");
+                if not_accepted.is_due() {
+                    tracing::warn!(%error, "a connection was not accepted");
+                }
                 sleep(ACCEPT_AGAIN).await;
                 continue;
             }
@@ -52,6 +57,8 @@ pub(super) async fn run_listener(voter: Arc<Voter>, listener: TcpListener) {
                 tracing::debug!(%from, %error, "a connection ended");
             }
         });
+        // Lets the caller speak, and a stranger that gave way close, before the next one is accepted.
+        tokio::task::yield_now().await;
     }
 }
 

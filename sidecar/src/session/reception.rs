@@ -9,6 +9,8 @@ use tokio::task::JoinSet;
 
 use super::server::Shared;
 use super::{control_lane, lease_lane, lookup};
+use crate::descriptors::Descriptors;
+use crate::rare_warning::RareWarning;
 use crate::role::SessionConnection;
 use crate::state::{NodeId, View};
 use crate::stop_flag::raised;
@@ -18,7 +20,7 @@ use crate::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane, Welcome};
 use crate::wire::strangers::{Strangers, Unknown};
 
 /// The connections of each lane that one voter serves at a time: of a thousand nodes, and as many that are about to end. None
-/// takes a place of another lane's.
+/// takes a place of another lane's. There are fewer where the limit on open files is low.
 pub const LANES_MAX: usize = 2_048;
 /// How many callers may not have said hello yet.
 const STRANGERS_MAX: usize = 1_024;
@@ -31,12 +33,15 @@ pub(super) struct Places {
     lease: Semaphore,
     control: Semaphore,
     lookup: Semaphore,
+    per_lane: usize,
+    full: RareWarning,
 }
 
 impl Default for Places {
     fn default() -> Places {
-        let [lease, control, lookup] = std::array::from_fn(|_| Semaphore::new(LANES_MAX));
-        Places { lease, control, lookup }
+        let per_lane = Descriptors::of_process().for_lane(LANES_MAX);
+        let [lease, control, lookup] = std::array::from_fn(|_| Semaphore::new(per_lane));
+        Places { lease, control, lookup, per_lane, full: RareWarning::default() }
     }
 }
 
@@ -56,7 +61,8 @@ pub(super) async fn accept(
     mut connections: mpsc::Receiver<SessionConnection>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let (mut strangers, mut lanes) = (Strangers::new(STRANGERS_MAX), JoinSet::new());
+    let mut strangers = Strangers::new(Descriptors::of_process().for_strangers(STRANGERS_MAX));
+    let mut lanes = JoinSet::new();
     loop {
         let connection = tokio::select! {
             connection = connections.recv() => connection,
@@ -71,6 +77,8 @@ pub(super) async fn accept(
                 tracing::debug!(%from, %error, "a session connection ended");
             }
         });
+        // Lets the caller speak before later ones can make it give way.
+        tokio::task::yield_now().await;
     }
     lanes.shutdown().await;
 }
@@ -97,10 +105,13 @@ async fn serve(
         tracing::warn!(name = ?hello.name, %refusal, "refused a session");
         return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
     }
-    drop(unknown);
+    // Anybody may open a look-up lane and leave it idle. Unless it is a node's, it still gives way.
+    let _unknown = (hello.lane == Lane::Lookup && hello.node.is_none()).then_some(unknown);
     let Ok(_place) = shared.places.of(hello.lane).try_acquire() else {
-        tracing::warn!(name = ?hello.name, lane = ?hello.lane, "refused a session: too many");
-        let refusal = HelloRefusal::TooMany { connections: LANES_MAX };
+        if shared.places.full.is_due() {
+            tracing::warn!(name = ?hello.name, lane = ?hello.lane, "refused a session: too many; a higher limit on open files may allow more");
+        }
+        let refusal = HelloRefusal::TooMany { connections: shared.places.per_lane };
         return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
     };
     let welcome = Welcome::of_voter(cluster, shared.role.name());

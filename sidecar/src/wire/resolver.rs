@@ -27,7 +27,8 @@ impl Resolver {
         TcpStream::connect(found.as_slice()).await
     }
 
-    async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
+    /// Returns all addresses of `host:port`.
+    pub(crate) async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
         let turn = {
             let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
             Arc::clone(turns.entry(address.to_owned()).or_default())

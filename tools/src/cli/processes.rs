@@ -10,7 +10,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde::{Deserialize, Deserializer};
 
 use super::{Io, parse_address, parse_duration};
-use crate::processes::TimingChanges;
+use crate::processes::{Advertised, TimingChanges};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SidecarCommand {
@@ -71,12 +71,19 @@ pub(crate) struct NodeRunArgs {
     /// Where it keeps its partitions.
     #[arg(long, env = "PALISADE_DATA_DIR", value_name = "D")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Where clients reach it [default: 127.0.0.1:7410].
-    #[arg(long, env = "PALISADE_LISTEN", value_name = "IP:PORT")]
+    /// Where it listens for clients and other nodes; 0.0.0.0 needs --advertise [default: 127.0.0.1:7410].
+    #[arg(long, env = "PALISADE_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
     pub(crate) listen: Option<SocketAddr>,
+    /// The name or address at which clients and other nodes reach it [default: as --listen].
+    #[arg(long, env = "PALISADE_ADVERTISE", value_name = "HOST[:PORT]")]
+    pub(crate) advertise: Option<Advertised>,
     /// Where its admin API answers [default: 127.0.0.1:7411].
-    #[arg(long, env = "PALISADE_ADMIN_LISTEN", value_name = "IP:PORT")]
+    #[arg(long, env = "PALISADE_ADMIN_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
     pub(crate) admin_listen: Option<SocketAddr>,
+    /// The name or address at which others reach its admin API [default: as --admin-listen; for
+    /// 0.0.0.0, the host of --advertise].
+    #[arg(long, env = "PALISADE_ADVERTISE_ADMIN", value_name = "HOST[:PORT]")]
+    pub(crate) advertise_admin: Option<Advertised>,
     /// The voters; names are resolved anew at each attempt.
     #[arg(long, env = "PALISADE_SIDECARS", value_delimiter = ',', value_parser = parse_address, value_name = "HOST:PORT")]
     pub(crate) sidecars: Vec<String>,
@@ -152,6 +159,8 @@ impl NodeRunArgs {
             data_dir: self.data_dir.or(file.data_dir),
             listen: self.listen.or(file.listen),
             admin_listen: self.admin_listen.or(file.admin_listen),
+            advertise: self.advertise.or(file.advertise),
+            advertise_admin: self.advertise_admin.or(file.advertise_admin),
             sidecars: if self.sidecars.is_empty() { file.sidecars } else { self.sidecars },
             voters: if self.voters.is_empty() { file.voters } else { self.voters },
             voter_listen: self.voter_listen.or(file.voter_listen),
@@ -205,6 +214,15 @@ impl TryFrom<String> for Peer {
     fn try_from(text: String) -> Result<Peer, String> {
         text.parse()
     }
+}
+
+/// Parses an address to bind, and says where a host name belongs.
+fn parse_listen(text: &str) -> Result<SocketAddr, String> {
+    text.parse().map_err(|error| {
+        format!(
+            "{error}; write IP:PORT here, and give a host name to --advertise or --advertise-admin"
+        )
+    })
 }
 
 fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {

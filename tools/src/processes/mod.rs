@@ -1,5 +1,6 @@
 //! `palisade sidecar run` and `palisade node run`: one process each, until SIGTERM or SIGINT.
 
+mod advertised;
 mod node;
 mod sidecar;
 mod timings;
@@ -12,6 +13,7 @@ use serde::de::DeserializeOwned;
 
 use crate::outcome::UsageError;
 
+pub(crate) use advertised::Advertised;
 pub(crate) use node::run as node;
 pub(crate) use sidecar::run as sidecar;
 pub(crate) use timings::TimingChanges;

@@ -3,13 +3,14 @@
 use std::net::Ipv4Addr;
 
 use anyhow::Context;
-use palisade_sidecar::agent::{IdentityError, NodeAgent, NodeConfig, NodeError};
+use palisade_sidecar::agent::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
 use palisade_sidecar::role::VoterConfig;
 use palisade_sidecar::voter::Voter;
 use rustix::process::{Signal, set_parent_process_death_signal};
 
+use super::advertised::{advertised, advertised_admin};
 use super::timings::timings_of;
-use super::{configuration, needed, reachable, sidecar, warn_if_open};
+use super::{configuration, needed, sidecar, warn_if_open};
 use crate::cli::{Io, NodeRunArgs, SidecarRunArgs};
 use crate::outcome::{Outcome, Refusal, UsageError};
 use crate::signals::StopSignals;
@@ -29,8 +30,9 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
     let args = args.over(file);
     let stop_within = args.stop_within;
     let own_voter = voter_of(&args)?;
-    let config = config_of(args)?;
+    let (config, options) = config_of(args)?;
     let (name, listen) = (config.name.clone(), config.listen);
+    let (advertise, advertise_admin) = (options.advertise.clone(), options.advertise_admin.clone());
     warn_if_open("data port", listen);
     warn_if_open("admin API", config.admin_listen);
     let directory = config.data_directory.display().to_string();
@@ -43,7 +45,7 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
         }
         None => None,
     };
-    let agent = NodeAgent::start(config).await.map_err(of_start);
+    let agent = NodeAgent::start_with(config, options).await.map_err(of_start);
     let agent = agent.with_context(|| format!("starting node {name}"))?;
     let admin = agent.admin_address();
     let listen = agent.data_address().unwrap_or(listen);
@@ -51,10 +53,14 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
         let started = serde_json::json!({
             "event": "started", "node": name, "listen": listen, "admin": format!("http://{admin}"),
             "data_dir": directory, "version": env!("CARGO_PKG_VERSION"),
+            "advertise": advertise, "advertise_admin": advertise_admin,
         });
         println!("{started}");
     } else {
         println!("node {name} at {listen}, admin API at http://{admin}, data in {directory}");
+        if let Some(advertise) = advertise {
+            println!("node {name} advertises {advertise}");
+        }
     }
     let failed = until_over(&name, &agent, voter.as_ref(), &mut signals).await;
     let stop = async {
@@ -142,7 +148,7 @@ fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<VoterConfig>> {
     Ok(Some(config))
 }
 
-fn config_of(args: NodeRunArgs) -> anyhow::Result<NodeConfig> {
+fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
     let name = needed(args.name, "name")?;
     let data_dir = needed(args.data_dir, "data-dir")?;
     let mut sidecars = args.sidecars;
@@ -151,9 +157,12 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<NodeConfig> {
     }
     needed(sidecars.first(), "sidecars")?;
     let mut config = NodeConfig::new(&name, data_dir, sidecars);
-    config.listen = reachable("listen", args.listen.unwrap_or_else(|| LISTEN.into()))?;
-    let admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
-    config.admin_listen = reachable("admin-listen", admin_listen)?;
+    config.listen = args.listen.unwrap_or_else(|| LISTEN.into());
+    config.admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
+    let mut options = NodeOptions::default();
+    let (advertise, advertise_admin) = (args.advertise.as_ref(), args.advertise_admin.as_ref());
+    options.advertise = advertised(config.listen, advertise)?;
+    options.advertise_admin = advertised_admin(config.admin_listen, advertise_admin, advertise)?;
     config.rack = args.rack.unwrap_or_default();
     config.shards = match args.shards {
         Some(shards) => shards,
@@ -165,5 +174,5 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<NodeConfig> {
     }
     config.io = args.io.unwrap_or(Io::Auto).into();
     config.timings = timings_of(args.profile, args.timings.as_ref()).map_err(UsageError)?;
-    Ok(config)
+    Ok((config, options))
 }

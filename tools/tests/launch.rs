@@ -1,0 +1,94 @@
+//! Processes with a command line of the test's own, and clients with input, beside a [`Cluster`].
+
+use std::fs::File;
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::{Child, Command, Output, Stdio};
+
+use crate::harness::Cluster;
+
+const BINARY: &str = env!("CARGO_BIN_EXE_palisade");
+
+/// A process at one of the cluster's places. Dropping it kills it.
+pub(crate) struct Launched {
+    child: Child,
+    log: PathBuf,
+}
+
+impl Launched {
+    /// Runs `palisade` with the place's name and directory, and at most `open_files` descriptors.
+    pub(crate) fn start(
+        cluster: &Cluster,
+        name: &str,
+        arguments: &str,
+        open_files: u32,
+    ) -> Launched {
+        let log = cluster.directory(name).with_extension("said");
+        let file = File::options().create(true).append(true).open(&log).unwrap();
+        let mut command = cluster.network.command_at(name, "prlimit");
+        command.args([&format!("--nofile={open_files}"), BINARY]).args(arguments.split(' '));
+        command.args(["--name", name, "--data-dir"]).arg(cluster.directory(name));
+        command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
+        Launched { child: command.spawn().unwrap(), log }
+    }
+
+    /// Runs a node of the voter `v1`.
+    pub(crate) fn node(cluster: &Cluster, name: &str, flags: &str, open_files: u32) -> Launched {
+        let voter = cluster.address("v1");
+        let arguments = format!("node run --shards 1 --unpinned --sidecars {voter} {flags}");
+        Launched::start(cluster, name, &arguments, open_files)
+    }
+
+    pub(crate) fn open_files(&self) -> usize {
+        std::fs::read_dir(format!("/proc/{}/fd", self.child.id())).unwrap().count()
+    }
+
+    pub(crate) fn log(&self) -> String {
+        std::fs::read_to_string(&self.log).unwrap()
+    }
+}
+
+impl Drop for Launched {
+    fn drop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// `--listen` and `--admin-listen` as the cluster would give them to the process of a place.
+pub(crate) fn listen_flags(cluster: &Cluster, name: &str) -> String {
+    format!("--listen {} --admin-listen {}", cluster.address(name), admin_address(cluster, name))
+}
+
+pub(crate) fn admin_address(cluster: &Cluster, name: &str) -> String {
+    cluster.admin(name).trim_start_matches("http://").to_owned()
+}
+
+/// A command that asks the voter `v1`, with all three standard streams piped.
+pub(crate) fn command(cluster: &Cluster, arguments: &str) -> Command {
+    let mut command = Command::new(BINARY);
+    command.args(arguments.split(' ')).env("PALISADE_ADMIN", cluster.admin("v1"));
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+/// Runs a command to its end. `input` must fit into a pipe.
+pub(crate) fn output_of(mut command: Command, input: &str) -> Output {
+    let mut child = command.spawn().unwrap();
+    // A command that refuses at once does not read its input.
+    drop(child.stdin.take().unwrap().write_all(input.as_bytes()));
+    child.wait_with_output().unwrap()
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+pub(crate) fn done(cluster: &Cluster, arguments: &str, input: &str) -> String {
+    let output = output_of(command(cluster, arguments), input);
+    assert_eq!(output.status.code(), Some(0), "{arguments}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Waits until a node that the cluster did not start itself serves records.
+pub(crate) fn until_ready(cluster: &Cluster, name: &str) {
+    cluster.until(&format!("{name} serves"), || cluster.get(name, "/ready/data").status == 200);
+}
