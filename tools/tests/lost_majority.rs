@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::harness::partitions::{NODES, create, owner};
+use crate::harness::history::append_one;
+use crate::harness::partitions::{NODES, change, create, owned, owner};
 use crate::harness::{Cluster, TWO_SECONDS};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
 use palisade_sidecar::wire::records::RecordBatch;
@@ -216,4 +217,33 @@ fn a_drill_shows_leases_that_have_ended() {
                 .contains("(fail-closed): their leases have ended")
         });
     }
+}
+
+/// The followers stand still, so the leader that hears the release cannot finish the move before it
+/// is killed.
+#[test]
+fn a_new_leader_learns_that_a_fail_closed_owner_has_released_its_partition() {
+    const LEASE: Duration = Duration::from_secs(40);
+    let mut cluster = Cluster::new(3, 3);
+    let timings = "lease=40s,node-silent=15s,election-min=250ms,election-max=400ms";
+    cluster.set_environment("PALISADE_TIMINGS", timings);
+    cluster.start_all();
+    let leader = cluster.until_held();
+    cluster.until_serving();
+    create(&cluster, "ledger", 1, "fail-closed");
+    let addresses = NODES.map(|node| cluster.address(node));
+    append_one(&addresses, "ledger", "before");
+    let old = owner(&cluster, &leader, "ledger");
+    let others: Vec<_> = NODES.into_iter().filter(|node| *node != old).collect();
+    others.iter().for_each(|node| cluster.pause(node));
+    change(&cluster, &[&leader], &["partition", "move", "ledger/0", "--to", others[0]]);
+    cluster.until("the owner gives it back", || owned(&cluster, &old, "ledger").is_null());
+
+    cluster.kill(&leader);
+    others.iter().for_each(|node| cluster.resume(node));
+
+    cluster.until_within(LEASE / 2, "the partition has an owner", || {
+        NODES.iter().any(|node| owned(&cluster, node, "ledger").is_string())
+    });
+    assert_eq!(append_one(&addresses, "ledger", "after"), 1);
 }

@@ -2,6 +2,7 @@
 //!
 //! The newest of each partition is kept and told again in every session: a leader that is gone may not have acted on it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,10 @@ const REPORTS_TOGETHER_MAX: usize = 4096;
 
 /// Tells everything that stands, then what happens, until the session ends.
 pub(super) async fn tell(state: Arc<NodeState>, engine: Engine, outbox: mpsc::Sender<FromNode>) {
-    let standing: Vec<_> = state.standing().values().cloned().collect();
+    let mut standing: Vec<_> = state.standing().values().cloned().collect();
+    // The leader counts ready grants up and released ones down, and these releases are of grants
+    // that it never counted.
+    standing.sort_by_key(|report| !is_release(report));
     for part in standing.chunks(REPORTS_TOGETHER_MAX) {
         if outbox.send(FromNode::Reports(part.to_vec())).await.is_err() {
             return;
@@ -34,13 +38,38 @@ pub(super) async fn tell(state: Arc<NodeState>, engine: Engine, outbox: mpsc::Se
         if reports.is_empty() {
             continue;
         }
-        let standing = reports.iter().map(|report| (report.partition, report.clone()));
-        state.standing().extend(standing);
+        keep(&mut state.standing(), &reports);
         if outbox.send(FromNode::Reports(reports)).await.is_err() {
             return;
         }
         tokio::time::sleep(TELL_PAUSE).await;
     }
+}
+
+/// Keeps reports for later sessions. A release is the last word on its epoch: an event of that
+/// epoch may still be queued, and a leader that misses the release waits for a whole lease.
+pub(super) fn keep<'r>(
+    standing: &mut BTreeMap<PartitionKey, GrantReport>,
+    reports: impl IntoIterator<Item = &'r GrantReport>,
+) {
+    for report in reports {
+        let is_outdated = standing.get(&report.partition).is_some_and(|known| {
+            match (is_release(known), is_release(report)) {
+                (true, _) => report.epoch <= known.epoch,
+                // This node may have elected itself since, which the leader has to hear.
+                (false, true) => report.epoch < known.epoch,
+                (false, false) => false,
+            }
+        });
+        if !is_outdated {
+            standing.insert(report.partition, report.clone());
+        }
+    }
+}
+
+/// Tells whether a report says that nothing more is acknowledged or read in its epoch.
+pub(super) fn is_release(report: &GrantReport) -> bool {
+    report.outcome == GrantReportOutcome::Released
 }
 
 /// Puts what has happened by now into one message.
@@ -95,6 +124,23 @@ fn report_of(event: GateEvent) -> Option<GrantReport> {
 mod tests {
     use super::*;
     use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
+
+    #[test]
+    fn a_release_stands_until_there_is_news_of_a_later_epoch() {
+        use GrantReportOutcome::{Fenced, Ready, Released};
+        let partition = PartitionKey { stream: 1, index: 0 };
+        let mut standing = BTreeMap::new();
+        let mut after = |epoch, outcome| {
+            keep(&mut standing, [&GrantReport { partition, epoch, outcome }]);
+            (standing[&partition].epoch, standing[&partition].outcome.clone())
+        };
+
+        assert_eq!(after(5, Ready), (5, Ready));
+        assert_eq!(after(5, Released), (5, Released));
+        assert_eq!(after(5, Fenced { promised: 6 }), (5, Released));
+        assert_eq!(after(7, Ready), (7, Ready));
+        assert_eq!(after(5, Released), (7, Ready));
+    }
 
     #[test]
     fn what_thousands_of_partitions_have_to_tell_takes_few_messages() {

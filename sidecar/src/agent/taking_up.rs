@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use palisade_engine::engine::Engine;
 use tokio::sync::{mpsc, watch};
 
+use super::gate_news::{self, is_release};
 use super::grant_applier::{self, Left};
 use super::node_state::{NodeState, Phase};
 use super::push_inbox::OutOfSequence;
@@ -63,6 +64,7 @@ async fn take(
     for report in &released {
         state.lacks_room().remove(&report.partition);
     }
+    keep_releases(state, &released, &effect.granted);
     let is_told = tell(outbox, released).await;
     if is_revoking {
         state.revoked.notify_one();
@@ -122,6 +124,18 @@ fn is_own(set: &SealSet, grant: &GrantFrame) -> bool {
     set.replicas == grant.replicas && set.ack_quorum == grant.ack_quorum
 }
 
+/// Keeps releases for later sessions, until their partition is granted again: the leader may be
+/// gone before it has named the next owner.
+fn keep_releases(state: &NodeState, revoked: &[GrantReport], granted: &[GrantFrame]) {
+    let mut standing = state.standing();
+    gate_news::keep(&mut standing, revoked.iter().filter(|report| is_release(report)));
+    for grant in granted {
+        if standing.get(&grant.partition).is_some_and(is_release) {
+            standing.remove(&grant.partition);
+        }
+    }
+}
+
 /// Keeps for later sessions that an epoch is ready, unless the engine has said that and more.
 fn keep_ready(state: &NodeState, report: &GrantReport) {
     let says_more = |known: &GrantReport| {
@@ -160,7 +174,7 @@ pub(super) async fn release_all(state: &NodeState) -> Vec<GrantReport> {
     let gate = engine.gate();
     let reports = grant_applier::revoke_all(&gate, owned.collect()).await;
     gate.drop_lease();
-    let released = reports.iter().filter(|report| report.outcome == GrantReportOutcome::Released);
+    let released = reports.iter().filter(|report| is_release(report));
     state.released.fetch_add(released.count(), Ordering::Relaxed);
     reports
 }
