@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::harness::history::append_one;
 use crate::harness::partitions::{NODES, change, create, owned, owner};
-use crate::harness::{Cluster, TWO_SECONDS};
+use crate::harness::{Cluster, PATIENCE, TWO_SECONDS};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
 use palisade_sidecar::wire::records::RecordBatch;
 use serde_json::{Value, json};
@@ -217,6 +217,52 @@ fn a_drill_shows_leases_that_have_ended() {
                 .contains("(fail-closed): their leases have ended")
         });
     }
+}
+
+/// Has the owner fail as soon as the majority is known to be lost, and returns when another node
+/// owns the partition. The lease is the default one: a successor that waits for it, and then for
+/// half of another, needs more than six seconds.
+fn time_self_election(fail: impl FnOnce(&mut Cluster, &str)) -> Duration {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.set_environment("PALISADE_TIMINGS", "lease=4s,renew=500ms,node-silent=1500ms");
+    cluster.start_all();
+    cluster.until_held();
+    cluster.until_serving();
+    create(&cluster, "orders", 1, "self-elect");
+    append_one(&NODES.map(|node| cluster.address(node)), "orders", "before");
+    let old = owner(&cluster, "v3", "orders");
+    let others: Vec<_> = NODES.into_iter().filter(|node| *node != old).collect();
+    cluster.kill("v1");
+    cluster.kill("v2");
+    cluster.until("the nodes know that too few voters are live", || {
+        others.iter().all(|node| cluster.status(node)["majority"]["live"] == 1)
+    });
+
+    fail(&mut cluster, &old);
+    let epochs = || others.iter().map(|node| owned(&cluster, node, "orders"));
+    let took = cluster.until_within(PATIENCE, "a successor", || epochs().any(|it| it.is_string()));
+
+    let addresses: Vec<_> = others.iter().map(|node| cluster.address(node)).collect();
+    assert_eq!(append_one(&addresses, "orders", "after"), 1);
+    let epochs: Vec<_> = epochs().filter_map(|epoch| epoch.as_str().map(str::to_owned)).collect();
+    assert_eq!(epochs.len(), 1, "{epochs:?}");
+    assert_eq!(epochs[0].split('.').nth(1), Some("1"), "the first ballot won: {epochs:?}");
+    eprintln!("a successor owned the partition after {took:?}");
+    took
+}
+
+#[test]
+fn a_successor_replaces_a_killed_owner_within_two_seconds() {
+    let took = time_self_election(|cluster, owner| cluster.kill(owner));
+
+    assert!(took < TWO_SECONDS, "{took:?}");
+}
+
+#[test]
+fn a_successor_replaces_a_silent_owner_within_four_seconds() {
+    let took = time_self_election(|cluster, owner| cluster.pause(owner));
+
+    assert!(took < 2 * TWO_SECONDS, "{took:?}");
 }
 
 /// The followers stand still, so the leader that hears the release cannot finish the move before it

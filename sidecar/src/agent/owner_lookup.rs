@@ -74,7 +74,10 @@ struct Voters {
 impl Voters {
     async fn ask(&mut self, state: &NodeState, stream: String) -> Result<StreamOwners, DataError> {
         let own = state.own_partitions(&stream);
-        if self.is_down_until.is_some_and(|until| Instant::now() < until) {
+        // Successors and clients that look for an owner must not wait for voters that are known to
+        // be silent.
+        let is_only_witness = own.is_some() && state.quorum().is_silent();
+        if is_only_witness || self.is_down_until.is_some_and(|until| Instant::now() < until) {
             return own.ok_or_else(nobody_answers);
         }
         // The one that sees most of the others.

@@ -107,6 +107,17 @@ impl QuorumKnown {
         self.silent_since.is_none() && self.last.as_ref().is_some_and(is_held)
     }
 
+    /// Whether no voter answered when they were last asked.
+    pub(super) fn is_silent(&self) -> bool {
+        self.silent_since.is_some()
+    }
+
+    /// Whether too few voters are live to elect a leader, as far as this node can see.
+    pub(super) fn lacks_voters(&self) -> bool {
+        let majority = self.last.as_ref().map(|(status, _)| &status.majority);
+        self.is_silent() || majority.is_some_and(|majority| majority.live < majority.needed)
+    }
+
     /// The majority as of `now`. Without any voter that answers, nothing can be admitted as far as can be
     /// seen from here: never a green light on old news.
     pub(super) fn status(
