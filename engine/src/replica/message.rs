@@ -32,6 +32,9 @@ pub fn is_hello(frame: &[u8]) -> bool {
 }
 
 /// Who speaks on a connection.
+///
+/// Each side names the newest version that it speaks, and both then use the lower of the two. A
+/// later version may only append fields to the hello, so that this one can still answer it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hello {
     pub(crate) cluster: u128,
@@ -55,14 +58,16 @@ impl Hello {
         if fields.raw(MAGIC.len())? != MAGIC {
             return Err(fields.refuse("magic", 0));
         }
-        match fields.u8()? {
-            VERSION => {}
-            other => return Err(fields.refuse("version", u64::from(other))),
+        let version = fields.u8()?;
+        if version < VERSION {
+            return Err(fields.refuse("version", u64::from(version)));
         }
         let cluster = fields.u128()?;
         let node = decode_node(&mut fields)?;
         let storage = StorageId(fields.u128()?);
-        fields.end()?;
+        if version == VERSION {
+            fields.end()?;
+        }
         Ok(Hello { cluster, node, storage })
     }
 }
@@ -526,6 +531,17 @@ mod tests {
         assert!(is_hello(&frame));
         assert_eq!(Hello::decode(&frame), Ok(hello));
         assert!(Hello::decode(&frame[..frame.len() - 1]).is_err());
+    }
+
+    #[test]
+    fn hello_of_a_later_version_is_read_as_far_as_it_is_known() {
+        let hello = Hello { cluster: 3, node: NodeId::STANDALONE, storage: StorageId(4) };
+        let mut frame = [&hello.encode()[..], b"a later field"].concat();
+        assert!(Hello::decode(&frame).is_err());
+
+        frame[MAGIC.len()] = VERSION + 1;
+
+        assert_eq!(Hello::decode(&frame), Ok(hello));
     }
 
     #[test]
