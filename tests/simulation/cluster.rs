@@ -32,6 +32,21 @@ fn successors_elect_themselves_and_wiped_copies_are_replaced() {
     assert!(is_reached, "{reached:?}");
 }
 
+/// Takes as many seeds as that needs.
+#[test]
+fn restored_and_cloned_directories_lose_no_record() {
+    let mut missing = vec!["restores", "clones_refused", "originals_back"];
+
+    let is_reached = (45..145).any(|seed| {
+        let outcome = simulate(seed, COPIED);
+        assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
+        missing.retain(|fault| !outcome.faults.contains_key(fault));
+        missing.is_empty()
+    });
+
+    assert!(is_reached, "never happened: {missing:?}");
+}
+
 #[test]
 fn same_seed_gives_the_same_history() {
     let first = simulate(3, COPIED).fingerprint;

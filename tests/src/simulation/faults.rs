@@ -15,6 +15,7 @@ use palisade_engine::io::simulated::{
 };
 use palisade_sidecar::state::{Command, Duty, ElectOwner, NodeId, Reason, ReplicaSet};
 
+use super::backups::Backups;
 use super::grants;
 use super::history::Event;
 use super::metadata::RULES;
@@ -42,6 +43,7 @@ pub(super) struct Faults<'a> {
     pub(super) cluster: Rc<Cluster>,
     pub(super) random: Rng,
     pub(super) counts: FaultCounts,
+    pub(super) backups: Backups,
 }
 
 impl Faults<'_> {
@@ -52,7 +54,7 @@ impl Faults<'_> {
         if !node.is_up.get() {
             return self.start(&node);
         }
-        match self.random.u8(..148) {
+        match self.random.u8(..180) {
             0..12 => self.kill(&node),
             12..22 => self.lose_power(&node),
             22..34 => self.pause_or_resume(&node),
@@ -69,6 +71,7 @@ impl Faults<'_> {
             120..126 => self.stop_clocks(&node),
             126..132 => self.wipe(),
             132..136 => self.orphan(),
+            136..168 => self.copy_directory(),
             _ => self.disturb_copies(),
         }
     }
@@ -226,16 +229,29 @@ impl Faults<'_> {
         network.heal_all();
     }
 
-    /// Gives a node an empty disk, if there is one that every partition can do without. An operator then has the copies of
-    /// what it was moved elsewhere.
+    /// Backs up, restores or clones the last node, which has the only copy of nothing.
+    fn copy_directory(&mut self) {
+        let node = self.cluster.nodes.last().expect("there are nodes").clone();
+        if let Some(fault) = self.backups.strike(self.runtime, &self.cluster, &node) {
+            self.count(fault, format!("the directory of {}: {fault}", node.name));
+        }
+    }
+
+    /// Gives a node an empty disk, if there is one that every partition can do without. It returns
+    /// under its name, or under a new one; then an operator has the old one's copies moved elsewhere.
     fn wipe(&mut self) {
         let cluster = self.cluster.clone();
         let mut known = cluster.nodes.iter().filter_map(|node| Some((node, node.id()?)));
-        let spare = known.find(|(node, id)| node.is_up.get() && self.is_spare(*id));
+        let spare = known.find(|(node, id)| node.is_up.get() && is_spare(&cluster, *id));
         let Some((node, id)) = spare else { return };
         self.count("wipes", format!("{} is wiped", node.name));
         kill(&cluster, node);
-        node.wipe(self.runtime);
+        let keeps_name = self.random.bool();
+        node.wipe(self.runtime, keeps_name);
+        if keeps_name {
+            return;
+        }
+        self.backups = Backups::default();
         self.cluster.outside.spawn(Box::pin(async move {
             loop {
                 cluster.outside.sleep(OPERATOR_PAUSE).await;
@@ -246,18 +262,6 @@ impl Faults<'_> {
                 }
             }
         }));
-    }
-
-    /// Whether every set that could commit, or is to, can still be sealed and acknowledge without a node.
-    fn is_spare(&self, id: NodeId) -> bool {
-        let goes_on = |(set, ack_quorum): &ReplicaSet| {
-            let left = set.iter().filter(|(node, _)| *node != id && !self.cluster.is_wiped(*node));
-            let ack_quorum = usize::from(*ack_quorum);
-            left.count() >= ack_quorum.max(set.len() + 1 - ack_quorum)
-        };
-        let metadata = self.cluster.metadata();
-        let mut partitions = metadata.view().partitions();
-        partitions.all(|(_, _, it)| it.open_sets().iter().chain(&it.joining).all(goes_on))
     }
 
     /// Takes the majority away, and then the owner of a partition whose successors may elect themselves.
@@ -383,7 +387,19 @@ impl Faults<'_> {
     }
 }
 
-fn kill(cluster: &Cluster, node: &Node) {
+/// Whether every set that could commit, or is to, can still be sealed and acknowledge without a node.
+pub(super) fn is_spare(cluster: &Cluster, id: NodeId) -> bool {
+    let goes_on = |(set, ack_quorum): &ReplicaSet| {
+        let left = set.iter().filter(|(node, storage)| *node != id && cluster.is_intact(*storage));
+        let ack_quorum = usize::from(*ack_quorum);
+        left.count() >= ack_quorum.max(set.len() + 1 - ack_quorum)
+    };
+    let metadata = cluster.metadata();
+    let mut partitions = metadata.view().partitions();
+    partitions.all(|(_, _, it)| it.open_sets().iter().chain(&it.joining).all(goes_on))
+}
+
+pub(super) fn kill(cluster: &Cluster, node: &Node) {
     node.machine().kill_process();
     if let Some(run) = node.ended() {
         cluster.metadata().disconnect(run);

@@ -15,8 +15,8 @@ use palisade_sidecar::session::{
     Run,
 };
 use palisade_sidecar::state::{
-    self, Command, Done, GrantView, NodeId, OperationId, Outcome, Proposal, Refusal, RegisterNode,
-    View,
+    self, Command, DirectoryCommand, Done, GrantView, NodeId, OperationId, Outcome, Proposal,
+    Refusal, Stamp, View,
 };
 use uuid::Uuid;
 
@@ -144,19 +144,35 @@ impl Metadata {
         let operation = OperationId(Uuid::from_u128(self.operations));
         let view = &mut self.leader_mut().view;
         let outcomes = view.apply(view.index + 1, &[Proposal { operation, command }]);
-        match outcomes.into_iter().next().expect("one proposal has one outcome") {
-            Outcome::Done(done) => Ok(done),
-            Outcome::Refused(refusal) => Err(refusal),
+        result_of(outcomes.into_iter().next().expect("one proposal has one outcome"))
+    }
+
+    fn propose_directory(&mut self, command: &DirectoryCommand) -> Result<Done, Refusal> {
+        if !self.has_majority {
+            return Err(Refusal::NoMajority);
         }
+        let view = &mut self.leader_mut().view;
+        result_of(view.apply_directory(view.index + 1, command))
+    }
+
+    /// What any voter can tell of a command from its own state, with or without a majority.
+    pub(super) fn dry_run(&self, command: &DirectoryCommand) -> Result<Done, Refusal> {
+        result_of(self.view().clone().apply_directory(self.view().index + 1, command))
+    }
+
+    /// Commits the stamp of a run that has a session, and returns whether it did.
+    pub(super) fn note_stamp(&mut self, by: NodeRun, stamp: Stamp) -> bool {
+        let (node, incarnation) = (NodeId(by.node), u64::from(by.incarnation));
+        let command = DirectoryCommand::NoteStamps(vec![(node, incarnation, stamp)]);
+        self.sessions.get(&node) == Some(&incarnation) && self.propose_directory(&command).is_ok()
     }
 
     /// Begins a session of a run, which is registered by it.
-    pub(super) fn register(&mut self, register: RegisterNode) -> Result<NodeId, Refusal> {
-        let incarnation = register.incarnation;
-        let Done::NodeRegistered { node, .. } = self.propose(Command::RegisterNode(register))?
-        else {
+    pub(super) fn register(&mut self, command: &DirectoryCommand) -> Result<NodeId, Refusal> {
+        let Done::NodeRegistered { node, .. } = self.propose_directory(command)? else {
             unreachable!("a registration answers with the node");
         };
+        let incarnation = self.view().node(node).expect("it has registered").incarnation;
         self.sessions.insert(node, incarnation);
         let run = Run { node: node.0, incarnation };
         let leader = self.leader_mut();
@@ -259,6 +275,13 @@ impl Metadata {
 
     fn leader_mut(&mut self) -> &mut Leader {
         self.leaders.last_mut().expect("there always is one")
+    }
+}
+
+fn result_of(outcome: Outcome) -> Result<Done, Refusal> {
+    match outcome {
+        Outcome::Done(done) => Ok(done),
+        Outcome::Refused(refusal) => Err(refusal),
     }
 }
 

@@ -2,9 +2,11 @@
 //!
 //! Everything follows from the seed. [`simulate`] runs one; [`checkers`] say what was broken, [`story`] how it came to it.
 
+mod backups;
 pub mod checkers;
 mod clients;
 mod content;
+mod directory;
 mod elector;
 mod faults;
 mod grants;

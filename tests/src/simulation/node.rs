@@ -2,7 +2,7 @@
 //!
 //! The agent runs in the machine's process: it is paused and killed with the engine.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
@@ -15,17 +15,15 @@ use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
 use palisade_engine::partition::GrantError;
 use palisade_sidecar::session::{News, NotRenewed, Run};
-use palisade_sidecar::state::{self, GrantView, RegisterNode};
+use palisade_sidecar::state::{self, DirectoryCommand, GrantView, Refusal, RegisterNode};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use uuid::Uuid;
 
+use super::directory::{DIRECTORY, Directory};
 use super::elector::Standing;
 use super::grants;
 use super::history::{Event, NodeRun};
 use super::metadata::{LEASE, Push};
 use super::world::Cluster;
-
-const DIRECTORY: &str = "/data";
 
 const REPLICA_PORT: u16 = 7_003;
 
@@ -38,6 +36,9 @@ const SEGMENT_BYTES: u64 = 64 << 10;
 /// How often a lease is renewed.
 const RENEWAL: Duration = Duration::from_millis(500);
 
+/// How often a directory advances its generation.
+const GENERATION: Duration = Duration::from_secs(1);
+
 /// How long to wait before the next attempt to reach the metadata.
 const RETRY: Duration = Duration::from_millis(300);
 
@@ -46,10 +47,15 @@ const RETRY: Duration = Duration::from_millis(300);
 pub(super) struct Node {
     pub(super) name: String,
     host: IpAddr,
-    machine: RefCell<SimulatedMachine>,
+    directory: RefCell<Directory>,
+    /// The age of each storage id when the metadata last took a stamp of it.
+    noted: RefCell<BTreeMap<u32, u64>>,
+    /// The number of its last storage id, and of its last name.
+    storage_last: Cell<u32>,
+    name_last: Cell<u32>,
     /// Known once it has registered; kept until it is wiped.
     id: Cell<Option<state::NodeId>>,
-    storage: Cell<u32>,
+    /// No backup takes it back: the real node is given a higher one when it registers.
     incarnation: Cell<u32>,
     running: RefCell<Option<Running>>,
     /// What this run has said of its partitions.
@@ -76,9 +82,14 @@ impl Node {
         Node {
             name: format!("n{number}"),
             host,
-            machine: RefCell::new(SimulatedMachine::new(runtime, network, host)),
+            directory: RefCell::new(Directory::empty(
+                SimulatedMachine::new(runtime, network, host),
+                0,
+            )),
+            noted: RefCell::default(),
+            storage_last: Cell::new(0),
+            name_last: Cell::new(0),
             id: Cell::new(None),
-            storage: Cell::new(0),
             incarnation: Cell::new(0),
             running: RefCell::new(None),
             standing: RefCell::default(),
@@ -90,7 +101,32 @@ impl Node {
     }
 
     pub(super) fn machine(&self) -> SimulatedMachine {
-        self.machine.borrow().clone()
+        self.directory().machine.clone()
+    }
+
+    pub(super) fn directory(&self) -> Ref<'_, Directory> {
+        self.directory.borrow()
+    }
+
+    /// Gives a node whose process has ended another directory, and returns the one that it had.
+    pub(super) fn replace_directory(&self, directory: Directory) -> Directory {
+        self.directory.replace(directory)
+    }
+
+    /// Whether the metadata has a later stamp of a copy's storage id than the copy itself.
+    pub(super) fn has_outlived(&self, copy: &Directory) -> bool {
+        self.noted.borrow().get(&copy.storage).is_some_and(|noted| *noted > copy.age)
+    }
+
+    fn note_stamp(&self, storage: u32, age: u64) {
+        let mut noted = self.noted.borrow_mut();
+        let noted = noted.entry(storage).or_default();
+        *noted = age.max(*noted);
+    }
+
+    fn next_storage(&self) -> u32 {
+        self.storage_last.set(self.storage_last.get() + 1);
+        self.storage_last.get()
     }
 
     pub(super) fn running(&self) -> Option<Running> {
@@ -100,6 +136,7 @@ impl Node {
     /// Starts the next run.
     pub(super) fn start(self: &Rc<Node>, cluster: &Rc<Cluster>) {
         self.incarnation.set(self.incarnation.get() + 1);
+        self.directory.borrow_mut().begin(self.incarnation.get());
         self.is_up.set(true);
         let machine = self.machine();
         // Boots a machine that lost power; the shards of the process come with their own environments.
@@ -114,6 +151,7 @@ impl Node {
                 renewed: Rc::new(Cell::new(cluster.now())),
                 granted: Rc::default(),
             };
+            agent.check_old_copy().await;
             let id = agent.first_registration().await;
             let config = node.config(&cluster, id);
             match Engine::open_on(environments, config).await {
@@ -135,12 +173,12 @@ impl Node {
         running.map(|running| running.run)
     }
 
-    /// Puts an empty machine in the place of one whose process has ended. The metadata refuses a known name with another
-    /// storage, so it registers under a new one, and is given a new id.
-    pub(super) fn wipe(&self, runtime: &SimulatedRuntime) {
+    /// Puts an empty machine in the place of one whose process has ended. Under a new name it is
+    /// given a new id.
+    pub(super) fn wipe(&self, runtime: &SimulatedRuntime, keeps_name: bool) {
         let empty = SimulatedMachine::new(runtime, self.machine().network(), self.host);
-        self.machine.replace(empty);
-        self.storage.set(self.storage.get() + 1);
+        self.replace_directory(Directory::empty(empty, self.next_storage()));
+        self.name_last.set(self.name_last.get() + u32::from(!keeps_name));
         self.id.set(None);
     }
 
@@ -162,12 +200,8 @@ impl Node {
     }
 
     /// The id of its storage, as replica sets name it.
-    pub(super) fn storage_id(&self) -> u128 {
-        let [.., number] = match self.host {
-            IpAddr::V4(host) => host.octets(),
-            IpAddr::V6(_) => unreachable!("hosts of a simulation have short addresses"),
-        };
-        u128::from(number) << 64 | u128::from(self.storage.get() + 1)
+    pub(super) fn storage_id(&self) -> state::StorageId {
+        self.directory().history.storage()
     }
 
     fn config(&self, cluster: &Cluster, id: state::NodeId) -> EngineConfig {
@@ -179,22 +213,26 @@ impl Node {
         config.settings.first_segment_bytes = SEGMENT_BYTES;
         config.limits.journal_bytes = 1 << 20;
         config.limits.tail_bytes_max = 64 << 10;
-        config.storage = Some(StorageId(self.storage_id()));
+        config.storage = Some(StorageId(self.storage_id().0.as_u128()));
         let node = NodeId::new(id.0).expect("the metadata counts nodes from 1");
         config.coordinator = Some(Coordinator { node, cluster: 1 });
         config
     }
 
-    fn registration(&self) -> RegisterNode {
+    pub(super) fn registration(&self) -> RegisterNode {
         RegisterNode {
-            name: format!("{}-{}", self.name, self.storage.get()),
+            name: format!("{}-{}", self.name, self.name_last.get()),
             rack: String::new(),
             incarnation: u64::from(self.incarnation.get()),
-            storage: state::StorageId(Uuid::from_u128(self.storage_id())),
+            storage: self.storage_id(),
             data_address: self.replica_address().to_string(),
             admin_address: format!("{}:7002", self.host),
-            known_as: None,
+            known_as: self.id(),
         }
+    }
+
+    fn register_command(&self) -> DirectoryCommand {
+        DirectoryCommand::Register(self.registration(), self.directory().history.clone())
     }
 }
 
@@ -211,6 +249,40 @@ pub(super) struct Agent {
 }
 
 impl Agent {
+    /// Has an old copy ask a voter before its engine opens. It waits for one: a copy that reaches no
+    /// process that remembers better cannot be detected.
+    async fn check_old_copy(&self) {
+        while self.node.directory().is_old_copy {
+            self.cluster.travel().await;
+            if self.node.is_cut.get() {
+                self.runtime.sleep(RETRY).await;
+                continue;
+            }
+            let verdict = self.cluster.metadata().dry_run(&self.node.register_command());
+            assert!(
+                matches!(verdict, Err(Refusal::DirectoryBehind { .. })),
+                "an old copy: {verdict:?}"
+            );
+            let storage = self.node.next_storage();
+            self.node.directory.borrow_mut().renew(storage);
+            self.cluster
+                .happened(format!("{} is behind and takes storage {storage}", self.node.name));
+        }
+    }
+
+    /// Advances the directory's generation for ever, and tells the metadata.
+    async fn advance(self, run: NodeRun) {
+        loop {
+            self.runtime.sleep(GENERATION).await;
+            self.node.directory.borrow_mut().advance();
+            let (stamp, age) = (self.node.directory().history.stamp(), self.node.directory().age);
+            self.cluster.travel().await;
+            if !self.node.is_cut.get() && self.cluster.metadata().note_stamp(run, stamp) {
+                self.node.note_stamp(run.storage, age);
+            }
+        }
+    }
+
     /// The node's id: remembered, or given by its first registration.
     async fn first_registration(&self) -> state::NodeId {
         if let Some(id) = self.node.id() {
@@ -223,8 +295,10 @@ impl Agent {
         loop {
             self.cluster.travel().await;
             if !self.node.is_cut.get() {
-                let registered = self.cluster.metadata().register(self.node.registration());
+                let registered = self.cluster.metadata().register(&self.node.register_command());
                 if let Ok(id) = registered {
+                    self.node.directory.borrow_mut().history.admit();
+                    self.node.note_stamp(self.node.directory().storage, self.node.directory().age);
                     self.node.id.set(Some(id));
                     self.cluster.push_to(&self.node);
                     if let Some(running) = self.node.running() {
@@ -238,7 +312,7 @@ impl Agent {
     }
 
     async fn run(&self, id: state::NodeId, engine: Engine) {
-        let (storage, incarnation) = (self.node.storage.get(), self.node.incarnation.get());
+        let (storage, incarnation) = (self.node.directory().storage, self.node.incarnation.get());
         let run = NodeRun { node: id.0, storage, incarnation };
         let (inbox, pushes) = unbounded_channel();
         self.cluster.happened(format!("{} is up as {run}", self.node.name));
@@ -256,6 +330,7 @@ impl Agent {
         let renewed = engine.clone();
         self.runtime.spawn(Box::pin(async move { renewals.renew(run, &renewed).await }));
         self.runtime.spawn(Box::pin(self.clone().succeed(run, engine.clone())));
+        self.runtime.spawn(Box::pin(self.clone().advance(run)));
         self.runtime.spawn(Box::pin(self.clone().bring_up(engine.clone())));
         self.register().await;
         let (node, cluster) = (self.node.clone(), self.cluster.clone());

@@ -9,8 +9,9 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::SimulatedRuntime;
-use palisade_sidecar::state::Policy;
+use palisade_sidecar::state::{Policy, StorageId};
 
+use super::backups::Backups;
 use super::checkers::{self, Violation};
 use super::clients::{self, Manner, ProducerTask};
 use super::faults::{FaultCounts, Faults};
@@ -73,7 +74,7 @@ pub struct Reached {
     pub self_elections: usize,
     /// Fresh reads that were answered of partitions with several copies.
     pub fresh_reads: usize,
-    /// Copies on wiped disks that are members in the end.
+    /// Copies on wiped or restored disks that are members in the end.
     pub replaced_copies: usize,
 }
 
@@ -101,7 +102,11 @@ impl Reached {
         let metadata = cluster.metadata();
         let members =
             metadata.view().partitions().flat_map(|(_, _, it)| &it.descriptor.replica_set);
-        let replaced_copies = members.filter(|(node, _)| node.0 > NODES.into()).count();
+        let is_replaced = |storage: &StorageId| {
+            let mut directories = cluster.nodes.iter().map(|node| node.directory());
+            directories.any(|it| it.history.storage() == *storage && it.storage > 0)
+        };
+        let replaced_copies = members.filter(|(_, storage)| is_replaced(storage)).count();
         Reached { self_elections: elected.len(), fresh_reads, replaced_copies }
     }
 }
@@ -122,8 +127,9 @@ fn run(seed: u64, copied: u32) -> Outcome {
     let runtime = SimulatedRuntime::new(seed);
     let cluster = Cluster::new(&runtime, NODES);
     let random = runtime.fork_random();
-    let counts = FaultCounts::default();
-    let mut faults = Faults { runtime: &runtime, cluster: cluster.clone(), random, counts };
+    let (counts, backups) = (FaultCounts::default(), Backups::default());
+    let mut faults =
+        Faults { runtime: &runtime, cluster: cluster.clone(), random, counts, backups };
     start(&runtime, &cluster, copied);
     for _ in 0..faults.random.u32(STRIKES) {
         runtime.run_for(Duration::from_millis(faults.random.u64(BETWEEN_STRIKES_MS)));

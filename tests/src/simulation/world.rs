@@ -197,9 +197,9 @@ impl Cluster {
         true
     }
 
-    /// Whether the disk that a node of the metadata had is gone.
-    pub(super) fn is_wiped(&self, id: state::NodeId) -> bool {
-        self.nodes.iter().all(|node| node.id() != Some(id))
+    /// Whether some node has the directory with this storage id, and not an old copy of it.
+    pub(super) fn is_intact(&self, storage: state::StorageId) -> bool {
+        self.nodes.iter().any(|node| node.storage_id() == storage && !node.directory().is_old_copy)
     }
 
     /// What keeps a partition from having all its copies, each with all that is committed.
@@ -213,7 +213,10 @@ impl Cluster {
         let copies = self.copies(log);
         let end_of = |copy: &OpenCopy| copy.partition.watermarks().committed;
         let end = copies.iter().map(end_of).max();
-        partition.descriptor.replica_set.iter().find_map(|(node, _)| {
+        partition.descriptor.replica_set.iter().find_map(|(node, storage)| {
+            if !self.is_intact(*storage) {
+                return Some(format!("in {epoch} its set names a lost directory of n{}", node.0));
+            }
             let own = copies.iter().find(|copy| copy.run.node == node.0).map(end_of);
             (own < end).then(|| format!("in {epoch} n{} is at {own:?}, not at {end:?}", node.0))
         })

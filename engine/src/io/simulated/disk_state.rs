@@ -102,6 +102,19 @@ impl DiskState {
         }
     }
 
+    /// Returns another device that holds what this one could hold after a power cut now.
+    pub(super) fn snapshot(&mut self) -> DiskState {
+        let mut copy = DiskState {
+            names: self.names.clone(),
+            files: self.files.clone(),
+            boot: self.boot,
+            last_number: self.last_number,
+            ..DiskState::new(self.random.fork())
+        };
+        copy.lose_power(PowerLoss::Random);
+        copy
+    }
+
     fn trace(&self, line: impl FnOnce(u64) -> String) {
         if self.is_traced {
             eprintln!("{}", line(self.operations));

@@ -128,6 +128,23 @@ impl SimulatedMachine {
         self.machine.group.borrow().clone()
     }
 
+    /// Returns a machine at the same address whose device is a snapshot of this one's. It stands
+    /// for a backup, and may run once this machine's process has ended.
+    #[must_use]
+    pub fn snapshot(&self, runtime: &SimulatedRuntime) -> SimulatedMachine {
+        SimulatedMachine {
+            machine: Rc::new(Machine {
+                scheduler: runtime.scheduler(),
+                network: self.machine.network.clone(),
+                host: self.machine.host,
+                storage: self.machine.storage.snapshot(),
+                clock: SimulatedClock::new(runtime),
+                group: RefCell::new(runtime.group()),
+                is_down: Cell::new(false),
+            }),
+        }
+    }
+
     fn end_process(&self) {
         let next = self.machine.scheduler.clone().new_group();
         let group = self.machine.group.replace(next);

@@ -23,7 +23,7 @@ pub(super) struct Entry {
     pub(super) is_directory: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Directory {
     current: BTreeMap<String, Entry>,
     /// On the medium, each with the number of the change that put it there; `None` is a removed name.
@@ -37,7 +37,7 @@ struct Naming {
     entry: Option<Entry>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Change {
     number: u64,
     namings: Vec<Naming>,
@@ -48,7 +48,7 @@ struct Change {
 }
 
 /// All names of one disk.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Names {
     directories: BTreeMap<Inode, Directory>,
     changes: Vec<Change>,

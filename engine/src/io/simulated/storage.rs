@@ -44,6 +44,14 @@ impl SimulatedStorage {
         SimulatedStorage { shared: Rc::new(Shared { scheduler, state }) }
     }
 
+    /// Takes a snapshot, as of a virtual machine's disk: another device with what is durable now.
+    pub(super) fn snapshot(&self) -> SimulatedStorage {
+        let state = RefCell::new(self.shared.state.borrow_mut().snapshot());
+        SimulatedStorage {
+            shared: Rc::new(Shared { scheduler: self.shared.scheduler.clone(), state }),
+        }
+    }
+
     /// Gives the process that runs now a disk on this device, with an arena of its own.
     ///
     /// A process with several shards has several. After [`kill_process`](Self::kill_process) and
