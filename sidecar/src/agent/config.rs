@@ -119,6 +119,14 @@ pub enum NodeError {
         /// Why.
         reason: String,
     },
+    /// The data directory is a backup or a clone that is older than the cluster remembers, and this
+    /// came out after the engine had opened. The node has stopped. Drop its handles and start it
+    /// again: it then takes a new storage id, and its replicas catch up.
+    #[error("{} is older than the cluster remembers; start the node again", path.display())]
+    DirectoryBehind {
+        /// The data directory.
+        path: PathBuf,
+    },
     /// The system gives no thread.
     #[error("no thread: {0}")]
     Thread(Arc<std::io::Error>),

@@ -7,32 +7,31 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use palisade_engine::engine::Engine;
+use palisade_engine::io::clock::ClockReading;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::backoff::Backoff;
 use super::config::NodeError;
 use super::late_pushes::LatePushes;
-use super::lease_renewal::use_lease;
-use super::node_identity::Membership;
-use super::node_state::{NodeState, Phase, SessionEnd, SessionTarget};
-use super::opening;
+use super::node_state::{NodeState, Phase, SessionEnd};
 use super::promising::by_shard;
+use super::registration::{Session, register};
 use super::voter_choice::VoterChoice;
-use super::voter_link::{self, LinkError};
+use super::voter_link::LinkError;
 use super::{
     failed_copies, gate_news, left_copies, newcomers, promising, stuck_shards, taking_up,
     tombstones,
 };
+use super::{opening, witnesses};
+use crate::state::Stamp;
 use crate::stop_flag::raised;
 use crate::wire::WireError;
-use crate::wire::frame::{MESSAGE_BYTES_MAX, receive, send, within};
-use crate::wire::hello::{Hello, HelloRefusal, Lane};
-use crate::wire::session::{
-    FromNode, FromVoter, Push, Registered, Registration, RegistrationRefusal,
-};
+use crate::wire::directory::{DirectoryRequest, NodeMessage};
+use crate::wire::frame::{MESSAGE_BYTES_MAX, receive};
+use crate::wire::hello::HelloRefusal;
+use crate::wire::session::{FromNode, FromVoter, Push};
 
 /// Pushes that may wait while one is taken up.
 const PUSHES_MAX: usize = 64;
@@ -41,11 +40,13 @@ const REPORTS_MAX: usize = 64;
 
 /// Why a session could not go on.
 #[derive(Debug, thiserror::Error)]
-enum SessionError {
+pub(super) enum SessionError {
     #[error(transparent)]
     Link(#[from] LinkError),
     #[error(transparent)]
     Wire(#[from] WireError),
+    #[error("the data directory is an old copy")]
+    Behind,
     /// Nothing will get better by itself.
     #[error(transparent)]
     Final(#[from] NodeError),
@@ -58,6 +59,7 @@ pub(super) async fn run(state: Arc<NodeState>) {
     let mut voters = VoterChoice::new(state.config.sidecars.clone(), start);
     let mut backoff = Backoff::new(state.timings().renew);
     let mut late = LatePushes::default();
+    let mut in_use_since = None;
     loop {
         let Some(voter) = voters.next() else {
             let what = "no voter is configured; name at least one".to_owned();
@@ -74,6 +76,10 @@ pub(super) async fn run(state: Arc<NodeState>) {
             backoff = Backoff::new(state.timings().renew);
             voters.succeeded(&voter);
         }
+        if matches!(outcome, Err(SessionError::Behind)) {
+            return witnesses::stop_as_behind(&state).await;
+        }
+        let outcome = outcome.and_then(|end| yield_to_rival(&state, end, &mut in_use_since));
         let pause = match judge(&state, &mut voters, &voter, outcome, &mut backoff) {
             Ok(pause) => pause,
             Err(error) => {
@@ -95,6 +101,29 @@ pub(super) async fn run(state: Arc<NodeState>) {
     }
 }
 
+/// Gives up once another process keeps the node's name. A process that has just started waits for
+/// two leases first: the other one may be its predecessor, whose connection has not closed yet.
+fn yield_to_rival(
+    state: &NodeState,
+    end: SessionEnd,
+    in_use_since: &mut Option<ClockReading>,
+) -> Result<SessionEnd, SessionError> {
+    let SessionEnd::InUse { address } = &end else {
+        *in_use_since = None;
+        return Ok(end);
+    };
+    let now = state.clock.now();
+    let waited = now.elapsed_for_waiter(*in_use_since.get_or_insert(now));
+    if !state.history.is_admitted() && waited <= state.timings().lease * 2 {
+        return Ok(end);
+    }
+    let reason = format!(
+        "another process with this name is running at {address}; one of the two was started from \
+         a copy of the other's directory, or under the wrong name; stop the one that does not belong"
+    );
+    Err(NodeError::Refused { reason }.into())
+}
+
 /// Says how long to pause before the next attempt, or why there is none.
 fn judge(
     state: &NodeState,
@@ -106,7 +135,13 @@ fn judge(
     let reason = match &outcome {
         Ok(SessionEnd::Later { reason, .. }) => format!("{voter}: {reason}"),
         Ok(SessionEnd::NotLeading(None)) => format!("{voter}: it knows no leader"),
-        Ok(end) => format!("{voter}: {end:?}"),
+        Ok(SessionEnd::NotLeading(Some(leader))) => format!("{voter}: {} leads", leader.name),
+        Ok(SessionEnd::InUse { address }) => {
+            format!("{voter}: a process with this name may still be running at {address}")
+        }
+        Ok(SessionEnd::Lost) => format!("{voter}: the session was lost"),
+        Ok(SessionEnd::DeclaredGone) => format!("{voter}: this run was declared gone"),
+        Ok(SessionEnd::Again) => format!("{voter}: registering again with the open data port"),
         Err(error) => format!("{voter}: {error}"),
     };
     tracing::info!(voter, reason, "a session ended");
@@ -122,6 +157,7 @@ fn judge(
             Ok(backoff.next(fastrand::f64()))
         }
         Ok(SessionEnd::Later { pause, .. }) => Ok(pause.max(backoff.next(fastrand::f64()))),
+        Ok(SessionEnd::InUse { .. }) => Ok(backoff.next(fastrand::f64())),
         Ok(SessionEnd::NotLeading(None)) => {
             voters.failed();
             Ok(backoff.next(fastrand::f64()))
@@ -162,107 +198,6 @@ async fn session(
     outcome
 }
 
-/// An admitted registration.
-struct Session {
-    stream: TcpStream,
-    generation: u64,
-    /// Where clients connect, as the voters were told.
-    data_address: String,
-}
-
-/// Registers at a voter; `Err` inside: why that came to no session.
-async fn register(
-    state: &NodeState,
-    voter: &str,
-) -> Result<Result<Session, SessionEnd>, SessionError> {
-    let identity = state.identity();
-    let hello = Hello {
-        lane: Lane::Control,
-        cluster: identity.membership.map(|membership| membership.cluster),
-        name: identity.name.clone(),
-        node: identity.membership.map(|membership| membership.node),
-        incarnation: identity.incarnation,
-    };
-    let timings = state.timings();
-    let (mut stream, welcome) =
-        voter_link::open(&state.resolver, voter, &hello, timings.lease / 4).await?;
-    let said = registration(state, &identity.name, identity.incarnation, identity.storage_id);
-    let data_address = said.data_address.clone();
-    let sent = state.clock.now();
-    send(&mut stream, &FromNode::Register(said)).await?;
-    // Half a lease is for finding another voter.
-    let answer = within(timings.lease / 2, receive(&mut stream, MESSAGE_BYTES_MAX)).await?;
-    let registered = match answer {
-        FromVoter::Registered(registered) => registered,
-        FromVoter::NotLeading(not_leading) => {
-            return Ok(Err(SessionEnd::NotLeading(not_leading.leader)));
-        }
-        FromVoter::Refused(refusal) => return refused(refusal).map(Err),
-        FromVoter::Push(_)
-        | FromVoter::Promise(_)
-        | FromVoter::Peers(_)
-        | FromVoter::Describe(_)
-        | FromVoter::Remove(_)
-        | FromVoter::Deleted(_) => {
-            return Err(WireError::Unexpected { expected: "an answer to the registration" }.into());
-        }
-    };
-    let membership = Membership { cluster: registered.cluster, node: registered.node };
-    state.join(membership).map_err(NodeError::from)?;
-    let generation = state.sessions.fetch_add(1, Ordering::Relaxed) + 1;
-    let renew = Duration::from_micros(registered.renew_every_us);
-    state.take_timings(Duration::from_micros(registered.lease_us), renew);
-    publish(state, generation, voter, welcome.name, identity.incarnation, &registered);
-    if let Some(at) = registered.lease_at {
-        use_lease(state, sent, at, Duration::from_micros(registered.lease_us));
-    }
-    Ok(Ok(Session { stream, generation, data_address }))
-}
-
-fn registration(state: &NodeState, name: &str, incarnation: u64, storage_id: u128) -> Registration {
-    // Before the engine is open, the port is the configured one; if that is "any", what it came out as is
-    // registered right after.
-    Registration {
-        name: name.to_owned(),
-        incarnation,
-        storage_id,
-        data_address: state.advertised_address(),
-        admin_address: state.advertised_admin_address(),
-        rack: state.config.rack.clone(),
-    }
-}
-
-fn refused(refusal: RegistrationRefusal) -> Result<SessionEnd, SessionError> {
-    match refusal {
-        RegistrationRefusal::Later { reason, retry_after_ms } => {
-            Ok(SessionEnd::Later { pause: Duration::from_millis(retry_after_ms), reason })
-        }
-        RegistrationRefusal::DeclaredGone => Ok(SessionEnd::DeclaredGone),
-        refusal => Err(NodeError::Refused { reason: refusal.to_string() }.into()),
-    }
-}
-
-/// Tells the lease thread where to renew.
-fn publish(
-    state: &NodeState,
-    generation: u64,
-    address: &str,
-    voter: String,
-    incarnation: u64,
-    registered: &Registered,
-) {
-    state.target.send_replace(Some(SessionTarget {
-        generation,
-        address: address.to_owned(),
-        voter,
-        cluster: registered.cluster,
-        node: registered.node,
-        incarnation,
-        lease: Duration::from_micros(registered.lease_us),
-        renew_every: Duration::from_micros(registered.renew_every_us),
-    }));
-}
-
 async fn serve(
     state: &Arc<NodeState>,
     session: Session,
@@ -283,7 +218,8 @@ async fn serve(
     let (sender, mut messages) = mpsc::channel(PUSHES_MAX);
     let (outbox, outgoing) = mpsc::channel(REPORTS_MAX);
     let mut speaking = JoinSet::new();
-    let speaker = speaking.spawn(speak(writer, outgoing));
+    let stamps = session.takes_stamps.then(|| state.history.stamps());
+    let speaker = speaking.spawn(speak(writer, outgoing, stamps));
     // Receiving is not cancel safe, so it has a task of its own, the only one that outlasts the session.
     let mut listening = JoinSet::new();
     listening.spawn(listen(reader, sender));
@@ -429,11 +365,28 @@ async fn listen<R: AsyncRead + Unpin>(
     }
 }
 
-/// Sends what is to be said, in order; whoever says more after the connection broke is told by the closed channel.
-async fn speak<W: AsyncWrite + Unpin>(mut writer: W, mut outgoing: mpsc::Receiver<FromNode>) {
-    while let Some(message) = outgoing.recv().await {
-        if let Err(error) = send(&mut writer, &message).await {
-            tracing::debug!(%error, "a report found no way to the voter");
+/// Sends reports in order, and each new stamp of the directory if the voter takes stamps. Once the
+/// connection has broken, senders find `outgoing` closed.
+async fn speak<W: AsyncWrite + Unpin>(
+    mut writer: W,
+    mut outgoing: mpsc::Receiver<FromNode>,
+    mut stamps: Option<watch::Receiver<Stamp>>,
+) {
+    loop {
+        let next_stamp = async {
+            let stamps = stamps.as_mut()?;
+            stamps.changed().await.ok()?;
+            Some(*stamps.borrow_and_update())
+        };
+        let message = tokio::select! {
+            report = outgoing.recv() => match report {
+                Some(report) => NodeMessage::V9(report),
+                None => return,
+            },
+            Some(stamp) = next_stamp => NodeMessage::V10(DirectoryRequest::Advanced(stamp)),
+        };
+        if let Err(error) = message.send(&mut writer).await {
+            tracing::debug!(%error, "a report could not be sent to the voter");
             return;
         }
     }

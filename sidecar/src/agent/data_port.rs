@@ -24,16 +24,17 @@ use super::data_answers::{
 use super::grant_applier::partition_id;
 use super::guests::{Guest, Guests, Seated};
 use super::node_state::{NodeState, lock};
-use super::owner_lookup;
+use super::{owner_lookup, witnesses};
 use crate::descriptors::Descriptors;
 use crate::rare_warning::RareWarning;
 use crate::stop_flag::raised;
+use crate::wire::WireError;
 use crate::wire::data::{AppendRequest, DataError, ReadRequest, Request, Response, head, split};
 use crate::wire::frame::HELLO_BYTES_MAX;
 use crate::wire::hello::{HelloAnswer, HelloRefusal, Lane, Welcome};
 use crate::wire::port::Port;
 use crate::wire::session::PartitionKey;
-use crate::wire::{WIRE_VERSION, WireError};
+use crate::wire::version::{NEWEST_VERSION, VERSION_10};
 
 /// Clients of one data port; fewer where the limit on open files is low.
 pub const CONNECTIONS_MAX: usize = 4_096;
@@ -232,6 +233,11 @@ async fn converse<C: Connection>(
         drop(stranger);
         return serve_replica(client, first).await;
     }
+    if first.first() == Some(&VERSION_10)
+        && let Some(answer) = witnesses::answer_peer(&client.served.state, &first)
+    {
+        return Ok(client.connection.send(vec![answer.into()]).await?);
+    }
     *place = seat(client, &client.rooms.clients).await;
     drop(stranger);
     greet(client, first, place.is_some()).await?;
@@ -338,7 +344,7 @@ async fn greet<C: Connection>(
             name: identity.name,
             node,
             incarnation: identity.incarnation,
-            version: WIRE_VERSION,
+            version: NEWEST_VERSION,
         }),
         Err(refusal) => HelloAnswer::Refused(refusal.clone()),
     };

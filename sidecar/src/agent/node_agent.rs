@@ -3,6 +3,7 @@
 //! Neither is a shard, and the lease thread does nothing but renew: no load of any kind delays it.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
@@ -14,15 +15,17 @@ use palisade_engine::io::clock::Clock;
 use tokio::sync::{mpsc, oneshot};
 
 use super::config::{NodeConfig, NodeError, NodeOptions};
+use super::history_file::HistoryFile;
 use super::node_admin::NodeAdmin;
-use super::node_identity::IdentityFile;
+use super::node_identity::{IdentityError, IdentityFile};
 use super::node_state::{NodeState, Phase, lock};
 use super::node_status::NodeStatus;
 use super::{
     control_session, lease_renewal, opening, owner_lookup, peers, quorum_watch, succession,
-    taking_up,
+    taking_up, witnesses,
 };
 use crate::admin::AdminServer;
+use crate::state::StorageId;
 use crate::stop_flag::raised;
 
 /// How long a node that stops waits for its clients to take their answers.
@@ -76,8 +79,7 @@ impl NodeAgent {
     ) -> Result<NodeAgent, NodeError> {
         check(&config, &options)?;
         let (directory, name) = (config.data_directory.clone(), config.name.clone());
-        let taking =
-            tokio::task::spawn_blocking(move || IdentityFile::begin_run(&directory, &name));
+        let taking = tokio::task::spawn_blocking(move || take_directory(&directory, &name));
         let Ok(identity) = taking.await else { return Err(NodeError::Stopped) };
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let identity = identity?;
@@ -206,6 +208,23 @@ impl Drop for Running {
     }
 }
 
+/// Locks the data directory, and records a new start in it.
+fn take_directory(
+    directory: &Path,
+    name: &str,
+) -> Result<(IdentityFile, HistoryFile), IdentityError> {
+    let identity = IdentityFile::begin_run(directory, name)?;
+    let storage = StorageId(uuid::Uuid::from_u128(identity.identity().storage_id));
+    Ok((identity, HistoryFile::begin(directory, storage)?))
+}
+
+/// Opens the engine, under a new storage id if the directory turns out to be an old copy.
+async fn open(state: &Arc<NodeState>) -> Result<(), NodeError> {
+    peers::recall(state);
+    witnesses::check_before_opening(state).await?;
+    opening::open_once(state).await
+}
+
 /// Takes the admin port before anything else starts, so that the node can say from there what it waits for.
 fn bind_admin(address: SocketAddr) -> Result<(std::net::TcpListener, SocketAddr), NodeError> {
     let bind = || {
@@ -263,7 +282,7 @@ fn run_session(
         let admin = tokio::net::TcpListener::from_std(admin)
             .and_then(|listener| AdminServer::start_on(listener, source));
         let opened = match &admin {
-            Ok(_serving) => opening::open_once(state).await,
+            Ok(_serving) => open(state).await,
             Err(error) => Err(cannot_listen(state.admin_address, error)),
         };
         let is_open = opened.is_ok();
@@ -276,6 +295,7 @@ fn run_session(
                     owner_lookup::run(state.clone(), asked),
                     quorum_watch::run(state.clone()),
                     peers::run(state.clone()),
+                    witnesses::run(state.clone()),
                     succession::run(state.clone())
                 );
             };

@@ -8,8 +8,11 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use palisade_engine::engine::Engine;
+use palisade_engine::id::StorageId;
 use serde::{Deserialize, Serialize};
 
+use super::config::NodeError;
 use super::framed_file;
 use crate::locked_file::LockedFile;
 use crate::wire::{WireError, decode_as, encode_as};
@@ -25,7 +28,8 @@ const LOCK_NAME: &str = "node.lock";
 pub struct NodeIdentity {
     /// Its name.
     pub name: String,
-    /// Drawn when the directory was first used; replicas are members of sets under it.
+    /// Drawn when the directory was first used, and again if it is found to be an old copy. Replicas
+    /// are members of sets under it.
     pub storage_id: u128,
     /// The number of this run.
     pub incarnation: u64,
@@ -100,6 +104,16 @@ pub enum IdentityError {
         /// The identity file.
         path: PathBuf,
     },
+    /// The file that holds the directory's history is damaged.
+    #[error(
+        "{}: damaged; remove this file and start the node again, which then counts as restored \
+         from a backup",
+        path.display()
+    )]
+    HistoryDamaged {
+        /// The file.
+        path: PathBuf,
+    },
     /// The identity file's content cannot be read, by its version for example.
     #[error("{}: {source}", path.display())]
     Unreadable {
@@ -162,6 +176,33 @@ impl IdentityFile {
     pub(super) fn next_run(&mut self) -> Result<(), IdentityError> {
         let incarnation = self.identity.incarnation + 1;
         self.replace(NodeIdentity { incarnation, ..self.identity.clone() })
+    }
+
+    /// Takes the incarnation that the metadata has assigned to this run.
+    pub(super) fn take_incarnation(&mut self, incarnation: u64) -> Result<(), IdentityError> {
+        match incarnation == self.identity.incarnation {
+            true => Ok(()),
+            false => self.replace(NodeIdentity { incarnation, ..self.identity.clone() }),
+        }
+    }
+
+    /// Gives the directory another storage id. The engine must be closed. Its file changes first,
+    /// so the next start repeats the step after a crash in between.
+    pub(super) fn take_storage_id(&mut self, storage_id: u128) -> Result<(), NodeError> {
+        let before = self.identity.storage_id;
+        if storage_id == before {
+            return Ok(());
+        }
+        let changed =
+            Engine::change_storage_id(&self.directory, StorageId(before), StorageId(storage_id));
+        changed.map_err(NodeError::Open)?;
+        self.replace(NodeIdentity { storage_id, ..self.identity.clone() })?;
+        tracing::error!(
+            directory = %self.directory.display(),
+            "the data directory is an old copy, and has taken a new storage id; its replicas count \
+             again once they have caught up; `palisade doctor` names partitions that cannot"
+        );
+        Ok(())
     }
 
     /// Remembers the place in the cluster; a second, different one is refused.

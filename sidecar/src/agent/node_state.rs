@@ -14,6 +14,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
 use super::config::{NodeConfig, NodeError, NodeOptions, advertised};
 use super::data_port::CONNECTIONS_MAX;
+use super::history_file::HistoryFile;
 use super::node_identity::{IdentityError, IdentityFile, Membership, NodeIdentity};
 use super::owner_lookup::Question;
 use super::peers::Peers;
@@ -35,6 +36,9 @@ pub(super) struct NodeState {
     /// Finds the voters' hosts.
     pub(super) resolver: Resolver,
     identity: Mutex<IdentityFile>,
+    pub(super) history: HistoryFile,
+    /// A peer has shown that the directory is an old copy.
+    pub(super) found_behind: Notify,
     engine: OnceLock<Engine>,
     data_address: OnceLock<SocketAddr>,
     /// Keeps the configured data address for this node until its port listens there.
@@ -128,6 +132,11 @@ pub(super) enum SessionEnd {
     DeclaredGone,
     /// The node itself has something new to say: it registers again at once.
     Again,
+    /// Another process has a session under this name.
+    InUse {
+        /// Where it serves.
+        address: String,
+    },
     /// Not admitted for now.
     Later {
         /// When to come back.
@@ -141,7 +150,7 @@ impl NodeState {
     pub(super) fn new(
         config: NodeConfig,
         options: NodeOptions,
-        identity: IdentityFile,
+        (identity, history): (IdentityFile, HistoryFile),
         clock: Arc<dyn Clock>,
         admin_address: SocketAddr,
         questions: mpsc::Sender<Question>,
@@ -153,6 +162,8 @@ impl NodeState {
             clock,
             resolver: Resolver::default(),
             identity: Mutex::new(identity),
+            history,
+            found_behind: Notify::new(),
             engine: OnceLock::new(),
             data_address: OnceLock::new(),
             held_address: OnceLock::new(),
@@ -193,8 +204,20 @@ impl NodeState {
         lock(&self.identity).identity().clone()
     }
 
-    pub(super) fn join(&self, membership: Membership) -> Result<(), IdentityError> {
-        lock(&self.identity).join(membership)
+    pub(super) fn join(
+        &self,
+        membership: Membership,
+        incarnation: u64,
+    ) -> Result<(), IdentityError> {
+        let mut identity = lock(&self.identity);
+        identity.join(membership)?;
+        identity.take_incarnation(incarnation)
+    }
+
+    /// Gives the directory a new storage id if it is an old copy. Blocks; the engine must be closed.
+    pub(super) fn settle_storage(&self) -> Result<(), NodeError> {
+        self.history.renew_if_behind()?;
+        lock(&self.identity).take_storage_id(self.history.history().storage().0.as_u128())
     }
 
     /// Begins the next run: the one before was declared gone.

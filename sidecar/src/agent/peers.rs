@@ -28,6 +28,11 @@ const RENEWALS_BETWEEN: u32 = 10;
 /// Each node that is known.
 pub(super) type Peers = BTreeMap<u32, Peer>;
 
+/// Starts from the addresses that the last run knew.
+pub(super) fn recall(state: &NodeState) {
+    state.peers.send_replace(load(&state.config.data_directory.join(FILE_NAME)));
+}
+
 /// Keeps the engine's picture and the file fresh until the node stops.
 pub(super) async fn run(state: Arc<NodeState>) {
     let mut stopping = state.stopping.subscribe();
@@ -42,11 +47,6 @@ async fn keep(state: &NodeState) {
     let mut stored = load(&path);
     let mut addresses = PeerAddresses::default();
     let mut news = state.peers.subscribe();
-    state.peers.send_modify(|known| {
-        for (node, peer) in &stored {
-            known.entry(*node).or_insert_with(|| peer.clone());
-        }
-    });
     loop {
         let known = news.borrow_and_update().clone();
         if known != stored {

@@ -67,7 +67,9 @@ async fn watch(state: &NodeState) {
             is_majority_lost(lacks_voters, lost_for, state.metadata_age(), &timings)
         });
         let me = state.identity().membership.and_then(|place| NodeId::new(place.node));
-        let (true, Some(engine), Some(me)) = (is_lost, state.engine(), me) else {
+        // A clone of this node could stand with the same ballot, and so hold the same epoch.
+        let may_stand = is_lost && state.history.is_confirmed();
+        let (true, Some(engine), Some(me)) = (may_stand, state.engine(), me) else {
             (probes, vacancies) = Default::default();
             continue;
         };

@@ -12,7 +12,7 @@ use super::{control_lane, lease_lane, lookup};
 use crate::descriptors::Descriptors;
 use crate::rare_warning::RareWarning;
 use crate::role::SessionConnection;
-use crate::state::{NodeId, View};
+use crate::state::{Node, NodeId, View};
 use crate::stop_flag::raised;
 use crate::wire::WireError;
 use crate::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
@@ -144,8 +144,10 @@ async fn apart(
 fn check(hello: &Hello, cluster: u128, view: &View) -> Result<(), HelloRefusal> {
     hello.check(cluster, &[Lane::Control, Lane::Lease, Lane::Lookup])?;
     let known = hello.node.and_then(|node| view.node(NodeId(node)));
+    // A restored directory has an old incarnation; its registration decides what becomes of it.
+    let is_old = |node: &Node| hello.lane != Lane::Control && node.incarnation > hello.incarnation;
     match known {
-        Some(node) if node.name != hello.name || node.incarnation > hello.incarnation => {
+        Some(node) if node.name != hello.name || is_old(node) => {
             Err(HelloRefusal::Incarnation { incarnation: hello.incarnation })
         }
         _ => Ok(()),

@@ -29,7 +29,6 @@ pub(crate) enum Versioned<Old, New> {
 
 impl Welcome {
     /// Tells whether the accepting side reads messages of version 10.
-    #[allow(dead_code, reason = "no node sends a message of version 10 yet")]
     pub(crate) fn speaks_v10(&self) -> bool {
         self.version >= VERSION_10
     }
