@@ -1,11 +1,12 @@
 //! Searches one scope of the protocol model, and prints the result or a counterexample.
 
+use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
 
 use palisade_model::{Mutation, Outcome, Scope, explore};
 
 const USAGE: &str = "usage: model SCOPE [LIMIT=NUMBER ...] [--mutation NAME]
-exit code: 0 no violation, 1 a violation, 2 bad arguments, 3 stopped at the limit of states";
+exit code: 0 no violation, 1 a violation, 2 an error, 3 stopped at the limit of states";
 
 fn main() -> ExitCode {
     let words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
@@ -17,7 +18,13 @@ fn main() -> ExitCode {
         }
     };
     let report = explore(&scope, mutation);
-    println!("{report}");
+    // A reader that leaves early, as `head` does, changes nothing of what was found.
+    if let Err(error) = writeln!(std::io::stdout(), "{report}")
+        && error.kind() != ErrorKind::BrokenPipe
+    {
+        eprintln!("model: the report was not written: {error}");
+        return ExitCode::from(2);
+    }
     ExitCode::from(match report.outcome {
         Outcome::Exhausted => 0,
         Outcome::Violated(_) => 1,

@@ -1,0 +1,111 @@
+//! Small scopes of the protocol model: clean with every rule, and broken without each one.
+
+use palisade_model::{Mutation, Outcome, Scope, ScopeError, Violation, explore};
+
+fn violation(scope: &str, mutation: Option<Mutation>) -> Option<Violation> {
+    let report = explore(&scope.parse().expect("it is a scope"), mutation);
+    println!("{scope} with {mutation:?}: {report}");
+    match report.outcome {
+        Outcome::Exhausted => None,
+        Outcome::Violated(counterexample) => Some(counterexample.violation),
+        Outcome::Stopped => panic!("{scope} has too many states"),
+    }
+}
+
+/// A small scope in which the mutation breaks an invariant.
+fn scope_of(mutation: Mutation) -> &'static str {
+    match mutation {
+        Mutation::SmallSealQuorum
+        | Mutation::SecondOwnerInTerm
+        | Mutation::CountLateSync
+        | Mutation::CountUnsyncedOwner
+        | Mutation::StartFromOwnLog
+        | Mutation::CommitUnmatched
+        | Mutation::CutBehindDuplicate => "3w2",
+        Mutation::VolatilePromise => "3w2 crashes=1",
+        Mutation::ResumeEpoch => "3w2 terms=1 appends=2 crashes=1",
+        Mutation::CommitBeforeMarker => "3w2 terms=1 self-elections=3 sync-at-once=1",
+        Mutation::CompareEndOnly => "3w2 terms=3 sync-at-once=1",
+        Mutation::ReadBeforeReady => "3w2 reads=1",
+        Mutation::ReadBySealQuorum => "drop-owner reads=1",
+        Mutation::AnswerByNode => "new-follower-disk wipes=1",
+        Mutation::OverlappingChanges => "swap-shrink terms=3",
+        Mutation::ChangeSealsNewOnly | Mutation::CountLearner => "swap",
+        Mutation::ElectionSealsNewOnly => "swap terms=3",
+        Mutation::ElectionSealsOldOnly => "swap terms=3 appends=0",
+        Mutation::RemovedCopyForgets => "shrink",
+        Mutation::SuccessorSealsNewOnly => "shrink self-elections=1",
+        Mutation::CountOnOldSet => "shrink terms=3 appends=0",
+        Mutation::LateSettledReport => "shrink terms=4 appends=0",
+        Mutation::SuccessorSealsOldOnly => "lower-w self-elections=1 appends=0",
+        Mutation::PromiseWithoutDescriptor => "lower-w self-elections=1",
+        Mutation::CountOnLatestSet => "lower-w pushes=1",
+        Mutation::RestoreKeepsStorageId | Mutation::CloneSharesIncarnation => {
+            "new-owner-disk starts=1"
+        }
+    }
+}
+
+#[test]
+fn elections_crashes_and_changes_of_set_break_no_invariant() {
+    for scope in [
+        "3w2 crashes=1",
+        "3w2 self-elections=1 appends=0",
+        "3w2 reads=1",
+        "shrink terms=3 appends=0 pushes=1 withdrawals=1",
+        "new-follower-disk wipes=1",
+    ] {
+        assert_eq!(violation(scope, None), None, "{scope}");
+    }
+}
+
+#[test]
+fn restored_and_cloned_directories_break_no_invariant() {
+    for scope in [
+        "new-owner-disk starts=1",
+        "new-owner-disk terms=1 starts=1 self-elections=1",
+        "new-follower-disk starts=1 sync-at-once=1",
+    ] {
+        assert_eq!(violation(scope, None), None, "{scope}");
+    }
+}
+
+#[test]
+fn every_mutation_has_a_counterexample() {
+    for (mutation, name) in Mutation::ALL {
+        assert!(violation(scope_of(*mutation), Some(*mutation)).is_some(), "{name}");
+    }
+}
+
+#[test]
+fn incarnations_keep_granted_epochs_apart_where_no_clone_is_detected() {
+    let scope = "new-owner-disk starts=1 appends=0 unwitnessed=1";
+
+    assert_eq!(violation(scope, None), None);
+    let shared = violation(scope, Some(Mutation::CloneSharesIncarnation));
+    assert_eq!(shared, Some(Violation::TwoOwners));
+}
+
+/// The reason for rule 32: no incarnation protects an epoch that the metadata does not grant.
+#[test]
+fn an_undetected_clone_that_may_stand_shares_a_self_elected_epoch() {
+    let scope = "new-follower-disk terms=1 appends=0 starts=1 self-elections=2 unwitnessed=1";
+
+    assert_eq!(violation(scope, None), Some(Violation::TwoOwners));
+}
+
+#[test]
+fn a_search_that_is_cut_short_does_not_pass_for_a_complete_one() {
+    let report = explore(&"3w2 states=100".parse().expect("it is a scope"), None);
+
+    assert!(matches!(report.outcome, Outcome::Stopped), "{report}");
+}
+
+#[test]
+fn scopes_that_the_model_cannot_hold_are_refused() {
+    let error = |text: &str| text.parse::<Scope>().err();
+
+    assert_eq!(error("9w9"), Some(ScopeError::UnknownName("9w9".to_owned())));
+    assert_eq!(error("3w2 terms=x"), Some(ScopeError::BadLimit("terms=x".to_owned())));
+    assert_eq!(error("3w2 appends=6"), Some(ScopeError::TooLarge));
+}
