@@ -109,7 +109,8 @@ fn yield_to_rival(
     in_use_since: &mut Option<ClockReading>,
 ) -> Result<SessionEnd, SessionError> {
     let SessionEnd::InUse { address } = &end else {
-        *in_use_since = None;
+        // Only the leader knows whether the name is free.
+        in_use_since.take_if(|_| !matches!(end, SessionEnd::NotLeading(_)));
         return Ok(end);
     };
     let now = state.clock.now();
