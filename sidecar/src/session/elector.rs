@@ -400,7 +400,8 @@ impl Elector {
             decisions.stranded += usize::from(election.is_stranded);
             return;
         };
-        if !is_released && !election.is_lease_over(partition, sight) {
+        let is_lease_awaited = !is_released && !election.is_lease_over(partition, sight);
+        if is_lease_awaited || election.waits_for_first_owner(partition, &self.seats, sight) {
             return;
         }
         let (election, seats) = (&self.elections[&id], &self.seats);

@@ -162,6 +162,35 @@ fn storage(node: u32) -> StorageId {
 }
 
 #[test]
+fn first_term_waits_a_moment_for_a_slow_preferred_owner() {
+    let mut cluster = Cluster::new(3, 3, 2, 3, Policy::ServeSettled);
+    let created = cluster.apply(Command::CreateStream(CreateStream {
+        name: "new".into(),
+        kind: StreamKind::Log,
+        partitions: 6,
+        replicas: 3,
+        ack_quorum: 2,
+        policy: Policy::ServeSettled,
+        settings: StreamSettings::default(),
+    }));
+    let Done::StreamCreated { stream } = created else { panic!("{created:?}") };
+    cluster.stream = stream;
+    cluster.look();
+    for index in 0..6 {
+        [1, 2].into_iter().for_each(|node| cluster.promise(node, index, (0, 0)));
+    }
+
+    assert_eq!(cluster.look().record.len(), 4);
+    let waiting: Vec<u32> = (0..6).filter(|index| cluster.owner(*index).is_none()).collect();
+    cluster.promise(3, waiting[0], (0, 0));
+    cluster.pass(1_001);
+    cluster.look();
+
+    assert_eq!(cluster.owner(waiting[0]), Some(3));
+    assert!(matches!(cluster.owner(waiting[1]), Some(1 | 2)), "the wait is limited");
+}
+
+#[test]
 fn a_node_that_comes_late_is_told_of_the_copies_it_is_to_have() {
     let mut cluster = Cluster::new(3, 3, 2, 4, Policy::ServeSettled);
     let late = 1 + cluster.owner(0).unwrap() % 3;

@@ -65,6 +65,22 @@ impl Gathering {
         is_planned && is_there && is_in_time
     }
 
+    /// A first term waits a moment for its preferred owner, which may have just registered and still be
+    /// opening its engine. Faster members would otherwise own the whole of a new stream.
+    pub(super) fn waits_for_first_owner(
+        &self,
+        partition: &Partition,
+        seats: &BTreeMap<NodeId, Seat>,
+        sight: Sight,
+    ) -> bool {
+        let is_awaited = |node: NodeId| {
+            !self.has_promised(node) && !self.unable.contains(&node) && !sight.is_lost(seats, node)
+        };
+        partition.descriptor.seal_sets.is_empty()
+            && sight.now.since(self.since) <= sight.rules.drain
+            && partition.preferred_owner().is_some_and(is_awaited)
+    }
+
     /// Where the owner starts from, once enough have promised. Before the first term there is nothing to seal; it begins
     /// with an empty log when as many copies exist as are to acknowledge.
     pub(super) fn decide(&self, partition: &Partition) -> Option<LogPoint> {
