@@ -85,9 +85,11 @@ async fn without_a_majority_fail_closed_ends_with_the_lease_and_serve_settled_go
     let node = cluster.nodes[0].clone();
     until("the lease has ended", || !node.status().lease.is_usable).await;
 
-    let refused = client.append("closed", 0, batch(&[b"after"]), AppendOptions::default()).await;
+    let config = DataClientConfig::new(vec![node.data_address().unwrap().to_string()]);
+    let hasty = DataClient::new(DataClientConfig { deadline: Duration::from_secs(3), ..config });
+    let refused = hasty.append("closed", 0, batch(&[b"after"]), AppendOptions::default()).await;
     assert!(matches!(refused, Err(ClientError::Data(DataError::LeaseExpired))), "{refused:?}");
-    let refused = client.read("closed", 0, 0, 1, Duration::ZERO).await;
+    let refused = hasty.read("closed", 0, 0, 1, Duration::ZERO).await;
     assert!(matches!(refused, Err(ClientError::Data(DataError::LeaseExpired))), "{refused:?}");
     append(&client, "settled", 0, "after").await;
     assert_eq!(read_all(&client, "settled", 0).await, ["before", "after"]);

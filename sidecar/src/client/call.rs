@@ -23,6 +23,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const TAKE_UP_PAUSE: Duration = Duration::from_millis(20);
 /// After so many others are asked, too, who the owner is.
 const REFUSALS_MAX: u32 = 16;
+/// An attempt needs this much of the deadline, or a tenth of a short deadline. One that is cut off would
+/// turn a clear refusal into an unknown outcome.
+const LAST_ATTEMPT: Duration = Duration::from_millis(250);
 
 /// One call, from its first attempt on.
 #[derive(Debug)]
@@ -56,7 +59,7 @@ impl Call<'_> {
                 Ok(Err(error)) => error,
                 Err(_elapsed) => return Err(self.not_served(&"nothing could be sent")),
             };
-            if !may_pass(&last) {
+            if !may_pass(&last, self.nodes.knows(self.stream)) {
                 return Err(last);
             }
             // Whoever owned it cannot be reached: somebody else may own it by now.
@@ -153,6 +156,11 @@ impl Call<'_> {
                 }
             }
             Next::FindOwner => self.pause_and_search(&last).await.map(|_searched| ()),
+            Next::Outlast => match self.pause_and_search(&last).await {
+                // The refusal itself says more than that the time is over.
+                Err(ClientError::NotServed { .. }) => Err(last),
+                searched => searched.map(|_searched| ()),
+            },
             Next::FindOther(within) => {
                 let before = self.nodes.owner(self.stream, self.partition);
                 // The refusal itself says more than that the time is over.
@@ -183,7 +191,7 @@ impl Call<'_> {
     }
 
     async fn pause(&self, pause: Duration, last: &ClientError) -> Result<(), ClientError> {
-        if Instant::now() + pause >= self.give_up_at() {
+        if Instant::now() + pause >= self.last_attempt_at() {
             return Err(self.not_served(last));
         }
         sleep(pause).await;
@@ -207,7 +215,10 @@ impl Call<'_> {
                 return Ok(Some(Searched { is_from_metadata: false }));
             }
         }
-        match self.search().await {
+        let Ok(searched) = timeout_at(self.last_attempt_at(), self.search()).await else {
+            return Err(self.not_served(last));
+        };
+        match searched {
             Ok(searched) => Ok(Some(searched)),
             // It was deleted: whoever follows it learns that.
             Err(error @ ClientError::UnknownStream { .. })
@@ -239,6 +250,10 @@ impl Call<'_> {
         self.started + self.nodes.config.deadline + self.wait
     }
 
+    fn last_attempt_at(&self) -> Instant {
+        self.give_up_at() - LAST_ATTEMPT.min(self.nodes.config.deadline / 10)
+    }
+
     fn not_served(&self, last: &dyn std::fmt::Display) -> ClientError {
         let waited_ms = self.started.elapsed().as_millis();
         let (stream, partition) = (self.stream, self.partition);
@@ -252,13 +267,23 @@ impl Call<'_> {
 }
 
 /// Whether a request that could not be sent can be sent a moment later, or to somebody else.
-fn may_pass(error: &ClientError) -> bool {
+/// `was_found`: a node has answered about the stream, so the configured addresses were right once.
+fn may_pass(error: &ClientError, was_found: bool) -> bool {
     match error {
-        ClientError::Unreachable { .. } | ClientError::NotServed { .. } => true,
-        ClientError::Data(error) => matches!(error, DataError::Unavailable { .. }),
-        ClientError::Refused { refusal, .. } => {
-            matches!(refusal, HelloRefusal::TooMany { .. } | HelloRefusal::NotReady)
-        }
+        // Here `Unknown` is about the search for the owner; the request itself was not sent.
+        ClientError::Unreachable { .. }
+        | ClientError::NotServed { .. }
+        | ClientError::Unknown { .. } => true,
+        ClientError::Data(error) => matches!(
+            error,
+            DataError::Unavailable { .. } | DataError::Busy { .. } | DataError::Stopping
+        ),
+        ClientError::Refused { refusal, .. } => match refusal {
+            HelloRefusal::TooMany { .. } | HelloRefusal::NotReady => true,
+            // Another process has taken over the address of a node that moved.
+            HelloRefusal::OtherPort { .. } | HelloRefusal::OtherCluster { .. } => was_found,
+            _ => false,
+        },
         _ => false,
     }
 }

@@ -228,7 +228,7 @@ async fn an_address_that_says_nothing_holds_nobody_up() {
 }
 
 #[tokio::test]
-async fn a_lease_that_ran_out_leads_to_the_next_owner_or_is_told_at_once() {
+async fn a_lease_that_ran_out_leads_to_the_next_owner() {
     let (old, new) = (FakeNode::bind().await, FakeNode::bind().await);
     let (old_address, new_address) = (old.address.clone(), new.address.clone());
     let client = client_of(&[&old_address]);
@@ -244,10 +244,16 @@ async fn a_lease_that_ran_out_leads_to_the_next_owner_or_is_told_at_once() {
     let _new = new.serve(|_, _| Some(appended(5)));
     let options = AppendOptions::default();
     assert_eq!(client.append("s", 0, batch(), options).await.unwrap().base_offset, 5);
+}
 
+#[tokio::test]
+async fn a_lease_that_ran_out_without_a_majority_is_waited_for_until_the_deadline() {
     let alone = FakeNode::bind().await;
     let address = alone.address.clone();
-    let client = client_of(&[&address]);
+    let (client, deadline) = (client_of(&[&address]), Duration::from_secs(2));
+    let config = DataClientConfig::new(vec![address.clone()]);
+    let hasty = DataClient::new(DataClientConfig { deadline, ..config });
+    let refusals = AtomicU64::new(0);
     let _alone = alone.serve(move |_, request| match request {
         // The node's own word: no majority stands behind it.
         Request::Owners { .. } => match owned_by(&address, 1) {
@@ -256,12 +262,40 @@ async fn a_lease_that_ran_out_leads_to_the_next_owner_or_is_told_at_once() {
             }
             _ => None,
         },
+        Request::Append(append)
+            if append.partition.index == 0 && refusals.fetch_add(1, Ordering::Relaxed) >= 5 =>
+        {
+            Some(appended(5))
+        }
         _ => Some(Response::Failed(DataError::LeaseExpired)),
     });
     let started = Instant::now();
-    let refused = client.append("s", 0, batch(), options).await;
+
+    let refused = hasty.append("s", 1, batch(), AppendOptions::default()).await;
+    let waited = started.elapsed();
+    let served = client.append("s", 0, batch(), AppendOptions::default()).await;
+
     assert!(matches!(refused, Err(ClientError::Data(DataError::LeaseExpired))), "{refused:?}");
-    assert!(started.elapsed() < PATIENCE / 2);
+    assert!(waited > deadline / 2, "{waited:?}");
+    assert_eq!(served.unwrap().base_offset, 5);
+}
+
+#[tokio::test]
+async fn a_node_too_busy_to_name_the_owner_is_asked_again() {
+    let node = FakeNode::bind().await;
+    let address = node.address.clone();
+    let (client, asked) = (client_of(&[&address]), AtomicU64::new(0));
+    let _node = node.serve(move |_, request| match request {
+        Request::Owners { .. } => Some(match asked.fetch_add(1, Ordering::Relaxed) {
+            0 => Response::Failed(DataError::Busy { retry_after_ms: 1 }),
+            _ => owned_by(&address, 1),
+        }),
+        _ => Some(appended(3)),
+    });
+
+    let answer = client.append("s", 0, batch(), AppendOptions::default()).await;
+
+    assert_eq!(answer.unwrap().base_offset, 3);
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ mod connection;
 mod data_client;
 mod error;
 mod heard;
+mod node_list;
 mod nodes;
 mod owners;
 mod producer_client;

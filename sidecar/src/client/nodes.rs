@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use super::config::DataClientConfig;
 use super::connection::{Connection, Limits};
 use super::error::ClientError;
+use super::node_list::NodeList;
 use super::owners::{KnownStream, STREAMS_MAX};
 use super::shared_attempt::SharedAttempt;
 use crate::wire::WireError;
@@ -38,6 +39,7 @@ type Connecting = SharedAttempt<Arc<Connection>>;
 #[derive(Debug)]
 pub(super) struct Nodes {
     pub(super) config: DataClientConfig,
+    pub(super) listed: NodeList,
     known: Mutex<Known>,
     /// By address and lane.
     connections: Mutex<HashMap<(String, u32), Arc<Connecting>>>,
@@ -72,6 +74,7 @@ impl Nodes {
     pub(super) fn new(config: DataClientConfig) -> Nodes {
         Nodes {
             config,
+            listed: NodeList::default(),
             known: Mutex::default(),
             connections: Mutex::default(),
             searches: Mutex::default(),
@@ -82,6 +85,11 @@ impl Nodes {
     /// Everything known of a stream.
     pub(super) fn stream(&self, stream: &str) -> Option<StreamOwners> {
         lock(&self.known).streams.get(stream).map(KnownStream::owners)
+    }
+
+    /// Whether a node has ever answered about a stream.
+    pub(super) fn knows(&self, stream: &str) -> bool {
+        lock(&self.known).streams.contains_key(stream)
     }
 
     /// How many partitions a stream has; 0 if that is not known.
@@ -164,7 +172,14 @@ impl Nodes {
             }
             searches.entry(stream.to_owned()).or_default().clone()
         };
-        shared.join(SEARCH_REST_MAX, |_earlier| false, self.ask_in_turn(stream, is_enough)).await
+        let searching = async {
+            let searched = self.ask_in_turn(stream, is_enough).await;
+            if !matches!(searched, Ok(Searched { is_from_metadata: true })) {
+                self.listed.refresh(self.config.connect_wait);
+            }
+            searched
+        };
+        shared.join(SEARCH_REST_MAX, |_earlier| false, searching).await
     }
 
     async fn ask_in_turn(
@@ -260,14 +275,12 @@ impl Nodes {
         is_enough(known)
     }
 
-    /// The configured addresses, then the learned ones.
+    /// The addresses that the admin API listed last, then the configured ones, then the learned ones.
     fn addresses(&self) -> Vec<String> {
-        let mut addresses = self.config.nodes.clone();
-        let known = lock(&self.known);
-        let learned = known.addresses.iter().filter(|address| !addresses.contains(address));
-        let learned: Vec<_> = learned.cloned().collect();
-        addresses.extend(learned);
-        addresses
+        let (listed, known) = (self.listed.addresses(), lock(&self.known));
+        let all = listed.iter().chain(&self.config.nodes).chain(&known.addresses);
+        let mut seen = BTreeSet::new();
+        all.filter(|address| seen.insert(*address)).cloned().collect()
     }
 }
 

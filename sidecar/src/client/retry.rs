@@ -22,6 +22,9 @@ pub(super) enum Next {
     Again,
     /// Ask who owns the partition, then try again.
     FindOwner,
+    /// This owner or another will do it once the metadata majority allows: look for the owner and ask
+    /// until the deadline, then tell the caller this very refusal.
+    Outlast,
     /// This owner will not do it, and another may be named: look for it until the call has taken so long, then tell the
     /// caller.
     FindOther(Duration),
@@ -48,7 +51,7 @@ pub(super) fn after(error: &DataError, repeat: Repeat) -> Next {
         DataError::Unavailable { .. } => Next::FindOwner,
         DataError::Unknown if repeat == Repeat::Harmless => Next::FindOwner,
         DataError::Corrupt { may_be_mended: true, .. } => Next::Again,
-        DataError::LeaseExpired => Next::FindOther(Duration::MAX),
+        DataError::LeaseExpired => Next::Outlast,
         DataError::Stopped { .. } => Next::FindOther(STOPPED_WAIT),
         _ => Next::GiveUp,
     }
@@ -93,8 +96,9 @@ mod tests {
             Next::Pause(Duration::from_millis(5))
         );
         let stopped = DataError::Stopped { reason: String::new() };
+        assert_eq!(after(&stopped, Repeat::Doubles), Next::FindOther(STOPPED_WAIT));
+        assert_eq!(after(&DataError::LeaseExpired, Repeat::Doubles), Next::Outlast);
         for refused in [DataError::LeaseExpired, stopped] {
-            assert!(matches!(after(&refused, Repeat::Doubles), Next::FindOther(_)), "{refused}");
             assert!(!may_be_done(&refused.into()));
         }
         assert_eq!(after(&DataError::EmptyBatch, Repeat::Doubles), Next::GiveUp);

@@ -1,0 +1,62 @@
+//! The data addresses of the cluster's nodes as the admin API lists them: a client's way back to a
+//! cluster whose nodes have all moved.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::admin::AdminClient;
+
+/// The pause after one question, so that many clients in trouble do not overload the voters.
+const REST: Duration = Duration::from_millis(500);
+
+/// The latest list. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct NodeList(Arc<Mutex<Listed>>);
+
+#[derive(Debug, Default)]
+struct Listed {
+    admin: Option<AdminClient>,
+    addresses: Vec<String>,
+    /// No new question is asked before this time.
+    busy_until: Option<Instant>,
+}
+
+impl NodeList {
+    pub(super) fn set_admin(&self, admin: AdminClient) {
+        self.lock().admin = Some(admin);
+    }
+
+    /// The nodes that were not declared gone; empty before the first answer.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        self.lock().addresses.clone()
+    }
+
+    /// Asks for the list again, unless a question is under way or has just ended. It runs in the
+    /// background: unreachable voters must not delay the search for an owner that has elected itself.
+    pub(super) fn refresh(&self, deadline: Duration) {
+        let (mut listed, now) = (self.lock(), Instant::now());
+        let is_due = listed.busy_until.is_none_or(|until| until <= now);
+        let Some(admin) = listed.admin.clone().filter(|_| is_due) else { return };
+        listed.busy_until = Some(now + deadline + REST);
+        let list = self.clone();
+        tokio::spawn(async move {
+            let answer = admin.nodes(deadline).await;
+            let mut listed = list.lock();
+            listed.busy_until = Some(Instant::now() + REST);
+            match answer {
+                Ok(nodes) => {
+                    let present = nodes.into_iter().filter(|node| !node.gone);
+                    listed.addresses = present.map(|node| node.data_address).collect();
+                }
+                Err(error) => tracing::debug!(%error, "could not ask for the nodes"),
+            }
+        });
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Listed> {
+        // Each critical section leaves its value whole at every step.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
