@@ -4,6 +4,7 @@ mod admin;
 mod bench;
 mod cli;
 mod client;
+mod input;
 mod log;
 mod outcome;
 mod output;
@@ -16,7 +17,6 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::Parser;
 
 use cli::{Cli, Command, Io, LogCommand, NodeCommand, SidecarCommand};
 use outcome::Outcome;
@@ -26,7 +26,7 @@ use palisade_engine::engine::IoChoice;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = Cli::from_arguments();
     start_tracing(&cli);
     let json = cli.json;
     match run(cli) {

@@ -1,5 +1,7 @@
 //! `palisade produce` and `palisade consume` against three real voters and two real nodes.
 
+mod running_clients;
+
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Child, Command, Output, Stdio};

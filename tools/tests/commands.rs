@@ -1,6 +1,8 @@
 //! The command line as scripts use it: exit codes, deadlines, operation ids, configuration, signals, and the names of
 //! every figure that the files in `docs/` use.
 
+mod spellings;
+
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::process::{Command, Output, Stdio};

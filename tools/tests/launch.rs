@@ -92,3 +92,12 @@ pub(crate) fn done(cluster: &Cluster, arguments: &str, input: &str) -> String {
 pub(crate) fn until_ready(cluster: &Cluster, name: &str) {
     cluster.until(&format!("{name} serves"), || cluster.get(name, "/ready/data").status == 200);
 }
+
+/// One running voter that admits every node, and places for `nodes`.
+pub(crate) fn voter_with_places(nodes: usize) -> Cluster {
+    let mut cluster = Cluster::new(1, nodes);
+    cluster.start("v1");
+    cluster.until_held();
+    cluster.until_serving();
+    cluster
+}

@@ -10,20 +10,11 @@ use palisade_sidecar::wire::encode;
 use palisade_sidecar::wire::hello::{Hello, Lane};
 
 use crate::harness::Cluster;
-use crate::launch::{Launched, admin_address, done, listen_flags, until_ready};
+use crate::launch::{Launched, admin_address, done, listen_flags, until_ready, voter_with_places};
 
 const OPEN_FILES: u32 = 192;
 /// More connections than the process has descriptors.
 const IDLE: usize = 220;
-
-/// One running voter that admits every node, and places for `nodes`.
-fn voter_with_places(nodes: usize) -> Cluster {
-    let mut cluster = Cluster::new(1, nodes);
-    cluster.start("v1");
-    cluster.until_held();
-    cluster.until_serving();
-    cluster
-}
 
 fn framed(body: &[u8]) -> Vec<u8> {
     [&u32::try_from(body.len()).unwrap().to_le_bytes(), body].concat()

@@ -3,9 +3,11 @@
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use comfy_table::{ContentArrangement, Table};
 use palisade_sidecar::admin::{AdminChange, ConfigEntry};
+use palisade_sidecar::state::SETTINGS;
 
 use super::{client, explained, make, not_found, show};
 use crate::cli::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
+use crate::input::parse_duration;
 use crate::outcome::Outcome;
 
 /// How wide the table of settings is where nobody says how wide it may be.
@@ -50,8 +52,39 @@ fn in_force(setting: &ConfigEntry) -> &str {
 async fn set(args: &ConfigSetArgs, json: bool) -> anyhow::Result<Outcome> {
     let change = AdminChange::SetConfig {
         key: args.key.clone(),
-        value: args.value.clone(),
+        value: normalised(&args.key, &args.value),
         expected_version: args.expected_version,
     };
     make(change, &args.change, json).await
+}
+
+/// Rewrites a time into whole seconds or milliseconds. The voters accept nothing else, and what they
+/// accept must not differ between builds. Any other value is left for them to judge.
+fn normalised(key: &str, value: &str) -> String {
+    let is_time =
+        SETTINGS.iter().any(|setting| setting.key == key && setting.rule.starts_with("a time"));
+    let is_millis = value.strip_suffix("ms").is_some_and(|number| number.parse::<u64>().is_ok());
+    match parse_duration(value).ok().filter(|_| is_time && !is_millis) {
+        Some(time) if time.subsec_millis() == 0 => format!("{}s", time.as_secs()),
+        Some(time) => format!("{}ms", time.as_millis()),
+        None => value.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_times_are_rewritten() {
+        assert_eq!(normalised("owners.return", "1h30m"), "5400s");
+        assert_eq!(normalised("canary.interval", "1.5 s"), "1500ms");
+        for (key, value) in [
+            ("canary.interval", "2000ms"),
+            ("owners.return", "never"),
+            ("voters.maintenance", "1h"),
+        ] {
+            assert_eq!(normalised(key, value), value);
+        }
+    }
 }

@@ -1,5 +1,7 @@
 //! `palisade stream`: create, show, change and delete streams.
 
+use std::io::{Write as _, stdout};
+
 use anyhow::Context;
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
@@ -14,6 +16,7 @@ use crate::cli::{
     StreamShowArgs,
 };
 use crate::outcome::{Outcome, UsageError};
+use crate::output::counted;
 
 pub(crate) async fn run(command: &StreamCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
@@ -129,12 +132,29 @@ async fn set(args: &StreamSetArgs, json: bool) -> anyhow::Result<Outcome> {
 }
 
 async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
+    // The count only makes the message exact. If it cannot be read, the change itself says why.
+    let admin = &args.change.admin;
+    let before = client(admin).stream(&args.name, admin.deadline / 4).await.ok().flatten();
+    let before = before.map(|stream| stream.partitions);
     let change = AdminChange::GrowStream {
         name: args.name.clone(),
         partitions: args.partitions,
         expected_version: args.expected_version,
     };
-    make(change, &args.change, json).await
+    let outcome = make(change, &args.change, json).await?;
+    if outcome == Outcome::Done && before != Some(args.partitions as usize) {
+        let before = before.map_or_else(|| "FORMER_COUNT".to_owned(), |count| count.to_string());
+        if !json {
+            let has = if args.change.dry_run { "would have" } else { "now has" };
+            writeln!(stdout(), "  {} {has} {}", args.name, counted(args.partitions, "partition"))?;
+        }
+        eprintln!(
+            "warning: with more partitions most keys go to another one. A key's new records are not \
+             ordered after its old ones, and input that is sent again under the same --producer is \
+             appended twice. `palisade produce --partitions {before}` keeps the former mapping."
+        );
+    }
+    Ok(outcome)
 }
 
 async fn delete(args: &StreamDeleteArgs, json: bool) -> anyhow::Result<Outcome> {

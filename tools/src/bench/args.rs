@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 use palisade_engine::Durability;
 
-use super::quantity::{parse_bytes, parse_count, parse_time};
 use crate::cli::Io;
+use crate::input::{parse_bytes, parse_count, parse_seconds};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BenchCommand {
@@ -28,10 +28,10 @@ pub(crate) struct CommonArgs {
     #[arg(long, value_name = "D", default_value = ".")]
     pub(crate) data_dir: PathBuf,
     /// How long to measure, all rounds of one side together.
-    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = parse_seconds)]
     pub(crate) runtime: Duration,
     /// How long to run before measuring, each round.
-    #[arg(long, value_name = "TIME", default_value = "250ms", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "250ms", value_parser = parse_seconds)]
     pub(crate) ramp: Duration,
     /// Calls in flight: batches being appended, or reads.
     #[arg(long, value_name = "N", default_value_t = 16,

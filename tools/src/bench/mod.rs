@@ -13,7 +13,6 @@ mod html;
 mod lane;
 mod meter;
 mod pace;
-mod quantity;
 mod raw;
 mod read;
 mod reading;

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::Io;
+use crate::client::Start;
+use crate::input::parse_count;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LogCommand {
@@ -42,11 +44,11 @@ pub(crate) struct LogReadArgs {
     pub(crate) directory: PathBuf,
     /// The partition, for example `orders/3`.
     pub(crate) partition: String,
-    /// The first offset to print; the log start by default.
-    #[arg(long, value_name = "OFFSET")]
-    pub(crate) from: Option<u64>,
+    /// Where to begin: an offset, `start`, or a time: `1h30m` ago, `2026-01-31T10:00:00Z`, or `@` and seconds since 1970.
+    #[arg(long, default_value = "start", value_name = "OFFSET|start|TIME")]
+    pub(crate) from: Start,
     /// How many records to print, at most.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = parse_count)]
     pub(crate) limit: Option<u64>,
 }
 

@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 
 use super::{AdminArgs, ChangeArgs};
+use crate::input::{parse_bytes, parse_millis};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StreamCommand {
@@ -14,7 +15,7 @@ pub(crate) enum StreamCommand {
     Show(StreamShowArgs),
     /// Change the policy, the sizes or the retention of a stream.
     Set(StreamSetArgs),
-    /// Give a stream more partitions; they are never taken away.
+    /// Give a stream more partitions; they are never taken away. Most keys then go to another partition.
     Grow(StreamGrowArgs),
     /// Delete a stream.
     Delete(StreamDeleteArgs),
@@ -39,14 +40,14 @@ pub(crate) struct StreamCreateArgs {
     /// `log` or `queue`.
     #[arg(long, default_value = "log")]
     pub(crate) kind: String,
-    /// Bytes each partition keeps; everything by default.
-    #[arg(long, value_name = "N")]
+    /// Bytes each partition keeps, such as `10G`; everything by default.
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(crate) retention_bytes: Option<u64>,
-    /// Milliseconds each record is kept at least, by the time of its append; for ever by default.
-    #[arg(long, value_name = "N")]
+    /// How long each record is kept at least after its append: `7d`, or milliseconds; for ever by default.
+    #[arg(long, value_name = "TIME", value_parser = parse_millis)]
     pub(crate) retention_ms: Option<u64>,
     /// The largest segment; the engine's default if left out.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(crate) segment_bytes: Option<u64>,
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
@@ -69,13 +70,13 @@ pub(crate) struct StreamSetArgs {
     #[arg(long, group = "settings")]
     pub(crate) policy: Option<String>,
     /// Bytes each partition keeps; 0 keeps everything.
-    #[arg(long, value_name = "N", group = "settings")]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, group = "settings")]
     pub(crate) retention_bytes: Option<u64>,
-    /// Milliseconds each record is kept; 0 keeps it for ever.
-    #[arg(long, value_name = "N", group = "settings")]
+    /// How long each record is kept: `7d`, or milliseconds; 0 keeps it for ever.
+    #[arg(long, value_name = "TIME", value_parser = parse_millis, group = "settings")]
     pub(crate) retention_ms: Option<u64>,
     /// The largest segment from here on; 0 is the engine's default.
-    #[arg(long, value_name = "N", group = "settings")]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, group = "settings")]
     pub(crate) segment_bytes: Option<u64>,
     /// Refuse unless this is still its version, as `stream show` told it.
     #[arg(long, value_name = "N")]

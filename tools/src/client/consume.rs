@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 use std::io::{BufWriter, Write};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
+use futures_util::future::join_all;
 use palisade_sidecar::client::{ClientError, DataClient, DataError, ReadOutcome};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::time::{Instant, sleep};
 
-use super::UNREACHABLE_PAUSE;
 use super::framing::Framing;
 use super::start::Start;
+use super::{GROWTH_PAUSE, UNREACHABLE_PAUSE, may_pass};
 use crate::cli::ConsumeArgs;
-use crate::outcome::Outcome;
-use crate::output::record_to_json;
+use crate::outcome::{Outcome, Refusal};
+use crate::output::{counted, record_to_json};
 
 /// What one read asks for.
 const READ_BYTES: usize = 1 << 20;
@@ -25,9 +26,6 @@ const FOLLOW_WAIT: Duration = Duration::from_secs(5);
 /// How long to wait before a partition that is too short is looked at again.
 const SHORT_PAUSE: Duration = Duration::from_millis(500);
 
-/// How often to look whether a stream that is followed has grown.
-const GROWTH_PAUSE: Duration = Duration::from_secs(2);
-
 /// Reads that wait to be printed.
 const READS_WAITING_MAX: usize = 4;
 
@@ -35,7 +33,7 @@ const READS_WAITING_MAX: usize = 4;
 type Answer = (u32, u64, Result<ReadOutcome, ClientError>);
 
 pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcome> {
-    let client = super::connect(&args.client).await?;
+    let client = super::connect(&args.client, &args.stream).await?;
     let read = super::partitions(&client, &args.client, &args.stream, args.partition).await?;
     let (answers, mut arriving) = channel(READS_WAITING_MAX);
     let scan = |partition, from| Scan {
@@ -49,6 +47,10 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     // Without voters only those are known that somebody serves now.
     let known = client.partitions(&args.stream).await.map_err(super::explained)?;
     let is_whole = args.partition.is_some() || known.is_some_and(|all| all as usize == read.len());
+    args.from.warn_if_ahead();
+    if let (Start::Offset(offset), false) = (args.from, args.follow) {
+        check_offset(&client, &args.stream, &read, offset, is_whole).await?;
+    }
     for partition in &read {
         tokio::spawn(scan(*partition, args.from).run(answers.clone()));
     }
@@ -75,6 +77,31 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
         output.flush().context("writing records")?;
     }
     Ok(if is_whole { Outcome::Done } else { Outcome::Unknown })
+}
+
+/// Refuses an offset that lies beyond the end of every partition: it is probably a mistyped time. One
+/// that only some partitions have not reached is named on standard error.
+async fn check_offset(
+    client: &DataClient,
+    stream: &str,
+    partitions: &[u32],
+    offset: u64,
+    is_whole: bool,
+) -> anyhow::Result<()> {
+    let asking = partitions.iter().map(|partition| client.watermarks(stream, *partition));
+    // A partition that does not answer is reported when it is read.
+    let ends = join_all(asking).await.into_iter().flatten().map(|marks| marks.log_end);
+    let short: Vec<u64> = ends.filter(|end| *end < offset).collect();
+    let Some(end) = short.iter().max() else { return Ok(()) };
+    if is_whole && short.len() == partitions.len() {
+        bail!(Refusal(format!(
+            "offset {offset} is beyond the end of {stream}, which is at {end}; for a time write \
+             @SECONDS or 2026-01-31T10:00:00Z, and to wait for the offset add --follow"
+        )));
+    }
+    let (short, all) = (short.len(), counted(partitions.len(), "partition"));
+    eprintln!("{stream}: offset {offset} is beyond the end in {short} of {all}");
+    Ok(())
 }
 
 /// Reads, like `later`, partitions that are not `read` yet when they become known. Once a voter has told how many there are, more
@@ -174,17 +201,5 @@ impl Scan {
             }
         }
         Ok(())
-    }
-}
-
-/// Whether a partition that answers this may be served again without anybody doing something about the request.
-fn may_pass(error: &ClientError) -> bool {
-    match error {
-        ClientError::NotServed { .. } | ClientError::Unreachable { .. } => true,
-        ClientError::Data(error) => matches!(
-            error,
-            DataError::LeaseExpired | DataError::Stopped { .. } | DataError::Unavailable { .. }
-        ),
-        _ => false,
     }
 }

@@ -2,8 +2,7 @@
 
 use std::io::{self, BufRead, Write};
 
-/// The longest framed record that is read; one over it can be no record of a log.
-const RECORD_BYTES_MAX: usize = 16 << 20;
+use crate::input::{RECORD_BYTES_MAX, read_line};
 
 /// How records are told apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,11 +22,7 @@ impl Framing {
     pub(super) fn read(self, input: &mut impl BufRead, record: &mut Vec<u8>) -> io::Result<bool> {
         record.clear();
         if self == Framing::Lines {
-            let read = input.read_until(b'\n', record)?;
-            if record.last() == Some(&b'\n') {
-                record.pop();
-            }
-            return Ok(read > 0);
+            return read_line(input, record);
         }
         if input.fill_buf()?.is_empty() {
             return Ok(false);

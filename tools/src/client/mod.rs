@@ -8,12 +8,12 @@ mod start;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use palisade_engine::io::SystemClock;
-use palisade_engine::io::clock::Clock;
-use palisade_sidecar::admin::AdminClient;
+use palisade_sidecar::admin::{AdminClient, AdminError};
 use palisade_sidecar::client::{
     ClientError, DataClient, DataClientConfig, DataError, partition_of,
 };
+use palisade_sidecar::wire::hello::HelloRefusal;
+use tokio::time::{Instant, sleep};
 
 pub(crate) use consume::run as consume;
 pub(crate) use produce::run as produce;
@@ -25,26 +25,59 @@ use crate::output::counted;
 
 /// How long to pause before nodes that could not be reached are tried again.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(100);
+/// How long one round over the admin addresses may take, so that a silent one does not use up the deadline.
+const LISTED_WITHIN: Duration = Duration::from_secs(5);
+/// How often a running command looks whether its stream has grown.
+const GROWTH_PAUSE: Duration = Duration::from_secs(2);
 
-/// Makes a client that knows at least one node.
-async fn connect(args: &ClientArgs) -> anyhow::Result<DataClient> {
-    let mut nodes = args.nodes.clone();
-    if nodes.is_empty() {
-        let admin = AdminClient::new(args.admin.clone());
-        let known = admin.nodes(args.deadline).await.context("asking for the nodes")?;
-        // If all are gone, any may be back before the deadline.
-        let are_all_gone = known.iter().all(|node| node.gone);
-        nodes = known
-            .into_iter()
-            .filter(|node| are_all_gone || !node.gone)
-            .map(|node| node.data_address)
-            .collect();
-    }
-    if nodes.is_empty() {
-        bail!(Refusal("the cluster has no node".to_owned()));
-    }
+/// Makes a client, and waits until a node has answered about `stream`.
+async fn connect(args: &ClientArgs, stream: &str) -> anyhow::Result<DataClient> {
+    let admin = AdminClient::new(args.admin.clone());
+    let nodes = match args.nodes.is_empty() {
+        true => listed_nodes(&admin, args.deadline).await?,
+        false => args.nodes.clone(),
+    };
+    let asked = format!("asking {} about {stream}", nodes.join(", "));
     let config = DataClientConfig { deadline: args.deadline, ..DataClientConfig::new(nodes) };
-    Ok(DataClient::new(config))
+    let client = DataClient::new(config);
+    if args.nodes.is_empty() {
+        client.find_nodes_through(admin.clone());
+    }
+    match count(&client, args, stream).await {
+        Ok(_count) => {}
+        Err(error @ ClientError::Unreachable { .. }) => return Err(explained(error).context(asked)),
+        Err(error) => return Err(explained(error)),
+    }
+    // Beside --nodes, PALISADE_ADMIN may name another cluster. From here on that is harmless: the
+    // client knows the stream by its uuid and uses no other one of that name.
+    if !args.admin.is_empty() {
+        client.find_nodes_through(admin);
+    }
+    Ok(client)
+}
+
+/// Asks the admin API for the data addresses of the nodes. Waits for voters and nodes that are starting.
+async fn listed_nodes(admin: &AdminClient, deadline: Duration) -> anyhow::Result<Vec<String>> {
+    let give_up_at = Instant::now() + deadline;
+    loop {
+        let listed = admin.nodes(deadline.min(LISTED_WITHIN)).await;
+        let may_wait = Instant::now() + UNREACHABLE_PAUSE < give_up_at;
+        match listed {
+            Ok(nodes) if !nodes.is_empty() => {
+                // If all are gone, any may be back before the deadline.
+                let are_all_gone = nodes.iter().all(|node| node.gone);
+                let wanted = nodes.into_iter().filter(|node| are_all_gone || !node.gone);
+                return Ok(wanted.map(|node| node.data_address).collect());
+            }
+            Ok(_) | Err(AdminError::Unreachable { .. } | AdminError::Refused { .. })
+                if may_wait =>
+            {
+                sleep(UNREACHABLE_PAUSE).await;
+            }
+            Ok(_) => bail!(Refusal("the cluster has no node".to_owned())),
+            Err(error) => return Err(error).context("asking for the nodes"),
+        }
+    }
 }
 
 /// The partitions of a stream that a command works on: the chosen one, or all.
@@ -54,7 +87,7 @@ async fn partitions(
     stream: &str,
     chosen: Option<u32>,
 ) -> anyhow::Result<Vec<u32>> {
-    match (count(client, args, stream).await?, chosen) {
+    match (count(client, args, stream).await.map_err(explained)?, chosen) {
         (Some(count), Some(chosen)) if chosen >= count => {
             let count = counted(count, "partition");
             let text = format!("stream {stream:?} has {count}; there is no {chosen}");
@@ -72,22 +105,33 @@ async fn partitions(
     }
 }
 
-/// The partition of a key, which depends on how many there are.
-async fn partition_of_key(
+/// The partitions that `produce` starts with.
+async fn partitions_to_produce_to(
     client: &DataClient,
     args: &ProduceArgs,
-    key: &str,
-) -> anyhow::Result<u32> {
-    match count(client, &args.client, &args.stream).await? {
-        Some(count) => Ok(partition_of(key.as_bytes(), count)),
-        None => {
-            let stream = &args.stream;
+) -> anyhow::Result<Vec<u32>> {
+    let stream = &args.stream;
+    if args.key.is_none() && args.partitions.is_none() {
+        return partitions(client, &args.client, stream, args.partition).await;
+    }
+    let all = count(client, &args.client, stream).await.map_err(explained)?;
+    let used = match (args.partitions, all) {
+        (Some(used), Some(all)) if used > all => {
             bail!(Refusal(format!(
-                "no voter answers how many partitions {stream:?} has, and the key's depends on that; \
-                 name one with --partition"
+                "stream {stream:?} has {}, not {used}",
+                counted(all, "partition")
             )))
         }
-    }
+        (Some(used), _) | (None, Some(used)) => used,
+        (None, None) => bail!(Refusal(format!(
+            "no voter answers how many partitions {stream:?} has, and the key's depends on that; \
+             name one with --partition, or their number with --partitions"
+        ))),
+    };
+    Ok(match &args.key {
+        Some(key) => vec![partition_of(key.as_bytes(), used)],
+        None => (0..used).collect(),
+    })
 }
 
 /// How many partitions a stream has; `None`: no voter can be asked. Waits for nodes that are just starting, or electing themselves.
@@ -95,18 +139,36 @@ async fn count(
     client: &DataClient,
     args: &ClientArgs,
     stream: &str,
-) -> anyhow::Result<Option<u32>> {
-    let started = SystemClock.now();
+) -> Result<Option<u32>, ClientError> {
+    let give_up_at = Instant::now() + args.deadline;
     loop {
         match client.partitions(stream).await {
-            Ok(count) => return Ok(count),
-            Err(
-                ClientError::Unreachable { .. } | ClientError::Data(DataError::Unavailable { .. }),
-            ) if SystemClock.now().elapsed_for_holder(started) < args.deadline => {
-                tokio::time::sleep(UNREACHABLE_PAUSE).await;
+            Err(error) if may_pass(&error) && Instant::now() < give_up_at => {
+                sleep(UNREACHABLE_PAUSE).await;
             }
-            Err(error) => return Err(explained(error)),
+            counted => return counted,
         }
+    }
+}
+
+/// Whether a question that was answered like this may be served later, without anybody changing it.
+fn may_pass(error: &ClientError) -> bool {
+    match error {
+        ClientError::NotServed { .. }
+        | ClientError::Unreachable { .. }
+        | ClientError::Unknown { .. } => true,
+        ClientError::Refused { refusal, .. } => {
+            matches!(refusal, HelloRefusal::TooMany { .. } | HelloRefusal::NotReady)
+        }
+        ClientError::Data(error) => matches!(
+            error,
+            DataError::LeaseExpired
+                | DataError::Stopped { .. }
+                | DataError::Unavailable { .. }
+                | DataError::Busy { .. }
+                | DataError::Stopping
+        ),
+        _ => false,
     }
 }
 

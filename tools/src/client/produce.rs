@@ -2,22 +2,24 @@
 //!
 //! Every partition has a lane of its own, which sends one batch at a time and repeats it safely by its number.
 
+use std::collections::BTreeSet;
 use std::io::{BufReader, Read};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use palisade_sidecar::client::{
     Appended, ClientError, DataClient, DataError, ProducerClient, RecordBatch, RecordBatchBuilder,
 };
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use super::GROWTH_PAUSE;
 use super::framing::Framing;
 use crate::cli::{ProduceArgs, ProducerName};
-use crate::outcome::Outcome;
+use crate::outcome::{Outcome, Refusal};
 use crate::output::counted;
 use crate::signals::StopSignals;
 
@@ -27,6 +29,9 @@ const BATCHES_WAITING_MAX: usize = 4;
 /// A batch is sent when it holds this many bytes, even if it has room for more records.
 const BATCH_BYTES_TARGET: usize = 256 << 10;
 
+/// How long an owner may take to show that it is up, after a batch got no answer.
+const OWNER_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
+
 /// What one partition got.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sent {
@@ -35,36 +40,38 @@ struct Sent {
     /// Records that had been appended before, by an earlier attempt of the same producer.
     repeated: u64,
     next_offset: Option<u64>,
+    /// The last batch got no answer.
+    is_unanswered: bool,
 }
 
 /// The counts of one lane. They stand whatever becomes of the lane.
 type Counts = Arc<Mutex<Sent>>;
 
 pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcome> {
-    let client = super::connect(&args.client).await?;
-    let used = match &args.key {
-        Some(key) => vec![super::partition_of_key(&client, args, key).await?],
-        None => super::partitions(&client, &args.client, &args.stream, args.partition).await?,
-    };
+    let client = super::connect(&args.client, &args.stream).await?;
+    let used = super::partitions_to_produce_to(&client, args).await?;
+    if used.is_empty() {
+        bail!(Refusal(format!("no partition of {} is served now", args.stream)));
+    }
     let interrupted = StopSignals::listen()?.first();
-    let (stop, is_stopped) = watch::channel(false);
-    let mut lanes = JoinSet::new();
-    let (mut entrances, mut counts) = (Vec::new(), Vec::new());
-    for partition in used {
-        let (entrance, batches) = channel(BATCHES_WAITING_MAX);
-        let producer = producer_for(&client, args, partition);
+    let (mut lanes, entrances) = Lanes::new(&client, args);
+    for partition in &used {
         // What lies below was there before this run.
         let begins_at = match args.producer {
             Some(ProducerName { run, .. }) => {
-                let watermarks = client.watermarks(&args.stream, partition).await;
+                let watermarks = client.watermarks(&args.stream, *partition).await;
                 (run, watermarks.map_err(super::explained)?.log_end)
             }
             None => (0, 0),
         };
-        let sent: Counts = Arc::new(Mutex::new(Sent { partition, ..Sent::default() }));
-        lanes.spawn(send_all(producer, begins_at, sent.clone(), batches, is_stopped.clone()));
-        entrances.push(entrance);
-        counts.push(sent);
+        lanes.open(*partition, begins_at);
+    }
+    let (found, grown) = channel(1);
+    // A key stays in order only on one partition, and a named producer can repeat its input only if
+    // each batch goes where it went before.
+    let is_bound = args.key.is_some() || args.producer.is_some();
+    if !is_bound && args.partition.is_none() && args.partitions.is_none() {
+        tokio::spawn(follow_growth(client.clone(), args.stream.clone(), used, found));
     }
     let cutting = Cutting {
         framing: Framing::of(args.framed),
@@ -73,8 +80,8 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     };
     let reading =
         tokio::task::spawn_blocking(move || cutting.read_batches(std::io::stdin(), &entrances));
-    let failure = finish(lanes, &stop, interrupted, args.client.deadline).await?;
-    let sent: Vec<Sent> = counts.iter().map(|sent| *lock(sent)).collect();
+    let failure = lanes.finish(interrupted, grown).await?;
+    let sent: Vec<Sent> = lanes.counts.iter().map(|sent| *lock(sent)).collect();
     let Some(failure) = failure else {
         if let Err(error) = reading.await.context("reading standard input was cut short")? {
             report(args, &sent, json, "failed", Some(&format!("{error:#}")));
@@ -88,7 +95,10 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     let Failure { error, is_in_doubt } = failure;
     let why = match &error {
         None => "interrupted".to_owned(),
-        Some(error) => super::explained(error.clone()).to_string(),
+        Some(error) => match waiting_owner(&client, &args.stream, &sent).await {
+            Some(waiting) => waiting,
+            None => super::explained(error.clone()).to_string(),
+        },
     };
     let (outcome, word) = match (is_in_doubt, error) {
         (true, _) => (Outcome::Unknown, "unknown"),
@@ -107,44 +117,123 @@ struct Failure {
     is_in_doubt: bool,
 }
 
-/// Waits for all lanes. After the first error or a signal each finishes the batch it is at, within `patience`.
-async fn finish(
-    mut lanes: JoinSet<Result<(), ClientError>>,
-    stop: &watch::Sender<bool>,
-    mut interrupted: oneshot::Receiver<()>,
-    patience: Duration,
-) -> anyhow::Result<Option<Failure>> {
-    let mut failure: Option<Failure> = None;
-    let mut until = None;
+/// Sends the number of each partition that gets an owner and is not among the `used` ones yet.
+async fn follow_growth(client: DataClient, stream: String, used: Vec<u32>, found: Sender<u32>) {
+    let mut used: BTreeSet<u32> = used.into_iter().collect();
     loop {
-        let next = match until {
-            None => tokio::select! {
-                next = lanes.join_next() => next,
-                _ = &mut interrupted => {
-                    stop.send_replace(true);
-                    until = Some(Instant::now() + patience);
-                    failure = Some(Failure { error: None, is_in_doubt: false });
-                    continue;
-                }
-            },
-            Some(until) => match timeout_at(until, lanes.join_next()).await {
-                Ok(next) => next,
-                Err(_elapsed) => {
-                    // What is still under way is left alone.
-                    return Ok(failure.map(|failure| Failure { is_in_doubt: true, ..failure }));
-                }
-            },
-        };
-        let Some(lane) = next else { return Ok(failure) };
-        let Err(error) = lane.context("a lane was cut short")? else { continue };
-        let is_unknown =
-            matches!(error, ClientError::Unknown { .. } | ClientError::Data(DataError::Unknown));
-        stop.send_replace(true);
-        until.get_or_insert(Instant::now() + patience);
-        let failure = failure.get_or_insert(Failure { error: None, is_in_doubt: false });
-        failure.error.get_or_insert(error);
-        failure.is_in_doubt |= is_unknown;
+        sleep(GROWTH_PAUSE).await;
+        // The lanes report a cluster that stays out of reach.
+        let Ok(known) = client.owners(&stream).await else { continue };
+        for owner in known.owners.iter().filter(|owner| used.insert(owner.index)) {
+            if found.send(owner.index).await.is_err() {
+                return;
+            }
+        }
     }
+}
+
+/// Where the batches of one lane are put.
+type Entrance = Sender<RecordBatch>;
+
+/// The lanes of all partitions in use.
+struct Lanes<'a> {
+    client: &'a DataClient,
+    args: &'a ProduceArgs,
+    tasks: JoinSet<Result<(), ClientError>>,
+    counts: Vec<Counts>,
+    /// Tells the thread that reads the input of each new lane. There is one for each partition at most.
+    opened: std::sync::mpsc::Sender<Entrance>,
+    stop: watch::Sender<bool>,
+}
+
+impl<'a> Lanes<'a> {
+    fn new(
+        client: &'a DataClient,
+        args: &'a ProduceArgs,
+    ) -> (Lanes<'a>, std::sync::mpsc::Receiver<Entrance>) {
+        let (opened, entrances) = std::sync::mpsc::channel();
+        let (tasks, counts, stop) = (JoinSet::new(), Vec::new(), watch::channel(false).0);
+        (Lanes { client, args, tasks, counts, opened, stop }, entrances)
+    }
+
+    /// Starts the lane of a partition, unless the input has ended.
+    fn open(&mut self, partition: u32, begins_at: (u32, u64)) {
+        let (entrance, batches) = channel(BATCHES_WAITING_MAX);
+        if self.opened.send(entrance).is_err() {
+            return;
+        }
+        let producer = producer_for(self.client, self.args, partition);
+        let sent: Counts = Arc::new(Mutex::new(Sent { partition, ..Sent::default() }));
+        self.tasks.spawn(send_all(
+            producer,
+            begins_at,
+            sent.clone(),
+            batches,
+            self.stop.subscribe(),
+        ));
+        self.counts.push(sent);
+    }
+
+    /// Waits for all lanes, and opens one for each partition that is `grown` meanwhile. After the first
+    /// error or a signal each lane finishes the batch it is at, within the deadline.
+    async fn finish(
+        &mut self,
+        mut interrupted: oneshot::Receiver<()>,
+        mut grown: Receiver<u32>,
+    ) -> anyhow::Result<Option<Failure>> {
+        let patience = self.args.client.deadline;
+        let mut failure: Option<Failure> = None;
+        let mut until = None;
+        loop {
+            let next = match until {
+                None => tokio::select! {
+                    next = self.tasks.join_next() => next,
+                    Some(partition) = grown.recv() => {
+                        self.open(partition, (0, 0));
+                        continue;
+                    }
+                    _ = &mut interrupted => {
+                        self.stop.send_replace(true);
+                        until = Some(Instant::now() + patience);
+                        failure = Some(Failure { error: None, is_in_doubt: false });
+                        continue;
+                    }
+                },
+                Some(until) => match timeout_at(until, self.tasks.join_next()).await {
+                    Ok(next) => next,
+                    Err(_elapsed) => {
+                        // What is still under way is left alone.
+                        self.tasks.abort_all();
+                        return Ok(failure.map(|failure| Failure { is_in_doubt: true, ..failure }));
+                    }
+                },
+            };
+            let Some(lane) = next else { return Ok(failure) };
+            let Err(error) = lane.context("a lane was cut short")? else { continue };
+            let is_unknown = matches!(
+                error,
+                ClientError::Unknown { .. } | ClientError::Data(DataError::Unknown)
+            );
+            self.stop.send_replace(true);
+            until.get_or_insert(Instant::now() + patience);
+            let failure = failure.get_or_insert(Failure { error: None, is_in_doubt: false });
+            failure.error.get_or_insert(error);
+            failure.is_in_doubt |= is_unknown;
+        }
+    }
+}
+
+/// Says so if the owner that gave no answer is up and holds records that its replicas have not confirmed.
+async fn waiting_owner(client: &DataClient, stream: &str, sent: &[Sent]) -> Option<String> {
+    let partition = sent.iter().find(|sent| sent.is_unanswered)?.partition;
+    let marks =
+        timeout(OWNER_ANSWERS_WITHIN, client.watermarks(stream, partition)).await.ok()?.ok()?;
+    (marks.log_end > marks.committed).then(|| {
+        format!(
+            "unknown outcome: the owner of {stream}/{partition} is up, but too few of its replicas have \
+             confirmed the batch; see `palisade partition show {stream}/{partition}`"
+        )
+    })
 }
 
 fn lock(sent: &Counts) -> MutexGuard<'_, Sent> {
@@ -173,15 +262,21 @@ struct Cutting {
 impl Cutting {
     /// Cuts the input into batches and hands them to the partitions in turn. Unless it has to be repeatable, a batch
     /// does not wait for input that is not there yet.
-    fn read_batches(&self, input: impl Read, lanes: &[Sender<RecordBatch>]) -> anyhow::Result<()> {
+    fn read_batches(
+        &self,
+        input: impl Read,
+        opened: &std::sync::mpsc::Receiver<Entrance>,
+    ) -> anyhow::Result<()> {
         let mut input = BufReader::new(input);
+        let mut lanes: Vec<Entrance> = opened.try_iter().collect();
         // Many short runs must not all go to the first partition.
-        let first = if self.is_repeatable { 0 } else { fastrand::usize(..lanes.len().max(1)) };
-        let mut turns = lanes.iter().cycle().skip(first);
+        let mut turn = if self.is_repeatable { 0 } else { fastrand::usize(..lanes.len()) };
         // `false`: the lane has failed, and says why itself.
         let mut send = |batch: &mut RecordBatchBuilder| {
             let full = std::mem::replace(batch, new_batch());
-            let lane = turns.next().expect("a stream has a partition");
+            lanes.extend(opened.try_iter());
+            let lane = &lanes[turn];
+            turn = (turn + 1) % lanes.len();
             lane.blocking_send(full.finish()).is_ok()
         };
         let mut batch = new_batch();
@@ -255,7 +350,10 @@ async fn send_all(
             Err(ClientError::Data(DataError::AlreadyAppended { .. })) => {
                 lock(&sent).repeated += records;
             }
-            Err(error) => return Err(error),
+            Err(error) => {
+                lock(&sent).is_unanswered = matches!(error, ClientError::Unknown { .. });
+                return Err(error);
+            }
         }
     }
 }
@@ -288,8 +386,12 @@ fn report(args: &ProduceArgs, sent: &[Sent], json: bool, outcome: &str, error: O
         eprintln!("palisade: {error}");
     }
     if outcome == "unknown" {
-        eprintln!(
-            "a further batch may be in the log or not; sent again by the same --producer it is not there twice"
-        );
+        let advice = match args.producer {
+            Some(_) => {
+                "send the same input again with the same --producer: nothing is appended twice"
+            }
+            None => "read the end of the stream to find out before you send it again",
+        };
+        eprintln!("a further batch may be in the log or not; {advice}");
     }
 }

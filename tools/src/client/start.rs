@@ -7,7 +7,7 @@ use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar::client::{ClientError, DataClient};
 
-use crate::cli::parse_duration;
+use crate::input::{parse_duration, parse_time_us};
 
 /// Where reading begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,20 +33,42 @@ impl FromStr for Start {
             "end" => return Ok(Start::End),
             _ => {}
         }
-        if let Some(seconds) = text.strip_prefix('@') {
-            let seconds: u64 = seconds.parse().map_err(|error| format!("{text:?}: {error}"))?;
-            return Ok(Start::Time(seconds.saturating_mul(1_000_000)));
+        if let Some(time_us) = parse_time_us(text) {
+            return time_us.map(Start::Time);
         }
         if let Ok(offset) = text.parse() {
             return Ok(Start::Offset(offset));
         }
         parse_duration(text).map(Start::Ago).map_err(|error| {
-            format!("{error}; or an offset, `start`, `end`, or `@` and seconds since 1970")
+            format!("{error}; or an offset, `start`, `end`, a time such as 2026-01-31T10:00:00Z, or `@` and seconds since 1970")
         })
     }
 }
 
 impl Start {
+    /// The time to begin at, in microseconds since 1970; `None` if the start is not a time.
+    pub(crate) fn time_us(self) -> Option<u64> {
+        match self {
+            Start::Time(time_us) => Some(time_us),
+            Start::Ago(ago) => {
+                let ago_us = u64::try_from(ago.as_micros()).unwrap_or(u64::MAX);
+                Some(SystemClock.wall().0.saturating_sub(ago_us))
+            }
+            Start::Oldest | Start::End | Start::Offset(_) => None,
+        }
+    }
+
+    /// Says on standard error if the start is a time that has not come yet.
+    pub(crate) fn warn_if_ahead(self) {
+        let ahead_us = self.time_us().unwrap_or(0).saturating_sub(SystemClock.wall().0);
+        if ahead_us >= 1_000_000 {
+            let ahead = humantime::format_duration(Duration::from_secs(ahead_us / 1_000_000));
+            eprintln!(
+                "--from is {ahead} ahead of this machine's clock; no record is likely to be that new"
+            );
+        }
+    }
+
     /// The offset in one partition.
     pub(super) async fn offset_in(
         self,
@@ -54,17 +76,12 @@ impl Start {
         stream: &str,
         partition: u32,
     ) -> Result<u64, ClientError> {
-        let time_us = match self {
-            Start::Offset(offset) => return Ok(offset),
-            Start::Oldest => return Ok(client.watermarks(stream, partition).await?.log_start),
-            Start::End => return Ok(client.watermarks(stream, partition).await?.committed),
-            Start::Time(time_us) => time_us,
-            Start::Ago(ago) => {
-                let ago_us = u64::try_from(ago.as_micros()).unwrap_or(u64::MAX);
-                SystemClock.wall().0.saturating_sub(ago_us)
-            }
-        };
-        client.offset_at(stream, partition, time_us).await
+        match (self, self.time_us()) {
+            (_, Some(time_us)) => client.offset_at(stream, partition, time_us).await,
+            (Start::Offset(offset), None) => Ok(offset),
+            (Start::End, None) => Ok(client.watermarks(stream, partition).await?.committed),
+            (_, None) => Ok(client.watermarks(stream, partition).await?.log_start),
+        }
     }
 }
 
@@ -79,6 +96,8 @@ mod tests {
         assert_eq!("17".parse(), Ok(Start::Offset(17)));
         assert_eq!("@17".parse(), Ok(Start::Time(17_000_000)));
         assert_eq!("10m".parse(), Ok(Start::Ago(Duration::from_secs(600))));
+        assert_eq!("1h30m".parse(), Ok(Start::Ago(Duration::from_secs(5400))));
+        assert_eq!("1970-01-01T01:00:17+01:00".parse(), Ok(Start::Time(17_000_000)));
         assert!("yesterday".parse::<Start>().is_err());
     }
 }

@@ -8,16 +8,29 @@ use palisade_engine::id::Offset;
 use palisade_engine::offline;
 
 use crate::cli::LogReadArgs;
-use crate::outcome::Outcome;
+use crate::client::Start;
+use crate::outcome::{Outcome, UsageError};
 use crate::output::record_to_json;
 
 pub(crate) fn run(args: &LogReadArgs, json: bool) -> anyhow::Result<Outcome> {
     let name = super::parse_name(&args.partition)?;
+    let from = match args.from {
+        Start::Offset(offset) => Some(Offset(offset)),
+        Start::End => {
+            return Err(UsageError(
+                "--from end: a stopped log has nothing after its end".to_owned(),
+            )
+            .into());
+        }
+        Start::Oldest | Start::Time(_) | Start::Ago(_) => None,
+    };
+    args.from.warn_if_ahead();
     let (failed, failure) = mpsc::channel();
     let mut printer = Printer {
         out: BufWriter::with_capacity(1 << 20, std::io::stdout()),
         partition: name.index.0,
-        from: Offset(args.from.unwrap_or(0)),
+        from: from.unwrap_or(Offset(0)),
+        from_time_us: args.from.time_us().unwrap_or(0),
         left: args.limit.unwrap_or(u64::MAX),
         json,
         failed,
@@ -30,7 +43,7 @@ pub(crate) fn run(args: &LogReadArgs, json: bool) -> anyhow::Result<Outcome> {
         }
     };
     // The printer is gone when this returns, and has said how its last write went.
-    let outcome = offline::read(&args.directory, &name, args.from.map(Offset), visit);
+    let outcome = offline::read(&args.directory, &name, from, visit);
     if let Ok(error) = failure.try_recv() {
         return Err(error.into());
     }
@@ -42,6 +55,7 @@ struct Printer<W: Write> {
     out: W,
     partition: u32,
     from: Offset,
+    from_time_us: u64,
     left: u64,
     json: bool,
     failed: mpsc::Sender<std::io::Error>,
@@ -49,6 +63,9 @@ struct Printer<W: Write> {
 
 impl<W: Write> Printer<W> {
     fn print(&mut self, batch: &palisade_engine::StoredBatch) -> std::io::Result<ControlFlow<()>> {
+        if batch.append_time().0 < self.from_time_us {
+            return Ok(ControlFlow::Continue(()));
+        }
         for (offset, record) in batch.iter().filter(|(offset, _)| *offset >= self.from) {
             if self.left == 0 {
                 break;

@@ -7,7 +7,8 @@ use std::time::Duration;
 use palisade_sidecar::role::Timings;
 use serde::Deserialize;
 
-use crate::cli::{Profile, parse_duration};
+use crate::cli::Profile;
+use crate::input::parse_duration;
 
 /// Finds one value among the timings.
 type Place = fn(&mut Timings) -> &mut Duration;

@@ -1,11 +1,13 @@
 //! The records that quickstart appends: lines of a file, of standard input, or of the text files here.
 
 use std::fs;
-use std::io::Read;
+use std::io::{self, BufRead, BufReader};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+
+use crate::input::read_line;
 
 /// How many records the default input is repeated to.
 pub(crate) const RECORDS_DEFAULT: usize = 1_000_000;
@@ -30,12 +32,14 @@ impl Input {
     /// Reads a file, or standard input for `-`; each line is one record, once.
     pub(crate) fn from_path(path: &Path) -> anyhow::Result<Input> {
         let (text, source) = if path == Path::new("-") {
-            let mut text = Vec::new();
-            std::io::stdin().lock().read_to_end(&mut text).context("reading standard input")?;
+            let text = read_lines(std::io::stdin().lock()).context("reading standard input")?;
             (text, "standard input".to_owned())
         } else {
-            let text = fs::read(path).with_context(|| format!("reading {}", path.display()))?;
-            (text, path.display().to_string())
+            let text = fs::File::open(path).and_then(|file| read_lines(BufReader::new(file)));
+            (
+                text.with_context(|| format!("reading {}", path.display()))?,
+                path.display().to_string(),
+            )
         };
         let lines = lines_of(&text);
         if lines.is_empty() {
@@ -69,6 +73,16 @@ impl Input {
     pub(crate) fn record(&self, number: usize) -> &[u8] {
         &self.text[self.lines[number % self.lines.len()].clone()]
     }
+}
+
+/// Reads all lines, each with a line end, and stops at the first one that is too long for a record.
+fn read_lines(mut input: impl BufRead) -> io::Result<Vec<u8>> {
+    let (mut text, mut line) = (Vec::new(), Vec::new());
+    while read_line(&mut input, &mut line)? {
+        text.extend_from_slice(&line);
+        text.push(b'\n');
+    }
+    Ok(text)
 }
 
 /// Splits at line ends; a last line needs none, and a file's closing line end makes no empty line.

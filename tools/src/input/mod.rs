@@ -1,0 +1,12 @@
+//! Input as people write it: sizes, durations, times, paths and lines. Every flag, variable and key of a
+//! configuration file is read through this module, so that a spelling means the same everywhere.
+
+mod lines;
+mod paths;
+mod quantities;
+
+pub(crate) use lines::{RECORD_BYTES_MAX, read_line};
+pub(crate) use paths::expand_path_arguments;
+pub(crate) use quantities::{
+    parse_bytes, parse_count, parse_duration, parse_millis, parse_seconds, parse_time_us,
+};

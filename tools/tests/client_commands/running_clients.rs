@@ -1,0 +1,150 @@
+//! `produce` and `consume` while the cluster changes under them: nodes move, streams grow, the majority
+//! or the replicas go away.
+
+use std::io::Write;
+use std::process::{Child, Output};
+
+use serde_json::Value;
+
+use crate::harness::Cluster;
+use crate::launch::{
+    Launched, admin_address, command, done, listen_flags, output_of, until_ready, voter_with_places,
+};
+
+/// A `produce` whose input the test writes. Dropping it kills it.
+struct Producer(Option<Child>);
+
+impl Producer {
+    fn start(cluster: &Cluster, flags: &str) -> Producer {
+        let arguments = format!("produce s --json --deadline 60s{flags}");
+        Producer(Some(command(cluster, &arguments).spawn().unwrap()))
+    }
+
+    fn send(&self, line: &str) {
+        let mut input = self.0.as_ref().unwrap().stdin.as_ref().unwrap();
+        input.write_all(format!("{line}\n").as_bytes()).unwrap();
+    }
+
+    /// Ends the input, and checks that all of it was acknowledged.
+    fn finish(mut self) {
+        let output = self.0.take().unwrap().wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(0), "{output:?}");
+    }
+}
+
+impl Drop for Producer {
+    fn drop(&mut self) {
+        if let Some(child) = &mut self.0 {
+            // It may have ended by itself.
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+    }
+}
+
+fn consumed(cluster: &Cluster, flags: &str) -> String {
+    done(cluster, &format!("consume s --deadline 60s{flags}"), "")
+}
+
+fn stderr_of(output: &Output) -> String {
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+#[test]
+fn producers_find_the_cluster_again_after_every_node_has_moved() {
+    let cluster = voter_with_places(2);
+    let node = Launched::node(&cluster, "n1", &listen_flags(&cluster, "n1"), 1_024);
+    until_ready(&cluster, "n1");
+    done(&cluster, "stream create s --deadline 20s", "");
+    let by_nodes = format!(" --nodes {}", cluster.address("n1"));
+    let producers = ["", &by_nodes].map(|flags| Producer::start(&cluster, flags));
+    producers.iter().for_each(|producer| producer.send("before"));
+    cluster.until("both have produced", || consumed(&cluster, "") == "before\nbefore\n");
+
+    drop(node);
+    // The same host with the port of the unused place, which is free on a shared network too.
+    let (old, spare) = (cluster.address("n1"), cluster.address("n2"));
+    let host = old.rsplit_once(':').unwrap().0;
+    let port = if spare.starts_with(host) { spare.rsplit_once(':').unwrap().1 } else { "7100" };
+    let flags = format!("--listen {host}:{port} --admin-listen {}", admin_address(&cluster, "n1"));
+    let _moved = Launched::node(&cluster, "n1", &flags, 1_024);
+    producers.iter().for_each(|producer| producer.send("after"));
+
+    producers.into_iter().for_each(Producer::finish);
+    assert_eq!(consumed(&cluster, ""), "before\nbefore\nafter\nafter\n");
+}
+
+#[test]
+fn producers_of_a_fail_closed_stream_wait_for_the_majority() {
+    let mut cluster = Cluster::formed(1, 1);
+    done(&cluster, "stream create s --policy fail-closed --deadline 20s", "");
+    let running = Producer::start(&cluster, "");
+    running.send("line");
+    cluster.until("it has produced", || consumed(&cluster, "") == "line\n");
+    cluster.kill("v1");
+    cluster.until("the lease has run out", || cluster.metric("n1", "lease_usable") == Some(0));
+
+    let started_without_a_voter = Producer::start(&cluster, "");
+    started_without_a_voter.send("line");
+    running.send("line");
+    cluster.until("an append was refused several times", || {
+        cluster.metric("n1", "appends_refused_total").is_some_and(|refused| refused >= 5)
+    });
+    cluster.start("v1");
+
+    running.finish();
+    started_without_a_voter.finish();
+    assert_eq!(consumed(&cluster, ""), "line\nline\nline\n");
+}
+
+#[test]
+fn growing_warns_about_keys_and_a_running_producer_uses_the_new_partitions() {
+    let cluster = Cluster::formed(1, 1);
+    done(&cluster, "stream create s --partitions 2 --deadline 20s", "");
+    let keyed = "produce s --key a --producer 7 --json --deadline 60s";
+    done(&cluster, keyed, "keyed\n");
+    let running = Producer::start(&cluster, " --batch 1");
+    running.send("first");
+    cluster.until("it has produced", || consumed(&cluster, "").contains("first"));
+
+    let grown = output_of(command(&cluster, "stream grow s --partitions 5 --deadline 20s"), "");
+
+    assert!(stderr_of(&grown).contains("keys go to another"), "{grown:?}");
+    assert!(stderr_of(&grown).contains("--partitions 2"), "{grown:?}");
+    for partition in 2..5 {
+        cluster.until("a new partition has a record", || {
+            running.send("later");
+            !consumed(&cluster, &format!(" --partition {partition}")).is_empty()
+        });
+    }
+    running.finish();
+    let again = done(&cluster, &format!("{keyed} --partitions 2"), "keyed\n");
+    assert_eq!(serde_json::from_str::<Value>(&again).unwrap()["repeated"], 1);
+    assert_eq!(consumed(&cluster, "").matches("keyed").count(), 1);
+}
+
+#[test]
+fn owner_that_waits_for_its_replicas_is_not_called_silent() {
+    let mut cluster = Cluster::formed(1, 2);
+    done(&cluster, "stream create s --replicas 2 --deadline 20s", "");
+    done(&cluster, "produce s --deadline 60s", "replicated\n");
+    let owner = cluster.palisade(&["v1"], &["partition", "show", "s/0"]).json["owner"].clone();
+    cluster.kill(if owner == "n1" { "n2" } else { "n1" });
+
+    let unknown = output_of(command(&cluster, "produce s --deadline 2s"), "alone\n");
+
+    let said = stderr_of(&unknown);
+    assert_eq!(unknown.status.code(), Some(4), "{said}");
+    assert!(said.contains("its replicas") && !said.contains("--producer"), "{said}");
+}
+
+#[test]
+fn nodes_that_cannot_be_reached_at_the_start_are_named() {
+    let cluster = Cluster::new(1, 1);
+    let arguments = format!("produce s --deadline 200ms --nodes {}", cluster.address("n1"));
+
+    let refused = output_of(command(&cluster, &arguments), "line\n");
+
+    assert_eq!(refused.status.code(), Some(3), "{refused:?}");
+    assert!(stderr_of(&refused).contains(&cluster.address("n1")), "{refused:?}");
+}

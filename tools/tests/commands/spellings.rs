@@ -1,0 +1,69 @@
+//! Sizes, times, paths and lines as people write them, through the commands that take them.
+
+use std::io::Write;
+use std::process::{Command, Stdio};
+
+use crate::harness::Cluster;
+use crate::launch::{command, done, output_of};
+
+const BINARY: &str = env!("CARGO_BIN_EXE_palisade");
+
+/// Feeds a command one line of 64 MiB. Returns whether it stopped reading early, and what it said.
+fn is_refused_early(mut command: Command) -> (bool, String) {
+    let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let written = child.stdin.take().unwrap().write_all(&vec![b'x'; 64 << 20]);
+    let output = child.wait_with_output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    (written.is_err() && !output.status.success(), said)
+}
+
+#[test]
+fn cluster_commands_take_sizes_and_times_with_units() {
+    let cluster = Cluster::formed(1, 1);
+    let sizes = "--retention-bytes 1GiB --segment-bytes 64m --retention-ms 7d";
+    done(&cluster, &format!("stream create s {sizes} --deadline 1m30s"), "");
+    done(&cluster, "config set owners.return 1h30m --deadline 20s", "");
+    done(&cluster, "produce s --deadline 1min", "line\n");
+
+    let stream = cluster.palisade(&["v1"], &["stream", "show", "s"]).json;
+    assert_eq!(stream["retention_bytes"], 1 << 30);
+    assert_eq!(stream["segment_bytes"], 64 << 20);
+    assert_eq!(stream["retention_ms"], 604_800_000);
+    assert_eq!(done(&cluster, "config get owners.return", ""), "5400s\n");
+    for from in ["1h30m", "2020-01-01T10:00:00+01:00", "0"] {
+        assert_eq!(done(&cluster, &format!("consume s --from {from}"), ""), "line\n");
+    }
+    assert_eq!(done(&cluster, "consume s --from 1", ""), "", "the end itself is no mistake");
+    for (from, code, cause) in [
+        ("1798224153", 3, "beyond the end"),
+        ("@1798224153000", 2, "milliseconds"),
+        ("2999-01-01T00:00:00Z", 0, "ahead"),
+    ] {
+        let output = output_of(command(&cluster, &format!("consume s --from {from}")), "");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(cause), "{output:?}");
+    }
+    let (is_early, said) = is_refused_early(command(&cluster, "produce s"));
+    assert!(is_early && said.contains("line ends"), "{said}");
+}
+
+#[test]
+fn log_commands_expand_the_home_directory_and_read_from_a_time() {
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let run = |arguments: &str, input| {
+        let mut command = Command::new(BINARY);
+        command.args(arguments.split(' ')).current_dir(scratch.path());
+        command.env("HOME", scratch.path().join("home"));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let output = output_of(command, input);
+        assert!(output.status.success(), "{output:?}");
+        output.stdout
+    };
+
+    run("log append ~/data s/0", "line\n");
+
+    assert_eq!(run("log read home/data s/0 --from 1h", ""), b"line\n");
+    assert_eq!(run("log read ~/data s/0 --from 2999-01-01T00:00:00Z", ""), b"");
+    run("log append ./~/data s/0", "literal\n");
+    assert_eq!(run("log read ~/data s/0", ""), b"literal\n", "existing data is not left behind");
+}
