@@ -50,6 +50,7 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
             on_this_thread()?.block_on(admin::node(&question, json))
         }
         Command::Partition(command) => on_this_thread()?.block_on(admin::partition(&command, json)),
+        Command::Rebalance(args) => on_this_thread()?.block_on(admin::rebalance(&args, json)),
         Command::Stream(command) => on_this_thread()?.block_on(admin::stream(&command, json)),
         Command::Config(command) => on_this_thread()?.block_on(admin::config(&command, json)),
         Command::Voter(command) => on_this_thread()?.block_on(admin::voter(&command, json)),

@@ -1,6 +1,7 @@
 //! The command line as scripts use it: exit codes, deadlines, operation ids, configuration, signals, and the names of
 //! every figure that the files in `docs/` use.
 
+mod rebalance;
 mod spellings;
 
 use std::collections::BTreeSet;

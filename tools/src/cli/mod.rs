@@ -7,6 +7,7 @@ mod node;
 mod op;
 mod partition;
 mod processes;
+mod rebalance;
 mod recover;
 mod status;
 mod stream;
@@ -26,6 +27,7 @@ pub(crate) use node::{NodeCommand, NodeDutyArgs, NodeQuestion, NodeShowArgs};
 pub(crate) use op::{OpCommand, OpShowArgs};
 pub(crate) use partition::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
 pub(crate) use processes::{NodeRunArgs, Profile, SidecarCommand, SidecarRunArgs};
+pub(crate) use rebalance::RebalanceArgs;
 pub(crate) use recover::{RecoverCommand, SnapshotCommand, SnapshotRestoreArgs};
 pub(crate) use status::StatusArgs;
 pub(crate) use stream::{
@@ -82,6 +84,8 @@ pub(crate) enum Command {
     /// Show partitions and their elections; change owners and replicas.
     #[command(subcommand)]
     Partition(PartitionCommand),
+    /// Spread replicas and owners evenly over the nodes, a few partitions at a time.
+    Rebalance(RebalanceArgs),
     /// Show and change the configuration of the cluster.
     #[command(subcommand)]
     Config(ConfigCommand),

@@ -1,0 +1,201 @@
+//! Carries out one move of a plan with the ordinary admin changes, and waits until it has taken effect.
+//!
+//! It keeps no state in the cluster: an admitted change goes on by itself if the command ends.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use palisade_sidecar::admin::{
+    AdminAnswer, AdminChange, AdminClient, AdminError, ChangeRequest, PartitionEntry,
+};
+use palisade_sidecar::state::{OperationId, Stage};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::plan::Move;
+
+/// How often the metadata is read while a move is under way.
+const POLL_EVERY: Duration = Duration::from_millis(200);
+/// How long a fault that may pass is waited out: an election, a voter that restarts.
+const FAULT_WAIT: Duration = Duration::from_secs(15);
+/// How long the new owner has to win its election before it is asked for again; doubled each time,
+/// because each attempt stops the partition for a moment.
+const HAND_OVER_WAIT: Duration = Duration::from_secs(2);
+
+/// Why a move was not completed.
+#[derive(Debug)]
+pub(super) enum MoveError {
+    /// This partition cannot be moved as planned. Others may be.
+    Refused(String),
+    /// The cluster is in trouble, or the move is still under way. No further move should start.
+    Stuck(String),
+}
+
+/// Moves partitions.
+#[derive(Debug)]
+pub(super) struct Mover {
+    admin: AdminClient,
+    /// How long one request may take.
+    deadline: Duration,
+    /// How long one move may take.
+    move_within: Duration,
+    has_changed: Cell<bool>,
+}
+
+impl Mover {
+    pub(super) fn new(admin: AdminClient, deadline: Duration, move_within: Duration) -> Mover {
+        Mover { admin, deadline, move_within, has_changed: Cell::new(false) }
+    }
+
+    /// Whether any change was admitted, or may have been.
+    pub(super) fn has_changed(&self) -> bool {
+        self.has_changed.get()
+    }
+
+    pub(super) async fn carry_out(&self, change: &Move) -> Result<(), MoveError> {
+        let moving = async {
+            if change.replicas != change.replicas_before {
+                let operation = self.change_replicas(change).await?;
+                self.until_copied(change, operation).await?;
+            }
+            self.hand_over(change).await
+        };
+        timeout(self.move_within, moving).await.unwrap_or_else(|_elapsed| {
+            Err(MoveError::Stuck(format!(
+                "not done within {:?}; an admitted change goes on, see `palisade partition show {}`",
+                self.move_within, change.partition
+            )))
+        })
+    }
+
+    async fn change_replicas(&self, change: &Move) -> Result<OperationId, MoveError> {
+        self.propose(change, |now| {
+            if now.replicas != change.replicas_before || !now.joining.is_empty() {
+                return Err(changed_meanwhile());
+            }
+            Ok(AdminChange::ChangeReplicas {
+                partition: change.partition.clone(),
+                replicas: change.replicas.clone(),
+                expected_epoch: Some(now.epoch),
+            })
+        })
+        .await
+    }
+
+    /// Waits until the new replicas have all records and the new set has settled.
+    async fn until_copied(&self, change: &Move, operation: OperationId) -> Result<(), MoveError> {
+        loop {
+            // A voter that lags does not know the operation yet.
+            let entry = patiently(|| self.admin.operation(operation, self.deadline)).await?;
+            match entry.and_then(|entry| entry.progress).map(|progress| progress.stage) {
+                Some(Stage::Finished) => return Ok(()),
+                Some(Stage::Replaced) => return Err(changed_meanwhile()),
+                Some(Stage::UnderWay) | None => {}
+            }
+            let nodes = patiently(|| self.admin.nodes(self.deadline)).await?;
+            if let Some(node) =
+                nodes.iter().find(|node| node.gone && change.replicas.contains(&node.name))
+            {
+                return Err(MoveError::Stuck(format!(
+                    "{} is gone; the move goes on when it is back, or `palisade partition replicas {} \
+                     --nodes {}` takes it back",
+                    node.name,
+                    change.partition,
+                    change.replicas_before.join(",")
+                )));
+            }
+            sleep(POLL_EVERY).await;
+        }
+    }
+
+    /// Makes the planned owner the owner, and the preferred one, so that the partition stays there.
+    async fn hand_over(&self, change: &Move) -> Result<(), MoveError> {
+        let (mut wait, mut ask_at) = (HAND_OVER_WAIT, Instant::now());
+        loop {
+            match self.partition(change).await?.owner {
+                Some(owner) if owner == change.owner => return Ok(()),
+                Some(_other) if Instant::now() >= ask_at => {
+                    let request = |now: PartitionEntry| {
+                        Ok(AdminChange::MovePartition {
+                            partition: change.partition.clone(),
+                            to: change.owner.clone(),
+                            expected_epoch: Some(now.epoch),
+                        })
+                    };
+                    self.propose(change, request).await?;
+                    ask_at = Instant::now() + wait;
+                    wait *= 2;
+                }
+                _ => {}
+            }
+            sleep(POLL_EVERY).await;
+        }
+    }
+
+    /// Proposes the change that `request` makes from the partition's current state, until it is admitted.
+    async fn propose(
+        &self,
+        change: &Move,
+        request: impl Fn(PartitionEntry) -> Result<AdminChange, MoveError>,
+    ) -> Result<OperationId, MoveError> {
+        let give_up_at = Instant::now() + FAULT_WAIT;
+        let mut in_doubt = None;
+        loop {
+            // A request of unknown outcome is repeated under its id, which returns the first answer.
+            let asked = match in_doubt.take() {
+                Some(asked) => asked,
+                None => ChangeRequest {
+                    operation_id: Some(OperationId::random()),
+                    ..ChangeRequest::new(request(self.partition(change).await?)?)
+                },
+            };
+            let fault = match patiently(|| self.admin.change(&asked, self.deadline)).await? {
+                AdminAnswer::Admitted { operation_id, .. } => {
+                    self.has_changed.set(true);
+                    return Ok(operation_id);
+                }
+                AdminAnswer::Unknown { operation_id } => {
+                    self.has_changed.set(true);
+                    in_doubt = Some(asked);
+                    format!("the outcome is unknown; see `palisade op show {operation_id}`")
+                }
+                AdminAnswer::Refused { reason, message, retry_after_ms, .. } => {
+                    let is_passing =
+                        matches!(reason.as_str(), "epoch_mismatch" | "change_under_way");
+                    if retry_after_ms == 0 && !is_passing {
+                        return Err(MoveError::Refused(message));
+                    }
+                    message
+                }
+            };
+            if Instant::now() >= give_up_at {
+                return Err(MoveError::Stuck(fault));
+            }
+            sleep(POLL_EVERY).await;
+        }
+    }
+
+    async fn partition(&self, change: &Move) -> Result<PartitionEntry, MoveError> {
+        let found = patiently(|| self.admin.partition(&change.stream, change.index, self.deadline));
+        found.await?.ok_or_else(|| MoveError::Refused("its stream was deleted".to_owned()))
+    }
+}
+
+/// Repeats a request that got no answer, for as long as a fault is waited out.
+async fn patiently<T, F: Future<Output = Result<T, AdminError>>>(
+    request: impl Fn() -> F,
+) -> Result<T, MoveError> {
+    let give_up_at = Instant::now() + FAULT_WAIT;
+    loop {
+        match request().await {
+            Ok(answer) => return Ok(answer),
+            Err(error) if Instant::now() >= give_up_at => {
+                return Err(MoveError::Stuck(error.to_string()));
+            }
+            Err(_passing) => sleep(POLL_EVERY).await,
+        }
+    }
+}
+
+fn changed_meanwhile() -> MoveError {
+    MoveError::Refused("another change has altered its replicas since the plan was made".to_owned())
+}
