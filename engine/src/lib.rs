@@ -41,6 +41,10 @@
 //! # }
 //! ```
 //!
+//! A program that embeds the log needs what is exported here, and for the rest [`engine`], [`partition`] and [`id`].
+//! [`offline`] reads a directory that no engine has open. The other modules serve coordinators, tools and simulations.
+//! The futures run on any executor; this example also uses the crates `tokio` and `tempfile`.
+//!
 //! Imports point down: `engine > shard > partition > replica, segment > format, io`. All `unsafe` lives in `io`.
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
@@ -56,9 +60,13 @@ pub mod replica;
 pub mod segment;
 pub mod shard;
 
-pub use engine::{Append, Engine, EngineBuilder, EngineConfig, Partition};
-pub use format::{RecordBatch, StoredBatch};
-pub use partition::{AppendError, AppendOptions, Appended, Durability, Read, ReadError, Wait};
+pub use engine::{Append, Engine, EngineBuilder, EngineConfig, IoChoice, Partition};
+pub use format::{Producer, RecordBatch, StoredBatch};
+pub use id::{Offset, PartitionName};
+pub use io::clock::WallTime;
+pub use partition::{
+    AppendError, AppendOptions, Appended, Durability, PartitionSettings, Read, ReadError, Wait,
+};
 
 // The README's example is a doc test of this crate.
 #[cfg(doctest)]

@@ -21,6 +21,7 @@ mod catalog;
 mod config;
 mod directory;
 mod gate;
+mod lifecycle;
 mod mapped;
 mod metrics;
 mod open;
@@ -39,8 +40,6 @@ use std::any::Any;
 use std::future::Future;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
-
-use tokio::sync::oneshot;
 
 pub use crate::journal::{JournalFault, JournalFaultKind};
 pub use crate::shard::{CloseError, CreateError, PartitionOpened};
@@ -62,12 +61,15 @@ pub use shutdown::CloseReport;
 
 use self::catalog::Catalog;
 use self::partition::MAILBOX_RETRY_AFTER;
+use self::serving::EnvironmentType;
 use self::shards::ShardHandle;
 use crate::format::Identity;
-use crate::id::{Epoch, PartitionId, PartitionName, StorageId, StreamId};
+use crate::id::{Epoch, PartitionId, PartitionName, StorageId};
 use crate::io::ShardMain;
 use crate::io::clock::Clock;
-use crate::partition::{ChangeError, CopyFault, GateState, PartitionSpec};
+use crate::io::disk::Disk;
+use crate::io::transport::Transport;
+use crate::partition::{CopyFault, GateState};
 use crate::shard::{PartitionRecord, Request, Sent, ShardCounters, Task};
 
 /// The partition logs of one data directory. `Clone` counts a reference; any thread may use it.
@@ -105,6 +107,7 @@ pub(crate) struct EngineShared {
     identity: Identity,
     report: OpenReport,
     shards: Vec<ShardHandle>,
+    environment: EnvironmentType,
     counters: Vec<Arc<ShardCounters>>,
     catalog: RwLock<Catalog>,
     random: Mutex<fastrand::Rng>,
@@ -138,6 +141,9 @@ pub enum SpawnError {
     /// The engine is closed, or its shard has ended.
     #[error("the engine is closed")]
     Closed,
+    /// The shards run on another disk or transport than the task was made for.
+    #[error("the shards run on another disk or transport; name their types with spawn_main_as")]
+    OtherEnvironment,
 }
 
 impl Engine {
@@ -145,50 +151,6 @@ impl Engine {
     #[must_use]
     pub fn builder(data_directory: impl Into<PathBuf>) -> EngineBuilder {
         EngineBuilder::new(data_directory.into())
-    }
-
-    /// Creates a partition, durably, or returns the one that has this id.
-    ///
-    /// # Errors
-    ///
-    /// [`CreateError`]: no such partition is open.
-    pub async fn create_partition(&self, spec: PartitionSpec) -> Result<Partition, CreateError> {
-        if let Some(partition) = self.partition(&spec.id) {
-            return Ok(partition);
-        }
-        self.shared.catalog_mut(|catalog| catalog.reserve(&spec.name, spec.id))?;
-        let id = spec.id;
-        let created = self.shared.create(spec).await;
-        match created {
-            Ok(record) => {
-                self.shared.catalog_mut(|catalog| catalog.insert(record.clone()));
-                Ok(self.handle(record))
-            }
-            Err(error) => {
-                self.shared.catalog_mut(|catalog| catalog.release(&id));
-                Err(error)
-            }
-        }
-    }
-
-    /// Returns the partition of that name; a standalone engine creates it if there is none.
-    ///
-    /// # Errors
-    ///
-    /// [`CreateError`]; under a coordinator [`CreateError::Unknown`] when there is none.
-    pub async fn open_partition(&self, name: &PartitionName) -> Result<Partition, CreateError> {
-        if let Some(partition) = self.find(name) {
-            return Ok(partition);
-        }
-        if self.shared.config.coordinator.is_some() {
-            return Err(CreateError::Unknown { name: name.clone() });
-        }
-        self.shared.catalog(|catalog| catalog.check_set_aside(name))?;
-        let new = StreamId(self.shared.random_u128());
-        let stream = self.shared.catalog_mut(|catalog| catalog.stream(&name.stream, new));
-        let id = PartitionId { stream, index: name.index };
-        let settings = self.shared.config.settings;
-        self.create_partition(PartitionSpec { id, name: name.clone(), settings }).await
     }
 
     /// Returns an open partition by id.
@@ -199,10 +161,11 @@ impl Engine {
     }
 
     /// Returns an open partition by name. Under a coordinator several may have one, if a stream was deleted and created
-    /// again: then the one that came last, or after a restart the one with the highest promise.
+    /// again: then the one that came last, or after a restart the one with the highest promise. A standalone engine
+    /// returns none of several ([`CreateError::NameAmbiguous`]).
     #[must_use]
     pub fn find(&self, name: &PartitionName) -> Option<Partition> {
-        let record = self.shared.catalog(|catalog| catalog.find(name).cloned())?;
+        let record = self.shared.catalog(|catalog| catalog.find(name).ok().flatten().cloned())?;
         Some(self.handle(record))
     }
 
@@ -239,22 +202,6 @@ impl Engine {
     #[must_use]
     pub fn failed_copies(&self) -> Vec<(PartitionId, CopyFault)> {
         self.shared.catalog(|catalog| catalog.failed())
-    }
-
-    /// Deletes a partition and its files; one that is not there is deleted already. Only ever on an explicit order: nothing
-    /// else deletes data.
-    ///
-    /// # Errors
-    ///
-    /// [`ChangeError`]: the partition may be closed but its files are still there.
-    pub async fn delete_partition(&self, id: PartitionId) -> Result<(), ChangeError> {
-        let (reply, answer) = oneshot::channel();
-        match self.shared.shard_of(&id).send(Request::Delete { id, reply }) {
-            Sent::Taken => answer.await.unwrap_or(Err(ChangeError::Closed))?,
-            Sent::Full => return Err(ChangeError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
-        }
-        self.shared.catalog_mut(|catalog| catalog.remove(&id));
-        Ok(())
     }
 
     /// The gate, for a coordinator.
@@ -302,7 +249,8 @@ impl Engine {
     /// Runs a task on a shard's thread. Calls it makes to partitions of that shard need no hop.
     ///
     /// The task must park to let others run: on a shard nothing is preempted. It is dropped when the engine closes. Its panic
-    /// ends nothing but itself.
+    /// ends nothing but itself. A handle that the task holds keeps the engine open and its directory locked, so call
+    /// [`close`](Self::close) to end such an engine. Threads that the task starts inherit the shard's core.
     ///
     /// On the ring it may use sockets and files of tokio-uring: what they have in flight is cancelled when the engine closes,
     /// before their buffers go. Tasks that it starts by `tokio_uring::spawn` itself are dropped after that, and should end
@@ -326,12 +274,29 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// [`SpawnError`]: it was not started.
+    /// [`SpawnError`]: it was not started. [`SpawnError::OtherEnvironment`]: the engine was opened on a disk or
+    /// transport of the caller's own; use [`spawn_main_as`](Self::spawn_main_as).
     pub fn spawn_main<M>(&self, shard: ShardIndex, main: M) -> Result<(), SpawnError>
     where
         M: ShardMain + Send + 'static,
     {
-        self.spawn(shard, Box::new(move |environment: &dyn Any| serving::run(main, environment)))
+        let task = self.shared.environment.built_in().ok_or(SpawnError::OtherEnvironment)?;
+        self.spawn(shard, task(main))
+    }
+
+    /// As [`spawn_main`](Self::spawn_main), for an engine that was [opened on](Self::open_on) a disk `D` and a
+    /// transport `T` of any type.
+    ///
+    /// # Errors
+    ///
+    /// [`SpawnError`]: it was not started. [`SpawnError::OtherEnvironment`]: `D` and `T` are not the engine's.
+    pub fn spawn_main_as<D: Disk, T: Transport>(
+        &self,
+        shard: ShardIndex,
+        main: impl ShardMain + Send + 'static,
+    ) -> Result<(), SpawnError> {
+        let task = self.shared.environment.exactly::<_, D, T>();
+        self.spawn(shard, task.ok_or(SpawnError::OtherEnvironment)?(main))
     }
 
     fn spawn(&self, shard: ShardIndex, task: Task) -> Result<(), SpawnError> {
@@ -357,15 +322,6 @@ impl EngineShared {
     pub(crate) fn locate(&self, id: &PartitionId) -> Option<(Arc<PartitionRecord>, ShardHandle)> {
         let record = self.catalog(|catalog| catalog.get(id).cloned())?;
         Some((record, self.shard_of(id).clone()))
-    }
-
-    async fn create(&self, spec: PartitionSpec) -> Result<Arc<PartitionRecord>, CreateError> {
-        let shard = self.shard_of(&spec.id);
-        let (reply, answer) = oneshot::channel();
-        match shard.send(Request::Create { spec: Box::new(spec), reply }) {
-            Sent::Taken => answer.await.unwrap_or(Err(CreateError::Closed)),
-            Sent::Full => Err(CreateError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
-        }
     }
 
     fn shard_of(&self, id: &PartitionId) -> &ShardHandle {

@@ -1,6 +1,7 @@
 //! Opens an engine: locks and claims the directory, starts the shards, and waits until all have recovered.
 
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
@@ -10,6 +11,7 @@ use super::catalog::Catalog;
 use super::config::{ARENA_BYTES_MIN, EngineConfig, IoChoice, SHARDS_MAX};
 use super::directory::{Lock, claim};
 use super::open_error::OpenError;
+use super::serving::EnvironmentType;
 use super::shards::{ShardHandle, ShardIndex};
 use super::{Engine, EngineShared, OpenEngine, Running};
 use crate::format::Identity;
@@ -17,13 +19,14 @@ use crate::id::{PartitionId, StorageId};
 use crate::io::blocking::BlockingRuntime;
 use crate::io::clock::Clock;
 use crate::io::cores::pin_to_core;
-use crate::io::disk::Disk;
+use crate::io::disk::{Disk, DiskError, DiskOperation};
 use crate::io::probe::{Finding, probe, raise_open_files};
 use crate::io::ring::RingRuntime;
 use crate::io::transport::Transport;
 use crate::io::{Environment, FailedSyncs, ShardMain, SystemClock, ThreadOptions};
 use crate::journal::JournalFault;
 use crate::partition::{Answers, GateState, SetAside};
+use crate::replica::rules::Rule;
 use crate::shard::{
     EndOnDrop, Mailbox, PartitionOpened, Request, Shard, ShardCounters, ShardKey, ShardOpened,
     ShardSetup,
@@ -65,6 +68,9 @@ impl Engine {
     /// partition, and starts one pinned thread a shard. Blocks until all that is done, also inside an
     /// asynchronous runtime.
     ///
+    /// A relative path is resolved now, so the process may change its working directory later. The engine raises the
+    /// soft limit on open files of the whole process to the hard limit: each partition in use takes up to two.
+    ///
     /// # Errors
     ///
     /// [`OpenError`] says what is missing or in the way. Partitions may have been recovered before; nothing is lost.
@@ -90,6 +96,7 @@ impl Engine {
         config: EngineConfig,
         clock: Arc<dyn Clock>,
     ) -> Result<Engine, OpenError> {
+        report_rules(&config);
         // A thread of our own may wait where the caller's runtime forbids it.
         let open = || Engine::open_here(config, clock);
         let opened = std::thread::scope(|scope| scope.spawn(open).join());
@@ -97,11 +104,12 @@ impl Engine {
     }
 
     fn open_here(config: EngineConfig, clock: Arc<dyn Clock>) -> Result<Engine, OpenError> {
-        let config = bounded(config);
+        let mut config = bounded(config);
+        config.data_directory = absolute(&config.data_directory)?;
         let lock = Arc::new(Lock::take(&config.data_directory)?);
         let opened_at_once = opened_at_once(raise_open_files(), config.shards);
         let is_ring = choose(&config)?;
-        let plan = Plan::new(config, clock, opened_at_once);
+        let plan = Plan::new(config, clock, opened_at_once, EnvironmentType::of_threads(is_ring));
         let mut threads = Vec::new();
         let opened = plan.start_threads(is_ring, &lock, &mut threads);
         match opened {
@@ -118,7 +126,8 @@ impl Engine {
 
     /// Opens the engine on environments that exist already, one shard on each, all on this thread.
     ///
-    /// This is how a simulation runs a whole engine in virtual time. The directory is not locked.
+    /// This is how a simulation runs a whole engine in virtual time. The directory is not locked, and its path is
+    /// passed to the disks as it is.
     ///
     /// # Errors
     ///
@@ -134,7 +143,9 @@ impl Engine {
         let first = environments.first().expect("an engine has at least one shard");
         config.shards = environments.len();
         let clock = first.clock.clone();
-        let plan = Plan::new(bounded(config), clock, SIMULATED_AT_ONCE);
+        report_rules(&config);
+        let plan =
+            Plan::new(bounded(config), clock, SIMULATED_AT_ONCE, EnvironmentType::of::<D, T>());
         let storage = plan.new_storage();
         let identity = claim(&first.disk, &plan.config, storage).await?;
         let mut opened = Vec::new();
@@ -163,6 +174,23 @@ impl Engine {
 fn opened_at_once(files_max: Option<u64>, shards: usize) -> usize {
     let fitting = files_max.map_or(u64::MAX, |files| files / (FILES_A_PARTITION * shards as u64));
     usize::try_from(fitting).unwrap_or(usize::MAX).clamp(1, OPENED_AT_ONCE_MAX)
+}
+
+/// Resolves a relative path against the present working directory. Symbolic links stay as they are.
+fn absolute(directory: &Path) -> Result<PathBuf, DiskError> {
+    if directory.is_absolute() {
+        return Ok(directory.to_owned());
+    }
+    // The empty path means the working directory, too.
+    std::path::absolute(Path::new(".").join(directory))
+        .map_err(|source| DiskError::new(DiskOperation::Open, directory, None, source))
+}
+
+/// Logs an error for each safety rule that is switched off. Only tests of the protocol may do that.
+fn report_rules(config: &EngineConfig) {
+    for rule in Rule::ALL.into_iter().filter(|rule| !config.rules.keeps(*rule)) {
+        tracing::error!(?rule, "a safety rule is switched off: acknowledged records can be lost");
+    }
 }
 
 fn bounded(mut config: EngineConfig) -> EngineConfig {
@@ -204,10 +232,16 @@ struct Plan {
     counters: Vec<Arc<ShardCounters>>,
     seed: u64,
     opened_at_once: usize,
+    environment: EnvironmentType,
 }
 
 impl Plan {
-    fn new(config: EngineConfig, clock: Arc<dyn Clock>, opened_at_once: usize) -> Plan {
+    fn new(
+        config: EngineConfig,
+        clock: Arc<dyn Clock>,
+        opened_at_once: usize,
+        environment: EnvironmentType,
+    ) -> Plan {
         let shards: Vec<_> = (0..config.shards)
             .map(|index| ShardHandle {
                 index: ShardIndex(index),
@@ -221,12 +255,29 @@ impl Plan {
         let seed = config.seed.unwrap_or_else(system_seed);
         let gate = Arc::new(GateState::with_rules(config.rules));
         let failed_syncs = Arc::default();
-        Plan { config, clock, gate, failed_syncs, shards, counters, seed, opened_at_once }
+        Plan {
+            config,
+            clock,
+            gate,
+            failed_syncs,
+            shards,
+            counters,
+            seed,
+            opened_at_once,
+            environment,
+        }
     }
 
     fn new_storage(&self) -> StorageId {
         let drawn = StorageId(fastrand::Rng::with_seed(self.seed ^ 0x5354_4f52).u128(..));
         self.config.storage.unwrap_or(drawn)
+    }
+
+    /// The source of new stream ids. Once the directory has had streams the time is mixed in, so that a run with a fixed
+    /// seed does not draw the ids of an earlier run.
+    fn stream_ids(&self, had_streams: bool) -> fastrand::Rng {
+        let time = if had_streams { self.clock.wall().0 } else { 0 };
+        fastrand::Rng::with_seed(self.seed ^ 0x4e41_4d45 ^ time.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
     fn setup(&self, index: usize) -> ShardSetup {
@@ -337,8 +388,10 @@ impl Plan {
         // What earlier runs left besides partitions is needed again by copies whose files may come back, nobody can tell what of
         // it, and by partitions that found no room for their checkpoint.
         let keeps_all = opened.iter().any(|shard| !shard.missing.is_empty() || shard.has_unstored);
+        let random = self.stream_ids(opened.iter().any(|shard| shard.had_streams));
         for shard in opened {
             records.extend(shard.records);
+            catalog.note_deleted(shard.deleted);
             shard.missing.iter().for_each(|id| catalog.miss(*id));
             report.missing.extend(shard.missing);
             report.partitions.extend(shard.partitions);
@@ -353,6 +406,7 @@ impl Plan {
         // Of several with one name the highest promise has it.
         records.sort_by_key(|record| record.status.promised());
         records.into_iter().for_each(|record| catalog.insert(record));
+        catalog.ambiguous_names().for_each(|error| tracing::error!("{error}"));
         // A directory may be opened with another number of shards, and then several need the same journal.
         report
             .journal_faults
@@ -380,7 +434,8 @@ impl Plan {
             let _ = self.shards[0].mailbox.send(retire);
         }
         let shared = EngineShared {
-            random: Mutex::new(fastrand::Rng::with_seed(self.seed ^ 0x4e41_4d45)),
+            random: Mutex::new(random),
+            environment: self.environment,
             config: self.config,
             clock: self.clock,
             gate: self.gate,

@@ -90,7 +90,7 @@ pub enum OpenError {
         source: FormatError,
     },
     /// The directory's file system is read-only, or this user may not write there.
-    #[error("{source}; mount {} writable, give this user its rights, or choose another directory", path.display())]
+    #[error("{source}; make the file system of {} writable, give this user the rights, or choose another directory", path.display())]
     NotWritable {
         /// The file or directory.
         path: PathBuf,

@@ -66,7 +66,8 @@ impl Partition {
         self.record.status.owned()
     }
 
-    /// The device error that stopped the partition, if one did.
+    /// The device error that stopped the partition, if one did. See
+    /// [`Engine::reopen_partition`](super::Engine::reopen_partition) for the way back.
     #[must_use]
     pub fn stopped(&self) -> Option<Arc<DiskError>> {
         self.record.status.stopped().cloned()
@@ -260,12 +261,12 @@ impl Partition {
         self.change(Change::ApplyRetention).await
     }
 
-    /// Drains the partition and marks it clean on disk; it takes nothing more until the engine is opened
-    /// again. Returns the log end.
+    /// Drains the partition and marks it clean on disk; this handle and its clones take nothing more.
+    /// [`Engine::open_partition`](super::Engine::open_partition) opens it again. Returns the log end.
     ///
     /// # Errors
     ///
-    /// [`ChangeError::Stopped`]: the device failed; the next open walks the log.
+    /// [`ChangeError::Stopped`]: the device failed; the partition is closed, and its next open walks the log.
     pub async fn close_partition(&self) -> Result<Offset, ChangeError> {
         self.change(Change::Close).await
     }

@@ -80,7 +80,7 @@ impl Engine {
     ) -> Result<SocketAddr, ListenError> {
         let (started, answer) = oneshot::channel();
         let listening = Listening { port: self.replica_port(), address, started };
-        self.spawn_main(ShardIndex(0), listening)?;
+        self.spawn(ShardIndex(0), self.shared.environment.listening(listening))?;
         match answer.await {
             Ok(listening) => Ok(listening?),
             Err(_dropped) => Err(SpawnError::Closed.into()),
@@ -202,7 +202,7 @@ async fn begin(
 
 /// A port of the engine's own.
 #[derive(Debug)]
-struct Listening {
+pub(super) struct Listening {
     port: ReplicaPort,
     address: SocketAddr,
     started: oneshot::Sender<Result<SocketAddr, TransportError>>,

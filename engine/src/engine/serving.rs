@@ -1,11 +1,12 @@
 //! Starts a [`ShardMain`] on a shard that runs already, with the shard's own seams.
 //!
-//! The shard keeps its environment without its type; here are the kinds it can be of.
+//! The shard keeps its environment without its type, so the task must be made for that type before it is sent.
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::replica_port::Listening;
 use crate::io::blocking::{BlockingDisk, TokioTransport};
 use crate::io::disk::Disk;
 use crate::io::ring::{RingDisk, RingTransport};
@@ -13,35 +14,63 @@ use crate::io::runtime::{LocalFuture, Runtime, Turn};
 use crate::io::simulated::{SimulatedDisk, SimulatedTransport};
 use crate::io::transport::Transport;
 use crate::io::{Environment, ShardMain};
+use crate::shard::Task;
 
-/// Makes the task that runs `main` on the shard with this environment.
-pub(super) fn run<M: ShardMain + 'static>(main: M, environment: &dyn Any) -> LocalFuture<()> {
-    let main = match start::<M, RingDisk, RingTransport>(main, environment) {
-        Ok(task) => return task,
-        Err(main) => main,
-    };
-    let main = match start::<M, BlockingDisk, TokioTransport>(main, environment) {
-        Ok(task) => return task,
-        Err(main) => main,
-    };
-    match start::<M, SimulatedDisk, SimulatedTransport>(main, environment) {
-        Ok(task) => task,
-        Err(_unstarted) => unreachable!("a shard has one of three environments"),
+/// Makes the task that runs an `M` on one type of environment.
+type MakeTask<M> = fn(M) -> Task;
+
+/// The type of the environments that the shards of an engine run on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EnvironmentType {
+    id: TypeId,
+    /// Made while the type is known, so that the engine's own server runs on every disk and transport.
+    listen: MakeTask<Listening>,
+}
+
+impl EnvironmentType {
+    pub(super) fn of<D: Disk, T: Transport>() -> EnvironmentType {
+        EnvironmentType { id: TypeId::of::<Environment<D, T>>(), listen: task::<_, D, T> }
+    }
+
+    /// The type of an engine that starts its own threads.
+    pub(super) fn of_threads(is_ring: bool) -> EnvironmentType {
+        match is_ring {
+            true => EnvironmentType::of::<RingDisk, RingTransport>(),
+            false => EnvironmentType::of::<BlockingDisk, TokioTransport>(),
+        }
+    }
+
+    /// Returns how to run an `M` if the shards have this disk and transport.
+    pub(super) fn exactly<M, D, T>(self) -> Option<MakeTask<M>>
+    where
+        M: ShardMain + Send + 'static,
+        D: Disk,
+        T: Transport,
+    {
+        (self.id == TypeId::of::<Environment<D, T>>()).then_some(task::<M, D, T>)
+    }
+
+    /// Returns how to run an `M` if the shards have a disk and transport of this crate.
+    pub(super) fn built_in<M: ShardMain + Send + 'static>(self) -> Option<MakeTask<M>> {
+        self.exactly::<M, RingDisk, RingTransport>()
+            .or(self.exactly::<M, BlockingDisk, TokioTransport>())
+            .or(self.exactly::<M, SimulatedDisk, SimulatedTransport>())
+    }
+
+    /// Makes the task that listens for other replicas.
+    pub(super) fn listening(self, listening: Listening) -> Task {
+        (self.listen)(listening)
     }
 }
 
-fn start<M: ShardMain + 'static, D: Disk, T: Transport>(
-    main: M,
-    environment: &dyn Any,
-) -> Result<LocalFuture<()>, M> {
-    match environment.downcast_ref::<Environment<D, T>>() {
-        Some(environment) => {
-            let runtime = Rc::new(GuestRuntime(environment.runtime.clone()));
-            let environment = Environment { runtime, ..environment.clone() };
-            Ok(Box::pin(async { main.run(environment).await }))
-        }
-        None => Err(main),
-    }
+fn task<M: ShardMain + Send + 'static, D: Disk, T: Transport>(main: M) -> Task {
+    Box::new(move |environment: &dyn Any| {
+        let environment: &Environment<D, T> =
+            environment.downcast_ref().expect("the task was made for the type of its shard");
+        let runtime = Rc::new(GuestRuntime(environment.runtime.clone()));
+        let environment = Environment { runtime, ..environment.clone() };
+        Box::pin(async { main.run(environment).await })
+    })
 }
 
 /// The shard's runtime for those who are not the shard: a mistake in one of their tasks ends no partition.

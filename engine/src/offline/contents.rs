@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use super::session::{OfflineError, Task};
 use crate::engine::IDENTITY;
-use crate::format::{BelievedCheckpoint, Identity, SlotsError, believe_slots};
+use crate::format::{BelievedCheckpoint, DirectoryMode, Identity, SlotsError, believe_slots};
 use crate::id::{BLOCK_BYTES, PartitionName, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use crate::io::runtime::Runtime;
-use crate::partition::{CHECKPOINT, STREAMS, is_deleted};
+use crate::partition::{CHECKPOINT, list_streams};
 
 /// A data directory as its checkpoints describe it.
 #[derive(Debug)]
@@ -82,32 +82,38 @@ pub(super) async fn contents_of<D: Disk>(
     let identity = read_file(disk, &path).await?;
     let identity =
         Identity::decode(&identity).map_err(|source| OfflineError::Identity { path, source })?;
+    let layout = list_streams(disk, directory).await?.unwrap_or_default();
     let mut partitions = Vec::new();
-    let streams = directory.join(STREAMS);
-    for stream in directories(disk, &streams).await? {
-        for path in directories(disk, &stream).await? {
-            if is_deleted(&path) {
-                continue;
+    for found in layout.streams.into_iter().flat_map(|stream| stream.partitions) {
+        let checkpoint = match read_file(disk, &found.path.join(CHECKPOINT)).await {
+            Ok(slots) => believe_slots(&slots).map_err(CheckpointError::from),
+            Err(error) if error.is_missing() && !found.is_link => {
+                believe_slots(&[]).map_err(Into::into)
             }
-            let checkpoint = match read_file(disk, &path.join(CHECKPOINT)).await {
-                Ok(slots) => believe_slots(&slots).map_err(CheckpointError::from),
-                Err(error) if error.is_missing() => believe_slots(&[]).map_err(Into::into),
-                Err(error) => Err(error.into()),
-            };
-            partitions.push(PartitionContents { path, checkpoint });
-        }
+            Err(error) => Err(error.into()),
+        };
+        partitions.push(PartitionContents { path: found.path, checkpoint });
     }
-    partitions.sort_by_key(|partition| (partition.name().is_none(), partition.name()));
+    for error in layout.broken_links {
+        partitions
+            .push(PartitionContents { path: error.path.clone(), checkpoint: Err(error.into()) });
+    }
+    partitions.sort_by_cached_key(|it| (it.name().is_none(), it.name(), it.path.clone()));
     Ok(DirectoryContents { identity, partitions })
 }
 
 /// Finds one partition by name, or by its id written as a name, with its checkpoint. Of several with one name, which a
-/// cluster's directory may hold after a stream was deleted and created again, it is the one with the highest promise.
+/// cluster's directory may hold after a stream was deleted and created again, it is the one with the highest promise. In
+/// a standalone directory such a name is refused.
 pub(super) fn find<'a>(
     contents: &'a DirectoryContents,
     directory: &Path,
     name: &PartitionName,
 ) -> Result<&'a PartitionContents, OfflineError> {
+    let namesakes = namesakes(contents, name);
+    if !namesakes.is_empty() {
+        return Err(OfflineError::AmbiguousName { name: name.clone(), paths: namesakes });
+    }
     let promise_of = |partition: &&PartitionContents| {
         let checkpoint = &partition.checkpoint.as_ref().ok()?.checkpoint;
         let is_meant = partition.name().as_ref() == Some(name)
@@ -121,15 +127,14 @@ pub(super) fn find<'a>(
     })
 }
 
-async fn directories<D: Disk>(disk: &D, path: &Path) -> Result<Vec<PathBuf>, DiskError> {
-    match disk.list(path).await {
-        Err(error) if error.is_missing() => Ok(Vec::new()),
-        entries => Ok(entries?
-            .into_iter()
-            .filter(|entry| entry.is_directory)
-            .map(|entry| path.join(entry.name))
-            .collect()),
-    }
+/// The directories of the partitions that share `name` in a standalone directory; empty if at most one has it.
+pub(super) fn namesakes(contents: &DirectoryContents, name: &PartitionName) -> Vec<PathBuf> {
+    let partitions = &contents.partitions;
+    let first = partitions.partition_point(|it| it.name().is_some_and(|other| other < *name));
+    let named = partitions[first..].iter().take_while(|it| it.name().as_ref() == Some(name));
+    let paths: Vec<_> = named.map(|partition| partition.path.clone()).collect();
+    let is_refused = contents.identity.mode == DirectoryMode::Standalone && paths.len() > 1;
+    if is_refused { paths } else { Vec::new() }
 }
 
 /// Reads a small file whole, in pieces the arena can lend.

@@ -82,6 +82,11 @@ pub enum FaultKind {
     Footer,
     /// A file that no checkpoint names.
     UnknownFile,
+    /// Another partition of a standalone directory has the same name, so the engine opens neither by that name.
+    DuplicateName {
+        /// The directory of the other partition.
+        other: PathBuf,
+    },
 }
 
 impl FaultKind {
@@ -98,6 +103,7 @@ impl FaultKind {
             | FaultKind::EndDiffers { .. }
             | FaultKind::CheckpointUnreadable { .. }
             | FaultKind::Missing
+            | FaultKind::DuplicateName { .. }
             | FaultKind::CopyListUnreadable { .. }
             | FaultKind::CheckpointSlot { .. } => true,
             FaultKind::Journal { fault } => fault.is_damage(),
@@ -123,6 +129,7 @@ impl FaultKind {
             FaultKind::Torn => "torn",
             FaultKind::Footer => "footer",
             FaultKind::UnknownFile => "unknown_file",
+            FaultKind::DuplicateName { .. } => "duplicate_name",
         }
     }
 }
@@ -176,6 +183,9 @@ impl fmt::Display for FaultKind {
             FaultKind::Torn => write!(f, "torn tail of writes in flight; recovery drops it"),
             FaultKind::Footer => write!(f, "no valid index; it is rebuilt when needed"),
             FaultKind::UnknownFile => write!(f, "no checkpoint names this file; left alone"),
+            FaultKind::DuplicateName { other } => {
+                write!(f, "{} has the same name; move one of them out of streams/", other.display())
+            }
         }
     }
 }

@@ -54,6 +54,17 @@ pub enum OfflineError {
         /// What was asked for.
         name: PartitionName,
     },
+    /// Several partitions of a standalone directory have the name.
+    #[error(
+        "{} partitions are named {name}: {}; name one as STREAM-ID/INDEX, or move all but one out of streams/",
+        paths.len(), paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
+    )]
+    AmbiguousName {
+        /// What was asked for.
+        name: PartitionName,
+        /// Their directories.
+        paths: Vec<PathBuf>,
+    },
     /// The checkpoint of the partition that was asked for does not decode.
     #[error("{}: {reason}", path.display())]
     Checkpoint {

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::contents::{PartitionContents, contents_of, find};
+use super::contents::{PartitionContents, contents_of, find, namesakes};
 use super::fault::{Fault, FaultKind};
 use super::session::{self, OfflineError, Task};
 use super::walk::{segments_of, walk_tail};
@@ -122,7 +122,14 @@ impl Task for Verify {
             }
         }
         for partition in chosen {
-            report.partitions.push(verify_partition(&disk, partition, &journals).await?);
+            let mut walked = verify_partition(&disk, partition, &journals).await?;
+            let named =
+                partition.name().map(|name| namesakes(&contents, &name)).unwrap_or_default();
+            if let Some(other) = named.into_iter().find(|other| *other != partition.path) {
+                let (path, kind) = (partition.path.clone(), FaultKind::DuplicateName { other });
+                walked.faults.push(Fault { path, positions: None, kind });
+            }
+            report.partitions.push(walked);
         }
         if self.only.is_none() {
             let missing = missing_copies(&disk, directory, &report.partitions).await?;

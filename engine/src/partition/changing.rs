@@ -8,8 +8,8 @@ use super::authority::Shut;
 use super::change::ChangeError;
 use super::checkpointing::Intent;
 use super::fresh_reading::ROUND_RETRY_AFTER;
+use super::layout::delete_partition_directory;
 use super::log::{LogState, PartitionLog, Phase};
-use super::opening::{deleted_path, remove_deleted};
 use super::read::ReadError;
 use super::retention::{SegmentSpan, must_roll_for_age, retained_start};
 use super::set_aside::{Removal, remove_or_set_aside};
@@ -18,7 +18,7 @@ use super::shortening::Shortening;
 use crate::format::ClosedSegment;
 use crate::id::Offset;
 use crate::io::clock::WallTime;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::Disk;
 use crate::replica::message::{Body, Unable};
 use crate::segment::SegmentWriter;
 
@@ -376,7 +376,8 @@ impl<D: Disk> PartitionLog<D> {
         let _files = self.repairs.files.lock().await;
         let _changing = self.changing.lock().await;
         self.wait_for_rolls().await;
-        if let Err(error) = self.remove_files().await {
+        let delete = async || delete_partition_directory(&self.context.disk, &self.directory).await;
+        if let Err(error) = self.context.with_descriptor(delete).await {
             return Err(self.failed(error).await);
         }
         Ok(())
@@ -399,7 +400,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Waits until nobody makes or closes a segment any more: of a log that has stopped nobody else does. The next partition of
     /// this name has the same directory.
-    async fn wait_for_rolls(&self) {
+    pub(super) async fn wait_for_rolls(&self) {
         loop {
             let progress = self.progress.notified();
             if !self.state.borrow().is_rolling() {
@@ -407,19 +408,5 @@ impl<D: Disk> PartitionLog<D> {
             }
             progress.await;
         }
-    }
-
-    async fn remove_files(&self) -> Result<(), DiskError> {
-        let disk = &self.context.disk;
-        let deleted = deleted_path(&self.directory);
-        // Of an earlier partition here, whose files could not be removed.
-        remove_deleted(disk, &deleted).await?;
-        match disk.rename(&self.directory, &deleted).await {
-            // An earlier try came so far.
-            Err(error) if error.is_missing() => {}
-            renamed => renamed?,
-        }
-        disk.sync_directory(deleted.parent().expect("it lies in its stream's")).await?;
-        remove_deleted(disk, &deleted).await
     }
 }

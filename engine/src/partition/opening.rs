@@ -12,22 +12,20 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use super::checkpoint_store::{CHECKPOINT, CheckpointStore, OpenLogError};
 use super::context::LogContext;
+use super::layout::{
+    PartitionDirectory, STREAMS, StreamDirectory, empty_link, empty_tombstone, list_streams,
+    make_partition_directory, partition_directory, remove_stream, unless_missing,
+};
 use super::log::{PartitionLog, PartitionSpec};
 use super::promise_request::FirstPromise;
 use super::recovery::{Recovered, recover};
 use super::set_aside::{Recovery, Removal, SetAside, SetAsideReason, remove_or_set_aside};
 use crate::format::{Checkpoint, Doubt};
-use crate::id::{Epoch, Offset, PartitionId, PartitionIndex, PartitionName, SegmentId, StreamId};
+use crate::id::{Epoch, Offset, PartitionId, PartitionIndex, PartitionName, SegmentId};
 use crate::io::disk::{
     DirectoryEntry, DirectoryLook, Disk, DiskError, DiskFile, DiskOperation, OpenMode,
 };
 use crate::segment::{is_recycled_name, segment_id_of_name, segment_path};
-
-/// The directory of all streams in the data directory.
-pub(crate) const STREAMS: &str = "streams";
-
-/// What the name of a partition's directory ends in once the partition is deleted and its files may be left.
-const DELETED: &str = ".deleted";
 
 /// Partitions looked at in one go: each go costs the shard as much as one of them.
 const LOOKED_AT_TOGETHER: usize = 32;
@@ -47,6 +45,29 @@ pub(crate) struct FoundPartition {
     checkpoint: Result<(CheckpointStore, Checkpoint), OpenLogError>,
 }
 
+impl FoundPartition {
+    /// The checkpoint that the partition will be opened from, if one can be believed.
+    pub(super) fn checkpoint_mut(&mut self) -> Option<&mut Checkpoint> {
+        self.checkpoint.as_mut().ok().map(|(_, checkpoint)| checkpoint)
+    }
+
+    fn unreadable(id: PartitionId, path: &Path, error: DiskError) -> FoundPartition {
+        let directory =
+            FoundDirectory { path: path.to_owned(), entries: Vec::new(), is_synced: false };
+        FoundPartition { id, directory, checkpoint: Err(failed(path, error)) }
+    }
+}
+
+/// What a shard finds of its own under `streams/`.
+#[derive(Debug, Default)]
+pub(crate) struct FoundStreams {
+    pub(crate) partitions: Vec<FoundPartition>,
+    /// Deleted partitions of streams that still have others.
+    pub(crate) deleted: Vec<PartitionId>,
+    /// Whether a partition was ever created in the data directory.
+    pub(crate) had_streams: bool,
+}
+
 #[derive(Debug)]
 struct FoundDirectory {
     path: PathBuf,
@@ -62,78 +83,103 @@ struct FoundDirectory {
 ///
 /// # Errors
 ///
-/// What a newer release wrote is refused here, before the first partition is changed.
+/// What a newer release wrote is refused here, before the first partition is changed. So is a broken symbolic link in
+/// the place of a standalone stream: nobody knows which names it hides.
 pub(crate) async fn find_partitions<D: Disk>(
     context: &LogContext<D>,
     is_ours: impl Fn(&PartitionId) -> bool,
-) -> Result<Vec<FoundPartition>, OpenLogError> {
+) -> Result<FoundStreams, OpenLogError> {
     let disk = &context.disk;
-    let root = context.directory.join(STREAMS);
-    let streams = match disk.list(&root).await {
-        Err(error) if error.is_missing() => return Ok(Vec::new()),
-        streams => streams?,
+    let Some(layout) = list_streams(disk, &context.directory).await? else {
+        return Ok(FoundStreams::default());
     };
-    // A process that was killed may have made these names and not made them durable; from here on they count.
-    disk.sync_directory(&root).await?;
-    let mut directories = Vec::new();
-    for stream in streams.iter().filter(|entry| entry.is_directory) {
-        let Some(stream_id) = stream_of(&stream.name) else { continue };
-        let directory = root.join(&stream.name);
-        disk.sync_directory(&directory).await?;
-        for index in disk.list(&directory).await? {
-            let (name, is_deleted) = match index.name.strip_suffix(DELETED) {
-                Some(name) => (name, true),
-                None => (index.name.as_str(), false),
-            };
-            let Ok(number) = name.parse() else { continue };
-            let id = PartitionId { stream: stream_id, index: PartitionIndex(number) };
-            let path = directory.join(&index.name);
-            match is_deleted {
-                _ if !is_ours(&id) => {}
-                false => directories.push((id, path)),
-                true => {
-                    if let Err(error) = remove_deleted(disk, &path).await {
-                        tracing::warn!(%error, "files of a deleted partition are left to the next open");
-                    }
-                }
-            }
+    for error in layout.broken_links {
+        if context.is_standalone() {
+            return Err(error.into());
         }
+        // The list of copies tells a node which partitions it lacks.
+        tracing::error!(%error, "a stream cannot be reached");
     }
-    directories.sort_by_key(|(id, _)| *id);
+    // A process that was killed may have made these names and not made them durable; from here on they count.
+    disk.sync_directory(&context.directory.join(STREAMS)).await?;
+    let (mut directories, mut deleted) = (Vec::new(), Vec::new());
+    for stream in layout.streams {
+        unless_missing(disk.sync_directory(&stream.path).await)?;
+        if let Err(error) = finish_deletions(context, &stream, &is_ours).await {
+            tracing::warn!(%error, "files of a deleted partition are left to the next open");
+        }
+        if !stream.partitions.is_empty() {
+            deleted.extend(stream.tombstones.iter().map(|it| it.id).filter(&is_ours));
+        }
+        directories.extend(stream.partitions.into_iter().filter(|it| is_ours(&it.id)));
+    }
+    directories.sort_by_key(|directory| directory.id);
     let looks = directories.chunks(LOOKED_AT_TOGETHER).map(|some| look_at(context, some));
     let looks = stream::iter(looks).buffered(LOOKS_AT_ONCE);
     let found: Vec<Vec<FoundPartition>> = looks.try_collect().await?;
-    let mut found: Vec<_> = found.into_iter().flatten().collect();
-    if found.len() >= SYNCED_TOGETHER_MIN {
-        sync_together(context, &mut found).await;
+    let mut partitions: Vec<_> = found.into_iter().flatten().collect();
+    if partitions.len() >= SYNCED_TOGETHER_MIN {
+        sync_together(context, &mut partitions).await;
     }
-    Ok(found)
+    Ok(FoundStreams { partitions, deleted, had_streams: true })
+}
+
+/// Removes what deletions have left of a stream, as far as that is this shard's part.
+async fn finish_deletions<D: Disk>(
+    context: &LogContext<D>,
+    stream: &StreamDirectory,
+    is_ours: impl Fn(&PartitionId) -> bool,
+) -> Result<(), DiskError> {
+    // A link stays: another shard that is listing it right now would find it broken.
+    if stream.partitions.is_empty() && !stream.is_link {
+        if is_ours(&PartitionId { stream: stream.id, index: PartitionIndex(0) }) {
+            remove_stream(&context.disk, &context.directory, stream.id).await?;
+        }
+        return Ok(());
+    }
+    for tombstone in stream.tombstones.iter().filter(|tombstone| is_ours(&tombstone.id)) {
+        empty_tombstone(&context.disk, &tombstone.path).await?;
+    }
+    Ok(())
+}
+
+/// Reads the checkpoint of one partition that is known to exist.
+pub(super) async fn find_partition<D: Disk>(
+    context: &LogContext<D>,
+    id: PartitionId,
+    path: &Path,
+) -> Result<FoundPartition, OpenLogError> {
+    let directory = PartitionDirectory { id, path: path.to_owned(), is_link: false };
+    let found = look_at(context, &[directory]).await?.pop();
+    let missing = std::io::ErrorKind::NotFound.into();
+    Ok(found.ok_or_else(|| {
+        DiskError::new(DiskOperation::Open, &path.join(CHECKPOINT), None, missing)
+    })?)
 }
 
 async fn look_at<D: Disk>(
     context: &LogContext<D>,
-    directories: &[(PartitionId, PathBuf)],
+    directories: &[PartitionDirectory],
 ) -> Result<Vec<FoundPartition>, OpenLogError> {
-    let paths: Vec<_> = directories.iter().map(|(_, path)| path.clone()).collect();
+    let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
     let look = async || all_seen(context.disk.look_into(paths.clone(), CHECKPOINT).await?);
     let looks = context.with_descriptor(look).await?;
     let mut found = Vec::with_capacity(looks.len());
-    for ((id, path), DirectoryLook { entries, content }) in directories.iter().zip(looks) {
+    for (directory, DirectoryLook { entries, content }) in directories.iter().zip(looks) {
+        let PartitionDirectory { id, path, is_link } = directory;
         let entries = match entries {
             Ok(entries) => entries,
             Err(error) => {
-                let directory =
-                    FoundDirectory { path: path.clone(), entries: Vec::new(), is_synced: false };
-                found.push(FoundPartition {
-                    id: *id,
-                    directory,
-                    checkpoint: Err(failed(path, error)),
-                });
+                found.push(FoundPartition::unreadable(*id, path, error));
                 continue;
             }
         };
         let is_partition = |name: &str| name == CHECKPOINT || segment_id_of_name(name).is_some();
         if !entries.iter().any(|entry| is_partition(&entry.name)) {
+            // The engine makes no links, so this is not a creation that was cut short.
+            if *is_link {
+                found.push(FoundPartition::unreadable(*id, path, empty_link(path)));
+            }
             continue;
         }
         let checkpoint = CheckpointStore::believe(path, content);
@@ -218,44 +264,6 @@ impl FoundDirectory {
     }
 }
 
-/// Where the files of a partition lie.
-pub(crate) fn partition_directory(data_directory: &Path, id: &PartitionId) -> PathBuf {
-    data_directory.join(STREAMS).join(id.stream.to_string()).join(id.index.to_string())
-}
-
-/// Where the files of a deleted partition lie until they are removed.
-pub(super) fn deleted_path(directory: &Path) -> PathBuf {
-    let mut path = directory.as_os_str().to_owned();
-    path.push(DELETED);
-    path.into()
-}
-
-/// Tells whether a partition's directory is one of those.
-pub(crate) fn is_deleted(directory: &Path) -> bool {
-    directory.to_string_lossy().ends_with(DELETED)
-}
-
-/// Removes the files of a deleted partition, if any are left.
-pub(super) async fn remove_deleted<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
-    let entries = match disk.list(path).await {
-        Err(error) if error.is_missing() => return Ok(()),
-        entries => entries?,
-    };
-    for entry in entries {
-        match disk.remove(&path.join(&entry.name)).await {
-            // It was on its way out already.
-            Err(error) if error.is_missing() => {}
-            removed => removed?,
-        }
-    }
-    disk.remove_directory(path).await?;
-    disk.sync_directory(path.parent().expect("it lies in its stream's")).await
-}
-
-fn stream_of(name: &str) -> Option<StreamId> {
-    (name.len() == 32).then(|| u128::from_str_radix(name, 16).ok().map(StreamId)).flatten()
-}
-
 impl<D: Disk> PartitionLog<D> {
     /// Creates a partition. It exists once this returns, whatever happens then.
     pub(crate) async fn create(
@@ -267,9 +275,7 @@ impl<D: Disk> PartitionLog<D> {
         let streams = context.directory.join(STREAMS);
         let directory = partition_directory(&context.directory, &spec.id);
         let stream = directory.parent().expect("it lies in its stream's").to_owned();
-        for made in [&streams, &stream, &directory] {
-            disk.create_directory(made).await?;
-        }
+        make_partition_directory(disk, &context.directory, &spec.id).await?;
         let mut store = CheckpointStore::new(&directory);
         let mut checkpoint = first_checkpoint(&spec, store.next_sequence());
         if let Some(FirstPromise { epoch, descriptor }) = promise {
@@ -281,7 +287,7 @@ impl<D: Disk> PartitionLog<D> {
         // From the inside out: a name is durable only with all the names above it.
         let sync = async || {
             for changed in [&stream, &streams, &context.directory] {
-                disk.sync_directory(changed).await?;
+                context.with_descriptor(async || disk.sync_directory(changed).await).await?;
             }
             Ok(())
         };
@@ -289,7 +295,7 @@ impl<D: Disk> PartitionLog<D> {
         Ok(PartitionLog::from_checkpoint(context, directory, checkpoint, store))
     }
 
-    /// Opens a partition that has been found .
+    /// Opens a partition that has been found.
     pub(crate) async fn open(
         context: Rc<LogContext<D>>,
         found: FoundPartition,

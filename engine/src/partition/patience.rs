@@ -7,7 +7,7 @@ use super::context::LogContext;
 use crate::io::disk::{Disk, DiskError};
 
 /// How long a task that needs a file descriptor waits before it asks again.
-pub(super) const DESCRIPTOR_RETRY_AFTER: Duration = Duration::from_millis(50);
+pub(crate) const DESCRIPTOR_RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// How long an engine that closes waits for file descriptors, or room on its disk. A partition that got none is left unclean,
 /// and walked by the next open.
@@ -33,7 +33,7 @@ pub(super) struct Patience {
 impl<D: Disk> LogContext<D> {
     /// Runs an operation that needs a file descriptor, again while the process has none left: nothing was done then. For
     /// work in the background only.
-    pub(super) async fn with_descriptor<T>(
+    pub(crate) async fn with_descriptor<T>(
         &self,
         operation: impl AsyncFn() -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {

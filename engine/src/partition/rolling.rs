@@ -240,6 +240,8 @@ impl<D: Disk> PartitionLog<D> {
             match self.write_checkpoint(Intent::default()).await {
                 // Nobody needs it any more.
                 Err(error) if error.is_full() && self.is_deleting.get() => break Ok(()),
+                // A reopening waits for this task, and recovers the log without the checkpoint.
+                Err(error) if self.state.borrow().stopped.is_some() => break Err(error),
                 Err(error) if error.is_full() && self.context.may_wait() => {
                     let no_room = self.measure_room(BLOCK_BYTES as u64).await;
                     self.refuse_for_room(no_room);

@@ -16,7 +16,7 @@ pub enum CopyFault {
     SetAside,
     /// Its files are gone.
     Missing,
-    /// Its device failed. It is looked at when the engine is opened again.
+    /// Its device failed. It is looked at when the partition or the engine is opened again.
     Stopped,
     /// It was asked to give up what is committed, and has halted.
     Halted,
@@ -64,6 +64,11 @@ impl SharedStatus {
     /// Ends an epoch and all lower ones. Called by any thread.
     pub(crate) fn take_back(&self, epoch: Epoch) {
         self.taken_back.fetch_max(epoch.packed(), Ordering::AcqRel);
+    }
+
+    /// The highest epoch that was taken back.
+    pub(crate) fn taken_back(&self) -> Epoch {
+        Epoch::from_packed(self.taken_back.load(Ordering::Acquire))
     }
 
     pub(crate) fn is_taken_back(&self, epoch: Epoch) -> bool {

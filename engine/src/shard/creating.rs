@@ -1,4 +1,4 @@
-//! Creates and deletes partitions, and keeps the list of those that are here. A copy whose files are gone is missed: nothing
+//! Creates, reopens and deletes partitions, and keeps the list of those that are here. A copy whose files are gone is missed: nothing
 //! takes its place that could be mistaken for it.
 
 use std::path::PathBuf;
@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use super::record::PartitionRecord;
 use super::report::CreateError;
+use super::request::{OnDeleted, OnOpened};
 use super::shard::Shard;
 use crate::id::PartitionId;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 use crate::partition::{
     ChangeError, FirstPromise, GrantError, OpenLogError, PartitionLog, PartitionSpec,
-    partition_directory,
+    partition_directory, remove_stream,
 };
 
 /// What a partition that is not there begins with.
@@ -79,6 +80,34 @@ impl<D: Disk> Shard<D> {
         self.slots.borrow().contains_key(id) || self.refused.borrow().contains(id)
     }
 
+    /// Runs the creation or reopening of a partition on a task of its own, and tells `done` how it ended.
+    pub(super) fn open_one(
+        self: Rc<Self>,
+        done: OnOpened,
+        open: impl AsyncFnOnce(Rc<Self>) -> Result<Arc<PartitionRecord>, CreateError> + 'static,
+    ) {
+        let runtime = self.context.runtime.clone();
+        runtime.spawn(Box::pin(async move { done(open(self).await) }));
+    }
+
+    /// Replaces a log that has ended by one recovered from its files, under a new slot.
+    pub(super) async fn reopen(
+        &self,
+        id: PartitionId,
+    ) -> Result<Arc<PartitionRecord>, CreateError> {
+        let _creator = self.creators.acquire().await.expect("nobody closes it");
+        let _claim = self.claims.claim(id).await;
+        if self.is_closing.get() {
+            return Err(CreateError::Closed);
+        }
+        if let Some(ended) = self.log_of(&id).filter(|log| log.has_ended()) {
+            let log = ended.reopen().await.map_err(|error| CreateError::of_reopening(id, error))?;
+            self.take_out(id);
+            self.add(log);
+        }
+        self.record(&id).ok_or(CreateError::UnknownId { id })
+    }
+
     /// Creates a partition, or returns the one that has the id. It is in the list once this returns.
     pub(super) async fn create_listed(
         &self,
@@ -86,7 +115,7 @@ impl<D: Disk> Shard<D> {
     ) -> Result<Arc<PartitionRecord>, CreateError> {
         let id = spec.id;
         let record = self.create(spec, Beginning::Nothing).await?;
-        self.list(&[id]).await.map_err(|error| CreateError::Disk(Arc::new(error)))?;
+        self.list(&[id]).await.map_err(|error| CreateError::of_disk(Arc::new(error)))?;
         Ok(record)
     }
 
@@ -124,7 +153,7 @@ impl<D: Disk> Shard<D> {
             self.names_in_doubt.borrow_mut().get_or_insert_with(|| error.clone());
         }
         self.check_names()?;
-        let log = created.map_err(CreateError::Disk)?;
+        let log = created.map_err(CreateError::of_disk)?;
         self.copies.note(id, log.loss_generation());
         Ok(self.add(log))
     }
@@ -163,7 +192,11 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Deletes a partition; one that is missing is only struck off the list.
-    pub(super) async fn delete(&self, id: PartitionId) -> Result<(), ChangeError> {
+    pub(super) async fn delete(
+        &self,
+        id: PartitionId,
+        forget: OnDeleted,
+    ) -> Result<(), ChangeError> {
         let claim = self.claims.claim(id).await;
         if let Some(log) = self.log_of(&id) {
             log.delete().await?;
@@ -172,6 +205,12 @@ impl<D: Disk> Shard<D> {
         }
         if !self.refused.borrow().contains(&id) {
             self.copies.forget(&id);
+        }
+        let is_stream_unused = forget();
+        let (disk, directory) = (&self.context.disk, &self.context.directory);
+        let remove = async || remove_stream(disk, directory, id.stream).await;
+        if is_stream_unused && let Err(error) = self.context.with_descriptor(remove).await {
+            tracing::warn!(%error, "the directory of a deleted stream is left to the next open");
         }
         drop(claim);
         if let Err(error) = self.list(&[id]).await {

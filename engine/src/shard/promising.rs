@@ -14,8 +14,8 @@ use super::shard::{CREATED_AT_ONCE, Shard};
 use crate::id::{Epoch, PartitionId};
 use crate::io::disk::Disk;
 use crate::partition::{
-    FirstPromise, HeldTerm, PartitionLog, PromiseError, PromiseRequest, SHARED_PROMISES_MIN,
-    UnknownLog,
+    DESCRIPTOR_RETRY_AFTER, FirstPromise, HeldTerm, PartitionLog, PromiseError, PromiseRequest,
+    SHARED_PROMISES_MIN, UnknownLog,
 };
 
 /// Promises given at the same time. Each takes some KiB of memory while it waits for the write they share.
@@ -31,7 +31,8 @@ impl<D: Disk> Shard<D> {
         let found = stream::iter(&requests).map(|request| self.find_or_create(request));
         let found: Vec<_> = found.buffered(CREATED_AT_ONCE).collect().await;
         let partitions: Vec<_> = requests.iter().map(|request| request.partition).collect();
-        let listed = self.list(&partitions).await.map_err(|error| CreateError::Disk(error.into()));
+        let listed =
+            self.list(&partitions).await.map_err(|error| CreateError::of_disk(error.into()));
         let is_shared = requests.len() >= SHARED_PROMISES_MIN;
         let promises =
             stream::iter(requests.into_iter().zip(found)).map(async |(request, found)| {
@@ -63,7 +64,7 @@ impl<D: Disk> Shard<D> {
         let created = self.create(request.spec(), Beginning::Removed(promise)).await;
         let record = created.map_err(create_error)?;
         let listed = self.list(&[request.partition]).await;
-        listed.map_err(|error| create_error(CreateError::Disk(error.into())))?;
+        listed.map_err(|error| create_error(CreateError::of_disk(error.into())))?;
         let log = self.log(record.slot).ok_or(PromiseError::Closed)?;
         log.remove_copy(request).await?;
         Ok(record)
@@ -104,8 +105,16 @@ fn create_error(error: CreateError) -> PromiseError {
         CreateError::Busy { retry_after } => PromiseError::Busy { retry_after },
         CreateError::Disk(error) if error.is_full() => PromiseError::DiskFull,
         CreateError::Disk(error) => PromiseError::Stopped { error: Arc::clone(&error) },
-        CreateError::NameTaken { .. } | CreateError::Unknown { .. } | CreateError::Closed => {
-            PromiseError::Closed
+        CreateError::TooFewFiles { .. } => {
+            PromiseError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER }
         }
+        CreateError::NameTaken { .. }
+        | CreateError::NameAmbiguous { .. }
+        | CreateError::IndexMismatch { .. }
+        | CreateError::IdTaken { .. }
+        | CreateError::Unknown { .. }
+        | CreateError::UnknownId { .. }
+        | CreateError::NotReopened { .. }
+        | CreateError::Closed => PromiseError::Closed,
     }
 }

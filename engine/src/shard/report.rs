@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::id::{Offset, PartitionId, PartitionName};
 use crate::io::disk::DiskError;
-use crate::partition::Recovery;
+use crate::partition::{OpenLogError, Recovery, SetAsideReason};
 
 /// What one partition looked like when it had been opened.
 #[derive(Clone, Debug)]
@@ -39,6 +39,54 @@ pub enum CreateError {
         name: PartitionName,
         /// Who has it.
         id: PartitionId,
+    },
+    /// Several partitions of a standalone directory have the name, for example after a stream was restored from a backup.
+    /// Each can still be read and deleted by its id.
+    #[error(
+        "{} partitions are named {name}: {}; delete all but one, or move their directories out of streams/",
+        ids.len(), ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    )]
+    NameAmbiguous {
+        /// The name.
+        name: PartitionName,
+        /// The partitions that have it.
+        ids: Vec<PartitionId>,
+    },
+    /// The id and the name have different indexes.
+    #[error("partition {id} cannot be named {name}: the id and the name must have the same index")]
+    IndexMismatch {
+        /// The name.
+        name: PartitionName,
+        /// The id.
+        id: PartitionId,
+    },
+    /// The id belongs to another name, or its stream id to another stream.
+    #[error("the stream id of {id} belongs to {name}; give each stream an id of its own")]
+    IdTaken {
+        /// The id that was asked for.
+        id: PartitionId,
+        /// A partition that has the stream id.
+        name: PartitionName,
+    },
+    /// No partition has the id; it may have been deleted.
+    #[error("there is no partition {id}")]
+    UnknownId {
+        /// The id.
+        id: PartitionId,
+    },
+    /// The files of a closed or stopped partition cannot be understood. They were left where they are.
+    #[error("partition {id} cannot be opened again: {reason}")]
+    NotReopened {
+        /// The partition.
+        id: PartitionId,
+        /// What is wrong with its files.
+        reason: SetAsideReason,
+    },
+    /// The process has no file descriptors left. Try again once it has.
+    #[error("{error}; raise the limit on open files, or close partitions that are not in use")]
+    TooFewFiles {
+        /// What the system said.
+        error: Arc<DiskError>,
     },
     /// There is no such partition, and under a coordinator only it creates them.
     #[error("there is no partition {name} on this node")]
@@ -84,6 +132,31 @@ pub enum CreateError {
     /// The engine is closed.
     #[error("the engine is closed")]
     Closed,
+}
+
+impl CreateError {
+    pub(super) fn of_disk(error: Arc<DiskError>) -> CreateError {
+        match error.is_out_of_files() {
+            true => CreateError::TooFewFiles { error },
+            false => CreateError::Disk(error),
+        }
+    }
+
+    pub(super) fn of_reopening(id: PartitionId, error: OpenLogError) -> CreateError {
+        match error {
+            OpenLogError::Disk(error) => CreateError::of_disk(Arc::new(error)),
+            OpenLogError::SetAside(set_aside) => match set_aside.reason {
+                SetAsideReason::Disk(error) => CreateError::of_disk(error),
+                reason => CreateError::NotReopened { id, reason },
+            },
+            OpenLogError::Newer { source, .. }
+            | OpenLogError::NewerData { source, .. }
+            | OpenLogError::Promises { source, .. }
+            | OpenLogError::Copies { source, .. } => {
+                CreateError::NotReopened { id, reason: SetAsideReason::NewerVersion(source) }
+            }
+        }
+    }
 }
 
 /// Why an engine did not close in order. Acknowledged data is safe all the same.

@@ -50,6 +50,12 @@ pub(crate) enum Change {
 /// Makes a task on the shard's thread, from the shard's `Environment` as [`Any`].
 pub(crate) type Task = Box<dyn FnOnce(&dyn Any) -> LocalFuture<()> + Send>;
 
+/// Called on the shard's thread with a partition that was created or reopened, or with the reason why not.
+pub(crate) type OnOpened = Box<dyn FnOnce(Result<Arc<PartitionRecord>, CreateError>) + Send>;
+
+/// Called on the shard's thread once a partition is deleted. Returns whether its stream id is unused from now on.
+pub(crate) type OnDeleted = Box<dyn FnOnce() -> bool + Send>;
+
 /// The answer to a request for a promise.
 #[derive(Debug)]
 pub(crate) struct PromiseAnswer {
@@ -100,10 +106,15 @@ pub(crate) enum Request {
     },
     Create {
         spec: Box<PartitionSpec>,
-        reply: Reply<Arc<PartitionRecord>, CreateError>,
+        done: OnOpened,
+    },
+    Reopen {
+        id: PartitionId,
+        done: OnOpened,
     },
     Delete {
         id: PartitionId,
+        forget: OnDeleted,
         reply: Reply<(), ChangeError>,
     },
     Grant {
@@ -166,7 +177,9 @@ impl Request {
             Request::Map { reply, .. } => drop(reply.send(Err(ReadError::Closed))),
             Request::OffsetAt { reply, .. } => drop(reply.send(Err(ReadError::Closed))),
             Request::Change { reply, .. } => drop(reply.send(Err(ChangeError::Closed))),
-            Request::Create { reply, .. } => drop(reply.send(Err(CreateError::Closed))),
+            Request::Create { done, .. } | Request::Reopen { done, .. } => {
+                done(Err(CreateError::Closed))
+            }
             Request::Delete { reply, .. } => drop(reply.send(Err(ChangeError::Closed))),
             Request::Grant { reply, .. } => drop(reply.send(Err(GrantError::Closed))),
             Request::Revoke { reply, .. } => drop(reply.send(Err(GrantError::Closed))),
@@ -198,6 +211,7 @@ impl std::fmt::Debug for Request {
             Request::OffsetAt { .. } => "OffsetAt",
             Request::Change { .. } => "Change",
             Request::Create { .. } => "Create",
+            Request::Reopen { .. } => "Reopen",
             Request::Delete { .. } => "Delete",
             Request::Grant { .. } => "Grant",
             Request::Revoke { .. } => "Revoke",

@@ -82,6 +82,10 @@ pub(crate) struct ShardOpened {
     pub(crate) set_aside: Vec<SetAside>,
     /// The partitions among them.
     pub(crate) refused: Vec<(PartitionId, SetAside)>,
+    /// Deleted partitions whose stream id is still in use.
+    pub(crate) deleted: Vec<PartitionId>,
+    /// Whether a partition was ever created in the directory.
+    pub(crate) had_streams: bool,
     /// Copies that were here and are not.
     pub(crate) missing: Vec<PartitionId>,
     /// The journals of earlier runs: not needed once all shards have opened.
@@ -166,7 +170,8 @@ impl<D: Disk> Shard<D> {
             names_in_doubt: RefCell::default(),
             is_closing: Cell::new(false),
         });
-        let mut opened = shard.open_all(found).await?;
+        let mut opened = shard.open_all(found.partitions).await?;
+        (opened.deleted, opened.had_streams) = (found.deleted, found.had_streams);
         opened.journal_faults = shard.context.forget_replays().await;
         let needed = shard.context.needed_journals(&stale_journals, &opened.refused);
         opened.needed_journals = needed.await?;
@@ -384,7 +389,7 @@ impl<D: Disk> Shard<D> {
         self.partitions.borrow()[slot.0].as_ref().map(|open| open.record.clone())
     }
 
-    /// Takes out a partition that was deleted. Its number is never used again: whoever still has it finds nothing.
+    /// Takes out a partition that was deleted or reopened. Its number is never used again: whoever still has it finds nothing.
     pub(super) fn take_out(&self, id: PartitionId) {
         let slot = self.slots.borrow_mut().remove(&id);
         let deleted = slot.and_then(|slot| self.partitions.borrow_mut()[slot.0].take());
@@ -490,13 +495,15 @@ impl<D: Disk> Shard<D> {
                     log.revoke(epoch).await
                 });
             }
-            Request::Create { spec, reply } => {
-                let shard = self.clone();
-                self.answer(reply, async move { shard.create_listed(*spec).await });
+            Request::Create { spec, done } => {
+                self.open_one(done, async move |shard| shard.create_listed(*spec).await);
             }
-            Request::Delete { id, reply } => {
+            Request::Reopen { id, done } => {
+                self.open_one(done, async move |shard| shard.reopen(id).await);
+            }
+            Request::Delete { id, forget, reply } => {
                 let shard = self.clone();
-                self.answer(reply, async move { shard.delete(id).await });
+                self.answer(reply, async move { shard.delete(id, forget).await });
             }
             Request::RetireJournals { damaged, whole, ledgers } => {
                 let runtime = self.context.runtime.clone();

@@ -212,5 +212,5 @@ fn deleted_partition_leaves_no_files() {
 
     assert!(engine.find(log.name()).is_none());
     let stream = directory.path().join("streams").join(log.id().stream.to_string());
-    assert_eq!(std::fs::read_dir(stream).unwrap().count(), 0);
+    assert!(!stream.exists());
 }

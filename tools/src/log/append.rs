@@ -35,7 +35,9 @@ pub(crate) async fn run(args: &LogAppendArgs, json: bool) -> anyhow::Result<Outc
     let name = super::parse_name(&args.partition)?;
     let engine = super::open_standalone(&args.directory, args.io)?;
     let partition = engine.open_partition(&name).await.map_err(|error| match error {
-        CreateError::NameSetAside { .. } => anyhow!(Refusal(error.to_string())),
+        CreateError::NameSetAside { .. } | CreateError::NameAmbiguous { .. } => {
+            anyhow!(Refusal(error.to_string()))
+        }
         error => anyhow!(error).context(format!("opening {name}")),
     })?;
     let first = partition.watermarks().log_end;

@@ -1,0 +1,126 @@
+//! An engine on a disk of the caller's own, and one that was told to leave out a safety rule.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use palisade_engine::engine::{Engine, EngineConfig, ShardIndex, SpawnError};
+use palisade_engine::id::BootId;
+use palisade_engine::io::arena::Arena;
+use palisade_engine::io::disk::{DirectoryEntry, Disk, DiskError, DiskSpace, OpenMode};
+use palisade_engine::io::simulated::{SimulatedDisk, SimulatedTransport};
+use palisade_engine::io::transport::Transport;
+use palisade_engine::io::{Environment, FailedSyncs, ShardMain};
+use palisade_engine::replica::rules::{Rule, Rules};
+use palisade_tests::{RealWorld, SimulatedWorld, World};
+use tokio::sync::oneshot;
+use tracing::span;
+
+use crate::TARGET;
+use crate::names::put;
+
+#[derive(Clone, Debug)]
+struct OwnDisk(SimulatedDisk);
+
+macro_rules! forward {
+    ($($name:ident($($argument:ident: $kind:ty),*) -> $answer:ty;)*) => {$(
+        async fn $name(&self, $($argument: $kind),*) -> Result<$answer, DiskError> {
+            self.0.$name($($argument),*).await
+        }
+    )*};
+}
+
+impl Disk for OwnDisk {
+    type File = <SimulatedDisk as Disk>::File;
+
+    fn arena(&self) -> &Arena {
+        self.0.arena()
+    }
+
+    fn failed_syncs(&self) -> &FailedSyncs {
+        self.0.failed_syncs()
+    }
+
+    fn boot(&self) -> Option<BootId> {
+        self.0.boot()
+    }
+
+    forward! {
+        wait_for_writes(path: &Path) -> ();
+        open(path: &Path, mode: OpenMode) -> Self::File;
+        create_directory(path: &Path) -> ();
+        read_file(path: &Path) -> Vec<u8>;
+        list(path: &Path) -> Vec<DirectoryEntry>;
+        rename(from: &Path, to: &Path) -> ();
+        remove(path: &Path) -> ();
+        remove_directory(path: &Path) -> ();
+        sync_directory(path: &Path) -> ();
+        sync_all(files: Vec<PathBuf>) -> ();
+        space(path: &Path) -> DiskSpace;
+    }
+}
+
+/// Says which type of disk it was given.
+struct NamesItsDisk(oneshot::Sender<&'static str>);
+
+impl ShardMain for NamesItsDisk {
+    async fn run<D: Disk, T: Transport>(self, _: Environment<D, T>) {
+        self.0.send(std::any::type_name::<D>()).expect("the test waits");
+    }
+}
+
+#[test]
+fn servers_run_on_a_custom_disk_or_are_refused_with_an_error() {
+    let world = SimulatedWorld::new(1);
+    let Environment { disk, transport, runtime, clock } = world.machine().environment(8 << 20);
+    let environment = Environment { disk: OwnDisk(disk), transport, runtime, clock };
+    let engine = world.run(Engine::open_on(vec![environment], EngineConfig::new("/data")));
+    let engine = engine.expect("the engine opens");
+    let (told, answer) = oneshot::channel();
+
+    let refused = engine.spawn_main(ShardIndex(0), NamesItsDisk(oneshot::channel().0));
+    let started =
+        engine.spawn_main_as::<OwnDisk, SimulatedTransport>(ShardIndex(0), NamesItsDisk(told));
+    let listening = world.run(engine.listen_for_replicas(([0, 0, 0, 0], 7000).into()));
+
+    assert!(matches!(refused, Err(SpawnError::OtherEnvironment)), "{refused:?}");
+    started.expect("these are its types");
+    assert!(world.run(answer).expect("it ran").ends_with("OwnDisk"));
+    assert_eq!(listening.expect("it listens").port(), 7000);
+    put(&world, &engine, "s/0", "the shard goes on");
+}
+
+/// Counts the errors that are logged about a rule.
+#[derive(Default)]
+struct RuleErrors(AtomicUsize);
+
+impl tracing::Subscriber for RuleErrors {
+    fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
+        *metadata.level() == tracing::Level::ERROR && metadata.fields().field("rule").is_some()
+    }
+
+    fn event(&self, _: &tracing::Event<'_>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+        span::Id::from_u64(1)
+    }
+
+    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
+    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
+    fn enter(&self, _: &span::Id) {}
+    fn exit(&self, _: &span::Id) {}
+}
+
+#[test]
+fn open_logs_an_error_when_a_safety_rule_is_switched_off() {
+    for (rules, expected) in [(Rules::default(), 0), (Rules::without(Rule::MarkerFirst), 1)] {
+        let (world, errors) = (RealWorld::new(TARGET), Arc::new(RuleErrors::default()));
+
+        let open = || world.open_as(|config| config.rules = rules).expect("the engine opens");
+        drop(tracing::subscriber::with_default(errors.clone(), open));
+
+        assert_eq!(errors.0.load(Ordering::Relaxed), expected);
+    }
+}

@@ -1,0 +1,9 @@
+//! What a program that embeds the engine meets: names, paths, limits, and partitions that end and begin again.
+
+mod custom_disk;
+mod links;
+mod names;
+mod reopening;
+
+/// Where real files go.
+const TARGET: &str = env!("CARGO_TARGET_TMPDIR");

@@ -1,0 +1,168 @@
+//! A partition that was closed or has stopped is opened again while the engine runs, with every acknowledged record.
+
+use bytes::Bytes;
+use futures_util::future::{join, join_all};
+use palisade_engine::engine::{CreateError, Engine, IoChoice, Partition};
+use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::simulated::{Fault, FaultKind};
+use palisade_engine::partition::{AppendError, AppendOptions};
+use palisade_tests::world::name;
+use palisade_tests::{
+    Crash, RealWorld, RunName, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in,
+    read_log,
+};
+
+use crate::TARGET;
+use crate::names::{put, records};
+
+fn closed_and_opened_again(world: &impl World) {
+    let engine = world.open();
+    let old = put(world, &engine, "s/0", "before");
+    let epoch = old.epoch();
+    world.run(old.close_partition()).expect("nothing is wrong");
+
+    let wanted = name("s/0");
+    let (one, other) =
+        world.run(join(engine.open_partition(&wanted), engine.reopen_partition(old.id())));
+
+    for partition in [one, other] {
+        let partition = partition.expect("it opens");
+        let append = partition.append(batch(&["after".into()]), AppendOptions::default());
+        assert!(Some(world.run(append).expect("it is open").epoch) > epoch);
+    }
+    let late = world.run(old.append(batch(&["late".into()]), AppendOptions::default()));
+    assert!(matches!(late, Err(AppendError::Closed)), "{late:?}");
+    drop(old);
+    world.kill(engine);
+    assert_eq!(records(world, &world.open(), "s/0"), ["before", "after", "after"]);
+}
+
+#[test]
+fn closed_partition_is_opened_again_in_a_new_epoch() {
+    closed_and_opened_again(&SimulatedWorld::new(1));
+    for io in [IoChoice::Auto, IoChoice::Blocking] {
+        closed_and_opened_again(&RealWorld::with_io(TARGET, io));
+    }
+}
+
+/// Several partitions with small appends, so that the journal is used, and what each has acknowledged.
+struct Served {
+    partitions: Vec<Partition>,
+    acknowledged: Vec<Vec<(u64, Bytes)>>,
+    workload: Workload,
+}
+
+impl Served {
+    fn with_journal(world: &SimulatedWorld, engine: &Engine) -> Served {
+        let acknowledged = vec![Vec::new(); 4];
+        let mut served =
+            Served { partitions: Vec::new(), acknowledged, workload: Workload::new(1) };
+        served.open(world, engine);
+        while engine.metrics().shards[0].journal_frames < 5 {
+            assert!(served.append(world, 100));
+        }
+        served
+    }
+
+    fn open(&mut self, world: &SimulatedWorld, engine: &Engine) {
+        let names: Vec<_> = (0..4).map(|index| name(&format!("s/{index}"))).collect();
+        let opened = world.run(join_all(names.iter().map(|name| engine.open_partition(name))));
+        self.partitions = opened.into_iter().map(|it| it.expect("it opens")).collect();
+    }
+
+    /// Appends to every partition at once. Returns whether all of them acknowledged.
+    fn append(&mut self, world: &SimulatedWorld, bytes: usize) -> bool {
+        let record = [self.workload.record(bytes)];
+        let append = |it: &Partition| it.append(batch(&record), AppendOptions::default());
+        let answers = world.run(join_all(self.partitions.iter().map(append)));
+        for (answer, acknowledged) in answers.iter().zip(&mut self.acknowledged) {
+            acknowledged.extend(answer.iter().map(|it| (it.base_offset.0, record[0].clone())));
+        }
+        answers.iter().all(Result::is_ok)
+    }
+
+    fn check(&self, world: &SimulatedWorld) {
+        for (partition, acknowledged) in self.partitions.iter().zip(&self.acknowledged) {
+            let found = world.run(read_log(partition)).expect("it is readable").records();
+            assert!(acknowledged.iter().all(|(offset, record)| found.get(offset) == Some(record)));
+        }
+    }
+
+    fn fail(&mut self, world: &SimulatedWorld, extension: &str, kind: FaultKind) {
+        world.storage().inject(Fault::new(DiskOperation::Write, kind).with_extension(extension));
+        let bytes = if extension == "journal" { 100 } else { 40_000 };
+        while self.append(world, bytes) {}
+        assert!(self.partitions.iter().any(|partition| partition.stopped().is_some()));
+    }
+}
+
+#[test]
+fn stopped_partition_is_opened_again_with_what_only_the_journal_holds() {
+    for seed in 0..24 {
+        let _name = RunName::new(format!("seed {seed}"));
+        let world = SimulatedWorld::new(seed);
+        let engine = world.open();
+        let mut served = Served::with_journal(&world, &engine);
+        let kind = if seed & 4 == 0 { FaultKind::Io } else { FaultKind::CacheLost };
+        served.fail(&world, if seed & 1 == 0 { "journal" } else { "segment" }, kind);
+        if seed & 2 == 0 {
+            let stopped = served.partitions.iter().filter(|it| it.stopped().is_some());
+            stopped.for_each(|it| assert!(world.run(it.close_partition()).is_err()));
+        }
+
+        served.open(&world, &engine);
+
+        served.check(&world);
+        assert!((0..10).all(|_| served.append(&world, 100)));
+        assert!(engine.failed_copies().is_empty());
+        match seed / 8 {
+            0 => world.close(engine),
+            _ => world.crash(Crash::Mixed),
+        }
+        let engine = world.open();
+        let mut recoveries = engine.report().partitions.iter().flat_map(|it| &it.recovery);
+        assert!(recoveries.all(|it| it.lost.is_empty()), "{:?}", engine.report());
+        served.open(&world, &engine);
+        served.check(&world);
+    }
+}
+
+#[test]
+fn crash_in_a_reopening_loses_nothing() {
+    crash_everywhere(|world, operation, crash| {
+        let engine = world.open_as(|config| config.limits.journal_bytes = 256 << 10);
+        let engine = engine.expect("the engine opens");
+        let mut served = Served::with_journal(world, &engine);
+        served.fail(world, "journal", FaultKind::Io);
+        crash_in(world, operation);
+        let has_crashed = world.run_to_crash(async {
+            engine.open_partition(&name("s/0")).await.expect("the device works again");
+        });
+        world.crash(crash);
+
+        served.open(world, &world.open());
+
+        served.check(world);
+        has_crashed
+    });
+}
+
+#[test]
+fn partition_that_cannot_be_reopened_yet_still_serves_reads() {
+    let world = SimulatedWorld::new(2);
+    let engine = world.open();
+    let old = put(&world, &engine, "s/0", "before");
+    world.storage().inject(Fault::new(DiskOperation::Write, FaultKind::Io).for_ever());
+    let failed = world.run(old.append(batch(&["unknown".into()]), AppendOptions::default()));
+    assert!(failed.is_err());
+
+    let refused = world.run(engine.reopen_partition(old.id()));
+
+    assert!(matches!(refused, Err(CreateError::Disk(_))), "{refused:?}");
+    assert_eq!(records(&world, &engine, "s/0"), ["before"]);
+    world.storage().clear_faults();
+    put(&world, &engine, "s/0", "after");
+    let found = records(&world, &engine, "s/0");
+    assert_eq!([&found[0], &found[found.len() - 1]], ["before", "after"]);
+    world.close(engine);
+}
