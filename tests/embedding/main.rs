@@ -3,6 +3,7 @@
 mod custom_disk;
 mod links;
 mod names;
+mod open_files;
 mod reopening;
 
 /// Where real files go.

@@ -89,6 +89,7 @@ pub struct Engine {
 pub(crate) struct OpenEngine {
     engine: Arc<EngineShared>,
     running: Mutex<Running>,
+    closing: tokio::sync::Mutex<shutdown::Closing>,
 }
 
 impl std::ops::Deref for OpenEngine {
@@ -116,7 +117,6 @@ pub(crate) struct EngineShared {
 /// What ends with the engine.
 #[derive(Debug, Default)]
 struct Running {
-    is_closing: bool,
     threads: Vec<std::thread::JoinHandle<()>>,
 }
 

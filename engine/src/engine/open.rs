@@ -25,7 +25,7 @@ use crate::io::ring::RingRuntime;
 use crate::io::transport::Transport;
 use crate::io::{Environment, FailedSyncs, ShardMain, SystemClock, ThreadOptions};
 use crate::journal::JournalFault;
-use crate::partition::{Answers, GateState, SetAside};
+use crate::partition::{Answers, FileBudget, GateState, SetAside};
 use crate::replica::rules::Rule;
 use crate::shard::{
     EndOnDrop, Mailbox, PartitionOpened, Request, Shard, ShardCounters, ShardKey, ShardOpened,
@@ -114,7 +114,7 @@ impl Engine {
         let opened = plan.start_threads(is_ring, &lock, &mut threads);
         match opened {
             Ok((identity, opened)) => {
-                let running = Running { is_closing: false, threads };
+                let running = Running { threads };
                 Ok(plan.finish(identity, opened, is_ring, running))
             }
             Err(error) => {
@@ -283,6 +283,7 @@ impl Plan {
     fn setup(&self, index: usize) -> ShardSetup {
         ShardSetup {
             opened_at_once: self.opened_at_once,
+            file_budget: None,
             index,
             shards: self.config.shards,
             key: self.shards[index].key,
@@ -341,7 +342,9 @@ impl Plan {
     ) -> Result<oneshot::Receiver<Opened>, OpenError> {
         let (started, answer) = oneshot::channel();
         let started = Arc::new(Mutex::new(Some(started)));
-        let main = ShardThread { setup: self.setup(index), identity, started: started.clone() };
+        let file_budget = Some(FileBudget::for_shards(self.config.shards));
+        let setup = ShardSetup { file_budget, ..self.setup(index) };
+        let main = ShardThread { setup, identity, started: started.clone() };
         let options = ThreadOptions {
             arena_bytes: self.config.arena_bytes,
             clock: self.clock.clone(),
@@ -446,7 +449,13 @@ impl Plan {
             catalog: RwLock::new(catalog),
         };
         let running = Mutex::new(running);
-        Engine { shared: Arc::new(OpenEngine { engine: Arc::new(shared), running }) }
+        Engine {
+            shared: Arc::new(OpenEngine {
+                engine: Arc::new(shared),
+                running,
+                closing: Default::default(),
+            }),
+        }
     }
 
     /// Closes the shards that have started and waits for their threads.

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use super::shards::ShardHandle;
 use super::{Engine, OpenEngine, Running};
 use crate::id::PartitionId;
-use crate::shard::{CloseError, find_local};
+use crate::shard::{CloseError, ShardReport, find_local};
 
 /// What the engine did when it closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,33 +22,45 @@ impl Engine {
     /// Closes the engine: refuses what comes, drains what was admitted, writes clean checkpoints, ends the
     /// threads, and unlocks the directory. Every pending future resolves.
     ///
+    /// If this future is dropped the engine closes all the same, and the next call waits for that.
+    ///
     /// # Errors
     ///
     /// [`CloseError`]: not all shards closed in order; the next open recovers what they left.
     pub async fn close(&self) -> Result<CloseReport, CloseError> {
-        if std::mem::replace(&mut self.shared.running().is_closing, true) {
+        let mut closing = self.shared.closing.try_lock().or(Err(CloseError::AlreadyClosing))?;
+        if !std::mem::replace(&mut closing.is_asked, true) {
+            for shard in &self.shared.shards {
+                let (reply, answer) = oneshot::channel();
+                shard.mailbox.ask_to_close(Some(reply));
+                closing.unanswered.push(answer);
+            }
+        } else if closing.unanswered.is_empty() {
             return Err(CloseError::AlreadyClosing);
         }
-        let mut answers = Vec::new();
-        for shard in &self.shared.shards {
-            let (reply, answer) = oneshot::channel();
-            shard.mailbox.ask_to_close(Some(reply));
-            answers.push(answer);
-        }
-        let mut report = CloseReport::default();
-        let mut failed = None;
-        for answer in answers {
+        while let Some(answer) = closing.unanswered.first_mut() {
             match answer.await.unwrap_or(Err(CloseError::ShardEnded)) {
                 Ok(shard) => {
-                    report.clean += shard.clean;
-                    report.unclean.extend(shard.unclean);
+                    closing.report.clean += shard.clean;
+                    closing.report.unclean.extend(shard.unclean);
                 }
-                Err(error) => failed = Some(error),
+                Err(error) => closing.failed = Some(error),
             }
+            closing.unanswered.remove(0);
         }
         self.shared.end();
-        failed.map_or(Ok(report), Err)
+        let report = std::mem::take(&mut closing.report);
+        closing.failed.take().map_or(Ok(report), Err)
     }
+}
+
+/// How far [`Engine::close`] has come. It outlives the future, which a caller may drop.
+#[derive(Debug, Default)]
+pub(super) struct Closing {
+    is_asked: bool,
+    unanswered: Vec<oneshot::Receiver<Result<ShardReport, CloseError>>>,
+    report: CloseReport,
+    failed: Option<CloseError>,
 }
 
 impl OpenEngine {
@@ -60,8 +72,7 @@ impl OpenEngine {
     /// called there, or on a thread that its runtime waits for, its thread ends once the caller has returned.
     fn end(&self) {
         self.gate.events.close();
-        let Running { threads, .. } = std::mem::take(&mut *self.running());
-        self.running().is_closing = true;
+        let Running { threads } = std::mem::take(&mut *self.running());
         let is_part_of =
             |shard: &ShardHandle| find_local(shard.key).is_some() || shard.mailbox.is_of_runtime();
         if self.shards.iter().any(is_part_of) {
@@ -128,6 +139,27 @@ mod tests {
         let refused = partition.append(batch, AppendOptions::default()).wait();
         assert!(matches!(refused, Err(AppendError::Closed)), "{refused:?}");
         assert!(matches!(block_on(engine.close()), Err(CloseError::ShardEnded)));
+    }
+
+    #[test]
+    fn close_that_was_dropped_can_be_waited_for() {
+        let directory = conformance::scratch_directory();
+        let (engine, _partition) = open(directory.path());
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let (began, has_begun) = std::sync::mpsc::channel();
+        let block = move || async move {
+            began.send(()).unwrap();
+            assert!(released.recv().is_err());
+        };
+        engine.spawn_on(ShardIndex(0), block).unwrap();
+        has_begun.recv().unwrap();
+
+        assert!(futures_util::FutureExt::now_or_never(engine.close()).is_none());
+        drop(release);
+
+        assert_eq!(block_on(engine.close()).unwrap().clean, 1);
+        assert!(matches!(block_on(engine.close()), Err(CloseError::AlreadyClosing)));
+        drop(open(directory.path()));
     }
 
     /// A task may take what blocks, maps of closed segments say, to a thread of the runtime it runs on.

@@ -157,6 +157,12 @@ pub enum AppendError {
         /// What the next segment takes.
         needed_bytes: u64,
     },
+    /// The process has too few file descriptors left to open a segment. Appends work again once it has more.
+    #[error("{error}; raise the limit on open files, or close partitions that are not in use")]
+    TooFewFiles {
+        /// The file that could not be opened.
+        error: Arc<DiskError>,
+    },
     /// The device failed; the partition takes no appends until it is closed and opened again.
     #[error("the partition has stopped: {error}")]
     Stopped {
@@ -192,6 +198,9 @@ pub enum UnknownReason {
     /// A write or sync failed.
     #[error("the device failed: {0}")]
     Device(Arc<DiskError>),
+    /// The next segment could not be opened in time. The batch is written once the process has file descriptors again.
+    #[error("{0}; raise the limit on open files")]
+    TooFewFiles(Arc<DiskError>),
     /// The partition was closed before enough replicas had confirmed it.
     #[error("the partition was closed before enough replicas had confirmed it")]
     Closed,

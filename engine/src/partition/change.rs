@@ -49,6 +49,12 @@ pub enum ChangeError {
         /// What is needed.
         needed_bytes: u64,
     },
+    /// The process had no file descriptor left for some seconds. Try again once it has.
+    #[error("{error}; raise the limit on open files, or close partitions that are not in use")]
+    TooFewFiles {
+        /// What the system said.
+        error: Arc<DiskError>,
+    },
     /// The device failed; the partition takes no changes until it is closed and opened again.
     #[error("the partition has stopped: {error}")]
     Stopped {

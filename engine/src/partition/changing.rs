@@ -45,7 +45,11 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Waits until everything admitted is durable and no segment is being made or closed.
+    ///
+    /// A standalone log gives up when that finds no file descriptors. Under a coordinator an election may depend on the
+    /// drain and has its own deadlines, and an engine that closes gets descriptors back from its other partitions.
     pub(super) async fn drain(self: &Rc<Self>) -> Result<(), ChangeError> {
+        self.open_files.take_shortage();
         loop {
             let progress = self.progress.notified();
             self.submit();
@@ -57,6 +61,10 @@ impl<D: Disk> PartitionLog<D> {
                 if state.is_drained() && !state.is_rolling() && state.retiring.is_none() {
                     return Ok(());
                 }
+            }
+            let gives_up = self.context.is_standalone() && !self.context.is_closing();
+            if let Some(error) = self.open_files.take_shortage().filter(|_| gives_up) {
+                return Err(ChangeError::TooFewFiles { error });
             }
             progress.await;
         }
@@ -332,6 +340,11 @@ impl<D: Disk> PartitionLog<D> {
         let _paused = self.pause();
         self.refuse_waiting(&AppendError::Closed);
         let drained = self.drain().await;
+        if let Err(error @ ChangeError::TooFewFiles { .. }) = drained {
+            // It stays open, because only a running log writes what it has admitted.
+            self.is_deleting.set(false);
+            return Err(error);
+        }
         let log_end = {
             let mut state = self.state.borrow_mut();
             state.phase = Phase::Closed;
@@ -346,16 +359,14 @@ impl<D: Disk> PartitionLog<D> {
         self.refuse_waiting(&AppendError::Closed);
         self.read_segments.clear();
         self.tail_moved.notify_waiters();
+        // Before the checkpoint, which needs a descriptor.
+        self.release_files();
         self.release_recycled().await;
         drained?;
         if !self.is_clean.get() || self.state.borrow().has_shared_promise() {
             self.checkpoint_change(Intent { is_closing: true, ..Intent::default() }).await?;
         }
-        let mut state = self.state.borrow_mut();
-        if let Some(active) = &mut state.active {
-            active.file = None;
-        }
-        state.next = None;
+        self.state.borrow_mut().next = None;
         Ok(log_end)
     }
 

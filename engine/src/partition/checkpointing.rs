@@ -6,7 +6,7 @@ use super::repairing::Replacement;
 use super::shortening::Shortening;
 use crate::format::{Checkpoint, Descriptor, NextSegment};
 use crate::id::Epoch;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::{Disk, DiskError, DiskOperation};
 
 /// What a checkpoint says beyond what is true already.
 #[derive(Clone, Debug, Default)]
@@ -50,7 +50,7 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// Writes a checkpoint for a change that a caller asked for; an error other than a full disk stops the log.
+    /// Writes a checkpoint for a change that a caller asked for; an error other than a lack of room or descriptors stops the log.
     pub(super) async fn checkpoint_change(&self, intent: Intent) -> Result<(), ChangeError> {
         match self.write_checkpoint(intent).await {
             Ok(()) => Ok(()),
@@ -60,6 +60,10 @@ impl<D: Disk> PartitionLog<D> {
 
     /// What a failed disk operation means for whoever asked for a change.
     pub(super) async fn failed(&self, error: DiskError) -> ChangeError {
+        // A new name that could not be synced may count or not, so the log must not go on as if nothing had changed.
+        if error.is_out_of_files() && error.operation != DiskOperation::SyncDirectory {
+            return ChangeError::TooFewFiles { error: std::sync::Arc::new(error) };
+        }
         if error.is_full() {
             let no_room = self.measure_room(crate::id::BLOCK_BYTES as u64).await;
             let NoRoom { path, available_bytes, needed_bytes } = no_room;

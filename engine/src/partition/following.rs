@@ -374,7 +374,9 @@ impl<D: Disk> PartitionLog<D> {
             let body = match log.reset_to(epoch, reset).await {
                 Ok(()) => Body::Report { number, durable },
                 Err(ChangeError::Fenced { .. }) => log.state.borrow().refusal(),
-                Err(ChangeError::DiskFull { .. }) => Body::Unable(Unable::Busy),
+                Err(ChangeError::DiskFull { .. } | ChangeError::TooFewFiles { .. }) => {
+                    Body::Unable(Unable::Busy)
+                }
                 Err(_) => Body::Unable(Unable::Out),
             };
             outbox.send(log.message(epoch, body));

@@ -15,6 +15,7 @@ use super::changing::Paused;
 use super::checkpointing::Intent;
 use super::grant::{Grant, GrantError, GrantOutcome};
 use super::log::{PartitionLog, Phase};
+use super::patience::DESCRIPTOR_RETRY_AFTER;
 use super::promise::{PromiseVerdict, judge_take_up};
 use super::starting::TakeUp;
 use super::taking_over::TakingOver;
@@ -143,6 +144,13 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     pub(super) fn fail_grant(self: &Rc<Self>, error: DiskError) -> GrantError {
+        if error.is_out_of_files() {
+            if self.state.borrow().phase == Phase::Starting {
+                self.state.borrow_mut().phase = Phase::Idle;
+                self.release_files();
+            }
+            return GrantError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER };
+        }
         if error.is_full() {
             let mut state = self.state.borrow_mut();
             if state.phase == Phase::Starting {

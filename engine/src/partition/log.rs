@@ -25,6 +25,7 @@ use super::in_flight::InFlight;
 use super::journaled::Journaled;
 use super::judging::Points;
 use super::leading::Leading;
+use super::open_files::OpenFiles;
 use super::producers::Producers;
 use super::push_order::PushOrder;
 use super::read_segments::ReadSegments;
@@ -283,6 +284,7 @@ pub(crate) struct PartitionLog<D: Disk> {
     pub(super) read_segments: ReadSegments<D>,
     pub(super) recycled: RecycledFiles,
     pub(super) repairs: Repairs,
+    pub(super) open_files: OpenFiles,
     /// Held by whatever changes the log across awaits: grants, cuts, trims, closing.
     pub(super) changing: tokio::sync::Mutex<()>,
     /// Told when groups complete, segments get ready, or the log stops.
@@ -325,6 +327,7 @@ impl<D: Disk> PartitionLog<D> {
             read_segments: ReadSegments::new(context.limits.open_segments_max),
             recycled: RecycledFiles::default(),
             repairs: Repairs::default(),
+            open_files: OpenFiles::default(),
             context,
             id,
             name: PartitionName { stream, index: id.index },
@@ -530,6 +533,14 @@ impl<D: Disk> LogState<D> {
     pub(super) fn needs_next(&self) -> bool {
         let is_used = !self.is_paused || !self.gather.is_empty() || self.journaled.has_unstored();
         is_used && self.phase == Phase::Running && self.stopped.is_none()
+    }
+
+    /// Tells whether appends wait for a next segment that has been made, and that no checkpoint is about to name.
+    pub(super) fn awaits_naming(&self) -> bool {
+        self.has_waiting()
+            && self.retiring.is_none()
+            && !self.is_retiring
+            && self.next.as_ref().is_some_and(|next| !next.is_checkpointed)
     }
 
     /// Tells whether a roll to a next segment that is ready is all that a due group waits for.

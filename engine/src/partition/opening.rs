@@ -283,7 +283,13 @@ impl<D: Disk> PartitionLog<D> {
             checkpoint.promise = epoch;
             checkpoint.descriptor = Some(descriptor);
         }
-        store.write(&context, &checkpoint).await?;
+        if let Err(error) = store.write(&context, &checkpoint).await {
+            // An empty directory would look like a partition that has lost its checkpoint.
+            if let Err(error) = disk.remove_directory(&directory).await {
+                tracing::debug!(%error, "the directory of a failed creation stays for the next attempt");
+            }
+            return Err(error);
+        }
         // From the inside out: a name is durable only with all the names above it.
         let sync = async || {
             for changed in [&stream, &streams, &context.directory] {

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use super::context::LogContext;
+use super::open_files::FileBudget;
 use crate::io::disk::{Disk, DiskError};
 
 /// How long a task that needs a file descriptor waits before it asks again.
@@ -15,6 +16,10 @@ const CLOSING_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// How long an engine that opens waits while no file can be opened at all: then other parts of the process keep the descriptors.
 const OPENING_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// How long a running engine waits for a file descriptor before it answers the caller with an error. Partitions that roll
+/// together give theirs back within a few syncs.
+const RUNNING_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// How often at most the log says that file descriptors are wanting.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
@@ -28,19 +33,31 @@ pub(super) struct Patience {
     without_files_since: Cell<Option<Duration>>,
     /// When the log last said that file descriptors are wanting.
     warned_of_files: Cell<Option<Duration>>,
+    file_budget: Cell<Option<FileBudget>>,
 }
 
+impl Patience {
+    pub(super) fn file_budget(&self) -> Option<FileBudget> {
+        self.file_budget.get()
+    }
+}
+
+/// Since when one operation has been waiting for a file descriptor.
+#[derive(Debug, Default)]
+pub(super) struct DescriptorWait(Option<Duration>);
+
 impl<D: Disk> LogContext<D> {
-    /// Runs an operation that needs a file descriptor, again while the process has none left: nothing was done then. For
-    /// work in the background only.
+    /// Runs an operation that needs a file descriptor, again for a while if the process has none left: nothing was done
+    /// then. For work in the background only.
     pub(crate) async fn with_descriptor<T>(
         &self,
         operation: impl AsyncFn() -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
+        let mut wait = DescriptorWait::default();
         loop {
             match operation().await {
                 Err(error) if error.is_out_of_files() => {
-                    if !self.wait_for_descriptors(&error).await {
+                    if !self.wait_for_descriptors(&error, &mut wait).await {
                         return Err(error);
                     }
                 }
@@ -52,25 +69,46 @@ impl<D: Disk> LogContext<D> {
         }
     }
 
-    /// Waits until there may be file descriptors again. Returns `false` once the engine has been closing, or opening, for so long that
-    /// it must do without.
-    pub(super) async fn wait_for_descriptors(&self, error: &DiskError) -> bool {
+    /// Waits until there may be file descriptors again. Returns `false` once the operation, or its whole shard, has done
+    /// without for too long. A running engine always waits once, so a task that tries again does not spin.
+    pub(super) async fn wait_for_descriptors(
+        &self,
+        error: &DiskError,
+        wait: &mut DescriptorWait,
+    ) -> bool {
         let patience = &self.patience;
         let now = self.clock.now().boottime;
         let since = patience.without_files_since.get().unwrap_or(now);
         patience.without_files_since.set(Some(since));
-        let has_given_up = !patience.has_opened.get() && now >= since + OPENING_WAIT_MAX;
-        if has_given_up || !self.may_wait() {
+        let has_given_up = if self.is_closing() {
+            !self.may_wait()
+        } else if self.has_opened() {
+            wait.0.is_some_and(|own| now >= own.min(since) + RUNNING_WAIT_MAX)
+        } else {
+            now >= since + OPENING_WAIT_MAX
+        };
+        if has_given_up {
             return false;
         }
-        let last = patience.warned_of_files.get();
-        if last.is_none_or(|last| now >= last + WARNING_EVERY) {
-            patience.warned_of_files.set(Some(now));
-            tracing::warn!(%error, "no file descriptors are left: raise the limit on open files");
-        }
+        wait.0.get_or_insert(now);
+        self.warn_of_files(error);
         self.close_idle_files();
         self.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
         true
+    }
+
+    /// Logs that file descriptors are wanting, unless that was logged a moment ago.
+    pub(super) fn warn_of_files(&self, error: &DiskError) {
+        let (last, now) = (&self.patience.warned_of_files, self.clock.now().boottime);
+        if last.get().is_none_or(|last| now >= last + WARNING_EVERY) {
+            last.set(Some(now));
+            tracing::warn!(%error, "no file descriptors are left: raise the limit on open files");
+        }
+    }
+
+    /// Tells whether an error is a lack of file descriptors that is worth another attempt later.
+    pub(super) fn is_shortage(&self, error: &DiskError) -> bool {
+        error.is_out_of_files() && self.may_wait()
     }
 
     /// Notes that a recovery goes on: it will give its files back.
@@ -84,8 +122,9 @@ impl<D: Disk> LogContext<D> {
         self.patience.closing_since.get().is_none_or(|since| now < since + CLOSING_WAIT_MAX)
     }
 
-    /// Notes that all partitions are open: from here on work in the background waits for as long as it takes.
-    pub(crate) fn end_opening(&self) {
+    /// Notes that all partitions are open: from here on they start within `file_budget`.
+    pub(crate) fn end_opening(&self, file_budget: Option<FileBudget>) {
+        self.patience.file_budget.set(file_budget);
         self.patience.has_opened.set(true);
         self.clear_if_due();
     }

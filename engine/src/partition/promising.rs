@@ -172,6 +172,7 @@ impl<D: Disk> PartitionLog<D> {
 pub(super) fn promise_error(error: ChangeError) -> PromiseError {
     match error {
         ChangeError::DiskFull { .. } => PromiseError::DiskFull,
+        ChangeError::TooFewFiles { .. } => PromiseError::Busy { retry_after: LIMIT_RETRY_AFTER },
         ChangeError::Stopped { error } => PromiseError::Stopped { error },
         _ => PromiseError::Closed,
     }

@@ -91,6 +91,7 @@ impl<D: Disk> PartitionLog<D> {
         successor.status.take_back(self.status.taken_back());
         self.status.set_closed();
         self.read_segments.clear();
+        self.release_files();
         self.tail_moved.notify_waiters();
     }
 }

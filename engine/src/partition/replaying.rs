@@ -11,6 +11,7 @@ use super::closed_writer::ClosedWriter;
 use super::context::LogContext;
 use super::journaling::STORE_BYTES;
 use super::opening::failed;
+use super::patience::DescriptorWait;
 use super::producers::Producers;
 use super::recovery::SpareSegment;
 use super::set_aside::{LostRecords, Recovery, SetAside, SetAsideReason};
@@ -73,10 +74,12 @@ impl<D: Disk> LogContext<D> {
         if let Some(replay) = held.get(&journal) {
             return Ok(replay.clone());
         }
+        let mut wait = DescriptorWait::default();
         let read = loop {
             match self.read_journal(journal).await {
                 Err(ReplayError::Disk(error))
-                    if error.is_out_of_files() && self.wait_for_descriptors(&error).await => {}
+                    if error.is_out_of_files()
+                        && self.wait_for_descriptors(&error, &mut wait).await => {}
                 read => break Rc::new(read?),
             }
         };

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use super::checkpointing::Intent;
 use super::log::{LogState, PartitionLog, Phase, PreparedSegment, WrittenSegment};
+use super::patience::DESCRIPTOR_RETRY_AFTER;
 use super::starting::{Purpose, ROOM_RETRY_AFTER};
 use crate::format::{ClosedSegment, NextSegment, SegmentState};
 use crate::id::BLOCK_BYTES;
@@ -29,7 +30,9 @@ impl<D: Disk> PartitionLog<D> {
             let mut state = self.state.borrow_mut();
             let is_free = state.no_room.is_none()
                 && !state.is_making
-                && (state.next.is_none() || state.short_segment().is_some())
+                && (state.next.is_none()
+                    || state.short_segment().is_some()
+                    || state.awaits_naming())
                 && state.needs_next();
             let is_due = state.active.as_ref().is_some_and(|active| {
                 let file_bytes = active.writer.file_bytes();
@@ -90,6 +93,8 @@ impl<D: Disk> PartitionLog<D> {
                         next.file = Some(file);
                     }
                 }
+                // The next submission tries again.
+                Err(error) if log.context.is_shortage(&error) => log.answer_shortage(error),
                 Err(error) => log.stop(std::sync::Arc::new(error)),
             }
             log.state.borrow_mut().is_making = false;
@@ -115,6 +120,11 @@ impl<D: Disk> PartitionLog<D> {
                 }
                 Err(error) => error,
             };
+            if self.context.is_shortage(&error) {
+                self.answer_shortage(error);
+                self.rest_maker(self.context.runtime.sleep(DESCRIPTOR_RETRY_AFTER)).await;
+                continue;
+            }
             if !error.is_full() {
                 self.stop(std::sync::Arc::new(error));
                 return;
@@ -242,6 +252,7 @@ impl<D: Disk> PartitionLog<D> {
                 Err(error) if error.is_full() && self.is_deleting.get() => break Ok(()),
                 // A reopening waits for this task, and recovers the log without the checkpoint.
                 Err(error) if self.state.borrow().stopped.is_some() => break Err(error),
+                Err(error) if self.context.is_shortage(&error) => self.answer_shortage(error),
                 Err(error) if error.is_full() && self.context.may_wait() => {
                     let no_room = self.measure_room(BLOCK_BYTES as u64).await;
                     self.refuse_for_room(no_room);

@@ -11,6 +11,7 @@ use super::checkpointing::Intent;
 use super::disk_room::{WantedSegment, choose_bytes};
 use super::log::{LogState, NoRoom, PartitionLog, Phase, PreparedSegment, WrittenSegment};
 use super::pace::{Making, next_piece, rest_after};
+use super::patience::{DESCRIPTOR_RETRY_AFTER, DescriptorWait};
 use crate::format::{
     BatchStamp, Chain, ClosedSegment, Descriptor, FIRST_GROUP_POSITION, GROUP_HEADER_BYTES, Member,
     NextSegment, Policy, ReplicaSet, SegmentHeader,
@@ -195,6 +196,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Opens the files the last run left to go on with, or makes the first segment.
     async fn open_segments(self: &Rc<Self>, purpose: Purpose) -> Result<(), DiskError> {
+        self.take_file_place()?;
         self.open_stored_next().await?;
         let active = self.state.borrow().active.as_ref().map(|active| active.writer.segment());
         if let Some(segment) = active {
@@ -243,6 +245,7 @@ impl<D: Disk> PartitionLog<D> {
     async fn open_stored_next(&self) -> Result<(), DiskError> {
         let stored = self.state.borrow().next.as_ref().map(|next| next.made.segment);
         let Some(segment) = stored else { return Ok(()) };
+        let mut wait = DescriptorWait::default();
         let opened = loop {
             let opened = crate::segment::open_segment(
                 &self.context.disk,
@@ -256,7 +259,7 @@ impl<D: Disk> PartitionLog<D> {
                     self.context.wait_for_memory().await;
                 }
                 Err(OpenSegmentError::Disk(error)) if error.is_out_of_files() => {
-                    if !self.context.wait_for_descriptors(&error).await {
+                    if !self.context.wait_for_descriptors(&error, &mut wait).await {
                         return Err(error);
                     }
                 }
@@ -293,6 +296,7 @@ impl<D: Disk> PartitionLog<D> {
         &self,
         purpose: Purpose,
     ) -> Result<PreparedSegment<D>, DiskError> {
+        let mut wait = DescriptorWait::default();
         loop {
             let segment = self.context.new_segment_id();
             match self.make_file(segment, purpose).await {
@@ -312,7 +316,7 @@ impl<D: Disk> PartitionLog<D> {
                     }
                 }
                 Err(MakeError::Disk(error)) if error.is_out_of_files() => {
-                    if !self.context.wait_for_descriptors(&error).await {
+                    if !self.context.wait_for_descriptors(&error, &mut wait).await {
                         return Err(error);
                     }
                 }
@@ -432,6 +436,14 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Goes back to idle after a start that failed, and answers those who waited for it.
     pub(super) async fn fail_start(self: &Rc<Self>, error: DiskError) {
+        if self.context.is_shortage(&error) {
+            self.release_files();
+            self.answer_shortage(error);
+            // A follower starts again at once, for its owner's entries.
+            self.context.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
+            self.state.borrow_mut().phase = Phase::Idle;
+            return;
+        }
         if !error.is_full() {
             self.stop(std::sync::Arc::new(error));
             return;

@@ -52,6 +52,8 @@ enum Unreached {
     NoSource,
     /// The disk is full.
     NoRoom,
+    /// The process has no file descriptors left.
+    NoFiles,
 }
 
 /// What a replica supplied to one that lacks entries.
@@ -112,6 +114,10 @@ impl<D: Disk> PartitionLog<D> {
         let event = match begun {
             Ok(()) | Err(Unreached::Ended) => return,
             Err(Unreached::NoSource) => GateEvent::NoSource { partition, epoch },
+            Err(Unreached::NoFiles) => {
+                let reason = "the node is at its limit on open files".to_owned();
+                GateEvent::NotBegun { partition, epoch, reason }
+            }
             Err(Unreached::NoRoom) => {
                 GateEvent::NotBegun { partition, epoch, reason: "the disk is full".to_owned() }
             }
@@ -137,6 +143,7 @@ impl<D: Disk> PartitionLog<D> {
         if let Err(error) = self.begin_changes(Some(take_up)).await {
             return Err(match self.fail_grant(error) {
                 GrantError::DiskFull => Unreached::NoRoom,
+                GrantError::Busy { .. } => Unreached::NoFiles,
                 _ => Unreached::Ended,
             });
         }
@@ -359,6 +366,7 @@ impl<D: Disk> PartitionLog<D> {
 fn unreached(error: ChangeError) -> Unreached {
     match error {
         ChangeError::DiskFull { .. } => Unreached::NoRoom,
+        ChangeError::TooFewFiles { .. } => Unreached::NoFiles,
         _stopped_or_fenced => Unreached::Ended,
     }
 }

@@ -12,8 +12,8 @@ use super::shard::Shard;
 use crate::id::PartitionId;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 use crate::partition::{
-    ChangeError, FirstPromise, GrantError, OpenLogError, PartitionLog, PartitionSpec,
-    partition_directory, remove_stream,
+    ChangeError, DESCRIPTOR_RETRY_AFTER, FirstPromise, GrantError, OpenLogError, PartitionLog,
+    PartitionSpec, partition_directory, remove_stream,
 };
 
 /// What a partition that is not there begins with.
@@ -187,6 +187,9 @@ impl<D: Disk> Shard<D> {
         self.copies.note(id, loss_generation);
         self.list(&[id]).await.map_err(|error| match error.is_full() {
             true => GrantError::DiskFull,
+            false if error.is_out_of_files() => {
+                GrantError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER }
+            }
             false => GrantError::Stopped { error: Arc::new(error) },
         })
     }

@@ -20,6 +20,7 @@ pub(crate) use counters::ShardCounters;
 pub(crate) use local::{ShardKey, find as find_local};
 pub(crate) use mailbox::{EndOnDrop, Mailbox, Sent};
 pub(crate) use record::PartitionRecord;
+pub(crate) use report::ShardReport;
 pub use report::{CloseError, CreateError, PartitionOpened};
 pub(crate) use request::{Change, OnOpened, PromiseAnswer, Request, Task};
 pub(crate) use shard::{Shard, ShardOpened, ShardSetup, shard_of};

@@ -29,8 +29,8 @@ use crate::io::disk::{Disk, DiskError};
 use crate::io::transport::Transport;
 use crate::journal::{JournalFault, list_journals, remove_unfinished_journals};
 use crate::partition::{
-    AppendError, ChangeError, FoundPartition, GateState, GrantError, LogContext, OpenLogError,
-    PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, find_partitions,
+    AppendError, ChangeError, FileBudget, FoundPartition, GateState, GrantError, LogContext,
+    OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, find_partitions,
 };
 
 /// Partitions closed at the same time: they share syncs.
@@ -65,6 +65,8 @@ pub(crate) struct ShardSetup {
     pub(crate) shards: usize,
     /// How many partitions are opened at a time.
     pub(crate) opened_at_once: usize,
+    /// `None` where files may not be those of this process, as in a simulation.
+    pub(crate) file_budget: Option<FileBudget>,
     pub(crate) key: ShardKey,
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) counters: Arc<ShardCounters>,
@@ -179,7 +181,7 @@ impl<D: Disk> Shard<D> {
         opened.stale_ledgers = stale_ledgers;
         opened.has_unstored = shard.context.has_unstored();
         (opened.missing, opened.stale_lists) = shard.take_stock(stale).await?;
-        shard.context.end_opening();
+        shard.context.end_opening(shard.setup.file_budget);
         Ok((shard, opened))
     }
 

@@ -1,0 +1,122 @@
+//! At the limit on open files every call is answered, nothing stops, and everything goes on once there are files again.
+
+use std::time::Duration;
+
+use palisade_engine::engine::{CreateError, Engine, Partition};
+use palisade_engine::id::Offset;
+use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::simulated::{Fault, FaultKind};
+use palisade_engine::partition::{
+    AppendError, AppendOptions, Appended, ChangeError, UnknownReason,
+};
+use palisade_tests::world::name;
+use palisade_tests::{Child, RealWorld, RunName, SimulatedWorld, World, batch, read_log};
+use rustix::process::{Resource, Rlimit, setrlimit};
+
+use crate::TARGET;
+use crate::names::{put, records};
+
+fn append(world: &impl World, log: &Partition, bytes: usize) -> Result<Appended, AppendError> {
+    world.run(log.append(batch(&[vec![7; bytes].into()]), AppendOptions::default()))
+}
+
+fn exhaust(world: &SimulatedWorld, spared: u64) {
+    let fault = Fault::new(DiskOperation::Open, FaultKind::OpenFiles).after(spared).for_ever();
+    world.storage().inject(fault);
+}
+
+/// The descriptors run out at each open in turn: in the start of the log, and at every step of its rolls.
+#[test]
+fn append_without_descriptors_is_answered_and_the_log_goes_on_later() {
+    for spared in 0..16 {
+        let _name = RunName::new(format!("{spared} opens spared"));
+        let world = SimulatedWorld::new(spared);
+        let engine = world.open();
+        let log = world.partition(&engine);
+        exhaust(&world, spared);
+
+        let mut records = 0;
+        let refused = loop {
+            match append(&world, &log, 20_000) {
+                Ok(_) => records += 1,
+                Err(error) => break error,
+            }
+        };
+        let rolled = world.run(log.roll());
+
+        match refused {
+            AppendError::TooFewFiles { .. } => {}
+            AppendError::Unknown { reason: UnknownReason::TooFewFiles(_), .. } => records += 1,
+            error => panic!("{error}"),
+        }
+        assert!(matches!(rolled, Ok(_) | Err(ChangeError::TooFewFiles { .. })), "{rolled:?}");
+        world.storage().clear_faults();
+        world.runtime().run_for(Duration::from_secs(1));
+        for more in 0..20 {
+            let appended = append(&world, &log, 20_000).expect("there are descriptors again");
+            assert_eq!(appended.base_offset, Offset(records + more));
+        }
+        world.kill(engine);
+        let found = world.run(read_log(&world.partition(&world.open()))).expect("it is readable");
+        assert_eq!(found.whole().len() as u64, records + 20);
+    }
+}
+
+#[test]
+fn creation_and_changes_without_descriptors_are_refused() {
+    let world = SimulatedWorld::new(20);
+    let engine = world.open();
+    let log = put(&world, &engine, "s/0", "kept");
+    exhaust(&world, 0);
+
+    let created = world.run(engine.open_partition(&name("t/0")));
+    let trimmed = world.run(log.trim(Offset(1)));
+
+    assert!(matches!(created, Err(CreateError::TooFewFiles { .. })), "{created:?}");
+    assert!(matches!(trimmed, Err(ChangeError::TooFewFiles { .. })), "{trimmed:?}");
+    world.storage().clear_faults();
+    assert_eq!(records(&world, &engine, "s/0"), ["kept"]);
+    put(&world, &engine, "t/0", "new");
+    world.close(engine);
+}
+
+/// The child of the test below: the limit belongs to the whole process.
+#[test]
+fn child_starts_partitions_up_to_its_limit() {
+    let Some(directory) = Child::directory() else { return };
+    setrlimit(Resource::Nofile, Rlimit { current: Some(64), maximum: Some(64) }).expect("lower");
+    let world = RealWorld::new(TARGET);
+    let engine = Engine::open(RealWorld::config(&directory)).expect("the engine opens");
+    let mut started = Vec::new();
+
+    let (last, refused) = loop {
+        let wanted = name(&format!("s/{}", started.len()));
+        let log = world.run(engine.open_partition(&wanted)).expect("there is a reserve");
+        match append(&world, &log, 1) {
+            Ok(_) => started.push(log),
+            Err(error) => break (log, error),
+        }
+    };
+
+    assert!(matches!(refused, AppendError::TooFewFiles { .. }), "{refused}");
+    assert_eq!(started.len(), 32);
+    std::fs::File::open(&directory).expect("the host program has descriptors left");
+    for _ in 0..20 {
+        append(&world, &started[0], 20_000).expect("a started partition rolls");
+    }
+    world.run(started[1].close_partition()).expect("nothing is wrong");
+    append(&world, &last, 1).expect("a place is free");
+    world.close(engine);
+    drop(world);
+    Child::say("closed");
+}
+
+#[test]
+fn partitions_beyond_the_limit_are_refused_and_the_others_go_on() {
+    let world = RealWorld::new(TARGET);
+
+    let test = "open_files::child_starts_partitions_up_to_its_limit";
+    let child = Child::start(test, world.directory());
+
+    assert_eq!(child.next(), "closed");
+}
