@@ -205,3 +205,19 @@ fn bench_larger_than_the_disk_is_refused() {
     assert!(String::from_utf8_lossy(&output.stdout).contains("--keep"), "{output:?}");
     assert_empty(scratch.path());
 }
+
+#[test]
+fn more_partitions_than_open_files_are_refused() {
+    let scratch = scratch();
+
+    let output = Command::new("sh")
+        .args(["-c", "ulimit -n 64 && exec \"$@\"", "sh", env!("CARGO_BIN_EXE_palisade")])
+        .args(["bench", "partitions", "--partitions", "100", "--keep", "1m", "--data-dir"])
+        .arg(scratch.path())
+        .output()
+        .unwrap();
+
+    assert!(!output.status.success());
+    assert!(String::from_utf8_lossy(&output.stderr).contains("limit of 64"), "{output:?}");
+    assert_empty(scratch.path());
+}

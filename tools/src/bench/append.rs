@@ -51,6 +51,7 @@ fn measure(
     let batch = make_batch(write.batch, common.size)?;
     let batch_bytes = batch.bytes() + GROUP_HEADER_BYTES;
     let site = Site::new(common, disk_bytes(partitions, write.keep))?;
+    check::open_files(partitions)?;
     let place = Place::of(site.path());
     let engine = site.open("log", common)?;
     let stored = (batch_bytes as u64).div_ceil(write.batch);
