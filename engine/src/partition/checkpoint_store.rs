@@ -153,6 +153,7 @@ impl CheckpointStore {
             SlotWrite::NewFile { bytes } => {
                 // It may take the name and fail all the same: the next one has to outrank it.
                 self.sequence += 2;
+                self.start_new_file();
                 replace_file(context, &path, &bytes).await?;
                 self.file_bytes = bytes.len() as u64;
             }
@@ -200,6 +201,8 @@ pub(crate) async fn replace_file<D: Disk>(
         write_pieces(context, &file, bytes).await?;
         file.sync().await?;
     }
+    // The sync of the directory may need its descriptor.
+    drop(file);
     disk.rename(&aside, path).await?;
     let directory = path.parent().expect("a file lies in a directory");
     let sync = async || disk.sync_directory(directory).await;
