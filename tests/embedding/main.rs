@@ -5,6 +5,7 @@ mod links;
 mod names;
 mod open_files;
 mod reopening;
+mod truncations;
 
 /// Where real files go.
 const TARGET: &str = env!("CARGO_TARGET_TMPDIR");

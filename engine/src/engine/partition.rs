@@ -196,6 +196,8 @@ impl Partition {
 
     /// Returns the offset of the first record appended at or after `time`; the committed end if there is none.
     ///
+    /// Damaged records have no known time and are passed over, so the answer may be the end of a damaged range.
+    ///
     /// # Errors
     ///
     /// [`ReadError`].
@@ -234,6 +236,10 @@ impl Partition {
     }
 
     /// Drops the records from `to` on, durably. Returns the new log end.
+    ///
+    /// In a standalone engine the next append takes a new epoch, and a [`Reader`] that has passed `to` gets
+    /// [`ReadError::Truncated`]. Producers go on from their last batch below `to`; to find it the log is read
+    /// backwards, at worst all of it, while appends wait.
     ///
     /// # Errors
     ///

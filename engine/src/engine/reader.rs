@@ -6,7 +6,7 @@ use super::mapped::MappedSegment;
 use super::partition::{Asked, Partition};
 use crate::format::StoredBatch;
 use crate::id::Offset;
-use crate::partition::{Read, ReadAnswer, ReadError, Verification, Wait};
+use crate::partition::{CutWatch, Read, ReadAnswer, ReadError, Verification, Wait};
 
 /// Asks the shard for this much at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -22,7 +22,17 @@ enum Maps {
     },
 }
 
-/// Hands out the batches of a partition in order, each once.
+/// Whether a reader can go on.
+#[derive(Clone, Copy, Debug)]
+enum Progress {
+    Reading,
+    /// The log was truncated to this offset, which the reader had passed.
+    Truncated(Offset),
+    /// The reader has said that its partition is closed.
+    Ended,
+}
+
+/// Hands out the batches of a partition in order, each once, and never one that a finished truncation has dropped.
 ///
 /// While more is known to be there, the next read is under way when the batches of one are handed out.
 #[derive(Debug)]
@@ -35,6 +45,8 @@ pub struct Reader {
     ready: VecDeque<StoredBatch>,
     /// The read that goes on behind `ready`.
     asked: Option<Asked>,
+    cuts: CutWatch,
+    progress: Progress,
 }
 
 impl Reader {
@@ -42,7 +54,18 @@ impl Reader {
         let (wait, verification) = (Wait::No, Verification::AsConfigured);
         let ready = VecDeque::new();
         let maps = Maps::Off;
-        Reader { partition, next_offset: from, wait, verification, maps, ready, asked: None }
+        let (cuts, progress) = (partition.record.status.cuts.watch(), Progress::Reading);
+        Reader {
+            partition,
+            next_offset: from,
+            wait,
+            verification,
+            maps,
+            ready,
+            asked: None,
+            cuts,
+            progress,
+        }
     }
 
     /// Reads closed segments from maps on the thread that calls [`next`](Self::next), which waits for the disk then.
@@ -73,8 +96,15 @@ impl Reader {
         self.ready.front().map_or(self.next_offset, StoredBatch::base_offset)
     }
 
-    /// Moves to `offset`, for example behind a damaged range.
+    /// Moves to `offset`, for example behind a damaged range. Truncations before this call no longer concern the reader.
     pub fn seek(&mut self, offset: Offset) {
+        self.cuts.take();
+        self.progress = Progress::Reading;
+        self.restart_at(offset);
+    }
+
+    /// Forgets what was read ahead.
+    fn restart_at(&mut self, offset: Offset) {
         self.ready.clear();
         self.asked = None;
         self.next_offset = offset;
@@ -87,9 +117,26 @@ impl Reader {
     /// [`tailing`](Reader::tailing). The first one may start below the offset asked for.
     ///
     /// After an error the reader stands where it stood; [`seek`](Reader::seek) to go elsewhere.
+    /// [`ReadError::Truncated`] is repeated until then. [`ReadError::Closed`] is returned once, and `None` after it.
     pub async fn next(&mut self) -> Option<Result<StoredBatch, ReadError>> {
-        while self.ready.is_empty() {
-            match self.read_more().await {
+        self.follow_cuts();
+        loop {
+            match self.progress {
+                Progress::Reading => {}
+                Progress::Truncated(to) => {
+                    return Some(Err(ReadError::Truncated { from: self.next_offset, to }));
+                }
+                Progress::Ended => return None,
+            }
+            if let Some(batch) = self.ready.pop_front() {
+                return Some(Ok(batch));
+            }
+            let answer = self.read_more().await;
+            if self.follow_cuts() {
+                // The answer may be from before the cut or after it.
+                continue;
+            }
+            match answer {
                 Ok(answer)
                     if answer.batches.is_empty() && answer.next_offset == self.next_offset =>
                 {
@@ -103,10 +150,26 @@ impl Reader {
                     }
                     self.ready.extend(answer.batches);
                 }
+                Err(ReadError::Closed) => {
+                    self.progress = Progress::Ended;
+                    return Some(Err(ReadError::Closed));
+                }
                 Err(error) => return Some(Err(error)),
             }
         }
-        self.ready.pop_front().map(Ok)
+    }
+
+    /// Takes note of truncations since the last look. Returns whether there were any.
+    fn follow_cuts(&mut self) -> bool {
+        let Some(to) = self.cuts.take() else { return false };
+        let reached = self.next_offset();
+        self.restart_at(reached);
+        self.progress = match self.progress {
+            Progress::Reading if to < reached => Progress::Truncated(to),
+            Progress::Truncated(earlier) => Progress::Truncated(earlier.min(to)),
+            unchanged => unchanged,
+        };
+        true
     }
 
     fn has_map(&self) -> bool {

@@ -146,6 +146,10 @@ impl<D: Disk> PartitionLog<D> {
                     return Err(AppendError::ProducerForgotten { below });
                 }
             }
+            Verdict::Repeated(first) if first.records != batch.records() => {
+                let (sequence, records) = (first.producer.sequence, first.records);
+                return Err(AppendError::SequenceReused { sequence, records });
+            }
             Verdict::Repeated(first) => return Ok(Place::Taken(first)),
             refused => return Err(refusal(refused, options.producer.sequence)),
         }

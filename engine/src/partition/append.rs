@@ -128,6 +128,14 @@ pub enum AppendError {
         /// What was sent.
         got: u64,
     },
+    /// The producer has used the sequence before, for a batch with another number of records. This batch is not in the log.
+    #[error("sequence {sequence} was used before, for a batch of {records} records")]
+    SequenceReused {
+        /// The sequence.
+        sequence: u64,
+        /// How many records the earlier batch has.
+        records: u32,
+    },
     /// More producers than [`producers_max`](super::ShardLimits::producers_max) have appended, so the log has forgotten some, perhaps
     /// this one. An earlier try of the batch may be in it, this one is not. Who has never sent it says so:
     /// [`is_first_try`](AppendOptions::is_first_try).

@@ -136,7 +136,7 @@ impl<D: Disk> PartitionLog<D> {
             replacement.apply(&mut checkpoint.closed, &mut checkpoint.quarantined);
         }
         match intent.shortening {
-            Some(shortening) => shortening.shorten(checkpoint, &state.producers),
+            Some(shortening) => shortening.shorten(checkpoint),
             None => checkpoint,
         }
     }

@@ -53,8 +53,9 @@ impl<D: Disk> PartitionLog<D> {
         self.check_batch_boundary(to).await?;
         // From here on all of the log lies in closed segments; one without groups may begin behind the cut.
         self.roll_locked().await?;
+        let producers = self.producers_below(to).await?;
         let unused = self.put_back_unused();
-        let cut = Shortening::Cut { to, kept: self.find_cut(to).await?, at: None };
+        let cut = Shortening::Cut { to, kept: self.find_cut(to).await?, at: None, producers };
         let intent = Intent { shortening: Some(cut.clone()), ..Intent::default() };
         self.checkpoint_change(intent).await?;
         let mut removed = self.apply_cut(to, &cut, |state| state.truncate_epochs(to));
@@ -92,7 +93,9 @@ impl<D: Disk> PartitionLog<D> {
         self.roll_locked().await?;
         let unused = self.put_back_unused();
         let kept = self.find_cut(at.end).await?;
-        let cut = Shortening::Cut { to: at.end, kept, at: Some(at) };
+        // Nothing above `committed` has driven anything out of the table.
+        let producers = self.state.borrow().producers.entries_below(at.end);
+        let cut = Shortening::Cut { to: at.end, kept, at: Some(at), producers };
         let intent = Intent { shortening: Some(cut.clone()), ..Intent::default() };
         self.checkpoint_change(intent).await?;
         let mut removed = self.apply_cut(at.end, &cut, |state| state.cut_epochs(at));
@@ -280,10 +283,19 @@ impl<D: Disk> PartitionLog<D> {
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
         let removed = cut.drop_segments(&mut state.closed, &mut state.quarantined);
-        if let Shortening::Cut { kept: Some(kept), .. } = cut {
-            self.read_segments.forget(kept.segment);
+        if let Shortening::Cut { kept, producers, .. } = cut {
+            kept.iter().for_each(|kept| self.read_segments.forget(kept.segment));
+            if to < state.watermarks.committed {
+                state.producers =
+                    Producers::from_entries(producers, self.context.limits.producers_max);
+                self.status.cuts.note(to);
+            }
         }
         state.producers.truncate(to);
+        if self.context.is_standalone() {
+            // The next append takes a new epoch, so that an epoch and an offset never name two records.
+            state.owned = None;
+        }
         cut_epochs(state);
         state.watermarks.truncate(to);
         state.stored = to;

@@ -138,6 +138,15 @@ pub enum ReadError {
         /// The end of what may be read.
         committed: Offset,
     },
+    /// A [`Reader`](crate::engine::Reader) had come past the offset that the log was truncated to. Undo what was done
+    /// with the records from `to` on, and [`seek`](crate::engine::Reader::seek) there.
+    #[error("the log was truncated to offset {to}, and the reader had come to {from}")]
+    Truncated {
+        /// Where the reader stands.
+        from: Offset,
+        /// The first offset whose record is gone or has been replaced.
+        to: Offset,
+    },
     /// The stored bytes are damaged; they are kept. Reading can go on at the end of `offsets`.
     #[error(
         "{}: bytes {} to {} are damaged; offsets {} to {} are unreadable",

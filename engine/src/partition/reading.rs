@@ -25,6 +25,10 @@ pub(crate) type ReadReply = oneshot::Sender<Result<UncheckedAnswer, ReadError>>;
 impl<D: Disk> PartitionLog<D> {
     /// Takes a read. What lies in memory is answered at once.
     pub(crate) fn read(self: &Rc<Self>, read: Read, payloads: PayloadCheck, reply: ReadReply) {
+        // A standalone log has no other owner, whether or not it has taken up an epoch yet.
+        let freshness =
+            if self.context.is_standalone() { Freshness::Known } else { read.freshness };
+        let read = Read { freshness, ..read };
         let now = match read.freshness {
             Freshness::Known => self.read_now(&read),
             Freshness::Latest => Ok(None),
@@ -110,7 +114,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         waiting.set(waiting.get() + 1);
         let _done = CountDown(waiting);
-        let was_owner = {
+        let was_owner = !self.context.is_standalone() && {
             let state = self.state.borrow();
             // Also of an epoch that was taken back before this shard came to it.
             state.owned.is_some_and(|owned| owned.epoch >= state.promised)

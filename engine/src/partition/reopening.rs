@@ -89,6 +89,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         self.is_clean.set(true);
         successor.status.take_back(self.status.taken_back());
+        successor.status.cuts.adopt(&self.status.cuts);
         self.status.set_closed();
         self.read_segments.clear();
         self.release_files();

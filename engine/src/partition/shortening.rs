@@ -2,8 +2,7 @@
 //! log's state. So one that finds no room for its checkpoint has changed nothing.
 
 use super::epoch_history::EpochHistory;
-use super::producers::Producers;
-use crate::format::{Checkpoint, ClosedSegment, QuarantinedRange};
+use crate::format::{Checkpoint, ClosedSegment, ProducerEntry, QuarantinedRange};
 use crate::id::Offset;
 use crate::replica::LogPoint;
 use crate::replica::message::Reset;
@@ -20,6 +19,8 @@ pub(super) enum Shortening {
         kept: Option<ClosedSegment>,
         /// The last entry that stays, where an epoch names it; without one the markers at `to` go.
         at: Option<LogPoint>,
+        /// The table of producers of what stays.
+        producers: Vec<ProducerEntry>,
     },
     /// Everything: the log begins anew. All of it lies in closed segments.
     Reset(Reset),
@@ -81,7 +82,7 @@ impl Shortening {
     }
 
     /// The checkpoint of the log without that part.
-    pub(super) fn shorten(&self, mut checkpoint: Checkpoint, producers: &Producers) -> Checkpoint {
+    pub(super) fn shorten(&self, mut checkpoint: Checkpoint) -> Checkpoint {
         self.drop_segments(&mut checkpoint.closed, &mut checkpoint.quarantined);
         let mut epochs = EpochHistory::from_entries(checkpoint.epochs);
         self.drop_epochs(&mut epochs);
@@ -94,10 +95,10 @@ impl Shortening {
                 checkpoint.producers.clone_from(producers);
             }
             Shortening::Trim(to) => checkpoint.log_start = checkpoint.log_start.max(*to),
-            Shortening::Cut { to, .. } => {
+            Shortening::Cut { to, producers, .. } => {
                 checkpoint.next_offset = *to;
                 checkpoint.committed = checkpoint.committed.min(*to);
-                checkpoint.producers = producers.entries_below(*to);
+                checkpoint.producers.clone_from(producers);
             }
         }
         checkpoint

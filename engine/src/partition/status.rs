@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use super::cut_watch::CutWatches;
 use super::lag_meter::ReplicaLag;
 use super::watermarks::SharedWatermarks;
 use crate::id::{Epoch, NodeId};
@@ -30,6 +31,7 @@ pub enum CopyFault {
 #[derive(Debug, Default)]
 pub(crate) struct SharedStatus {
     pub(crate) watermarks: SharedWatermarks,
+    pub(crate) cuts: CutWatches,
     promised: AtomicU64,
     owned: AtomicU64,
     /// The highest epoch that was taken back, whether the shard has come to that or not.
