@@ -60,7 +60,8 @@ impl Cluster {
     }
 
     async fn get(&self, place: usize, path: &str) -> String {
-        let request = format!("GET {path} HTTP/1.1\r\nhost: v\r\nconnection: close\r\n\r\n");
+        let request =
+            format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
         self.raw(place, request.as_bytes()).await
     }
 }
@@ -211,7 +212,7 @@ async fn bad_requests_get_typed_refusals_and_change_nothing() {
     let post = |body: &str| {
         let bytes = body.len();
         format!(
-            "POST /v1/streams HTTP/1.1\r\nhost: v\r\nconnection: close\r\ncontent-length: {bytes}\r\n\r\n{body}"
+            "POST /v1/streams HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-length: {bytes}\r\n\r\n{body}"
         )
     };
     for (text, status) in [
@@ -219,10 +220,10 @@ async fn bad_requests_get_typed_refusals_and_change_nothing() {
         (post("{\"name\":"), "400"),
         (post(&"[".repeat(60_000)), "400"),
         (post(&"x".repeat(70_000)), "413"),
-        ("DELETE /v1/streams/s?deadline_ms=soon HTTP/1.1\r\nhost: v\r\nconnection: close\r\n\r\n".into(), "400"),
-        ("GET /v1/operations/7 HTTP/1.1\r\nhost: v\r\nconnection: close\r\n\r\n".into(), "400"),
-        ("GET /v1/no-such HTTP/1.1\r\nhost: v\r\nconnection: close\r\n\r\n".into(), "404"),
-        ("PUT /v1/streams HTTP/1.1\r\nhost: v\r\nconnection: close\r\n\r\n".into(), "405"),
+        ("DELETE /v1/streams/s?deadline_ms=soon HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".into(), "400"),
+        ("GET /v1/operations/7 HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".into(), "400"),
+        ("GET /v1/no-such HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".into(), "404"),
+        ("PUT /v1/streams HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".into(), "405"),
         ("\u{1}\u{2} nonsense\r\n\r\n".into(), "400"),
     ] {
         let answer = cluster.raw(0, text.as_bytes()).await;
@@ -236,7 +237,7 @@ async fn bad_requests_get_typed_refusals_and_change_nothing() {
 async fn requests_that_never_come_to_an_end_keep_nobody_out() {
     let cluster = Cluster::start().await;
     let address = cluster.voters.configs[0].admin_listen;
-    let post = "POST /v1/changes HTTP/1.1\r\nhost: v\r\ncontent-length: 50\r\n\r\n{";
+    let post = "POST /v1/changes HTTP/1.1\r\nhost: localhost\r\ncontent-length: 50\r\n\r\n{";
 
     for beginning in ["G", post] {
         let mut unfinished = Vec::new();

@@ -7,6 +7,7 @@ mod changes;
 mod client;
 mod messages;
 mod metrics;
+mod origin;
 mod outlook;
 mod role_source;
 mod server;

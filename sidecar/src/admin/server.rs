@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use super::messages::AdminAnswer;
 use super::source::AdminSource;
 use super::visitors::{REQUEST_WITHIN, VISITORS_MAX, Visit, Visitors, take_whole};
-use super::{changes, show, voters};
+use super::{changes, origin, show, voters};
 use crate::descriptors::Descriptors;
 use crate::stop_flag::raised;
 
@@ -64,7 +64,7 @@ impl AdminServer {
             };
             let places = Descriptors::of_process().for_admin(VISITORS_MAX);
             let visitors = Visitors::new(listener, places, REQUEST_WITHIN);
-            let service = router(source).into_make_service_with_connect_info::<Visit>();
+            let service = router(source, address).into_make_service_with_connect_info::<Visit>();
             let serving = axum::serve(visitors, service).with_graceful_shutdown(stopped);
             if let Err(error) = serving.await {
                 tracing::error!(%error, "the admin server ended");
@@ -88,7 +88,7 @@ impl AdminServer {
     }
 }
 
-fn router(source: Source) -> Router {
+fn router(source: Source, bound: SocketAddr) -> Router {
     let ready_data = |State(s): State<Source>| async move { show::ready(s.readiness().data) };
     let ready_admin = |State(s): State<Source>| async move { show::ready(s.readiness().admin) };
     let ready_voter = |State(s): State<Source>| async move { show::ready(s.readiness().voter) };
@@ -122,6 +122,7 @@ fn router(source: Source) -> Router {
         .method_not_allowed_fallback(|| async {
             problem(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", "not that way")
         })
+        .layer(from_fn_with_state((Arc::clone(&source), bound), origin::refuse_foreign))
         .layer(from_fn(take_whole))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .with_state(source)

@@ -46,6 +46,11 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
         None
     }
 
+    /// Where others are told that this admin API is, as `host:port`. A server on loopback answers to that host name too.
+    fn advertised(&self) -> Option<String> {
+        None
+    }
+
     /// Adds figures to `/metrics` beyond those of the status.
     fn metrics(&self, text: &mut MetricsText);
 

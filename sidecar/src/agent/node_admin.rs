@@ -48,6 +48,10 @@ impl AdminSource for NodeAdmin {
         Box::pin(self.forward(request, deadline))
     }
 
+    fn advertised(&self) -> Option<String> {
+        Some(self.state.advertised_admin_address())
+    }
+
     fn readiness(&self) -> Readiness {
         let phase = self.state.phase().borrow().clone();
         let majority = self.quorum().majority;
