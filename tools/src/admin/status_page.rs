@@ -57,14 +57,12 @@ pub(super) fn page(status: &StatusReport, with_colours: bool) -> String {
     if !status.nodes.is_empty() {
         let _ = writeln!(text, "\n{}", nodes(status));
     }
-    let Some(index) = status.membership.index else {
-        return text + "\nno metadata is known here yet\n";
+    let voters = match status.membership.index {
+        None => return text + "\nno metadata is known here yet\n",
+        Some(0) => "the voters are those that formed the cluster".to_owned(),
+        Some(index) => format!("the voters last changed at index {index}"),
     };
-    let _ = writeln!(
-        text,
-        "\nmetadata as of {} ago; membership committed at index {index}",
-        time(status.age_ms)
-    );
+    let _ = writeln!(text, "\nmetadata as of {} ago; {voters}", time(status.age_ms));
     text
 }
 
@@ -76,6 +74,13 @@ pub(super) fn counts(majority: &Majority) -> String {
     };
     match margin {
         ..0 => format!("{live} live, {needed} needed{missing}"),
+        _ if !majority.held => {
+            let lacks = match majority.leader {
+                Some(_) => "no change is admitted",
+                None => "none of them leads",
+            };
+            format!("{live} live, {needed} needed, but {lacks}{missing}")
+        }
         0 => format!("{live} live, {needed} needed, none more may fail{missing}"),
         _ => format!("{live} live, {needed} needed, {margin} more may fail{missing}"),
     }
@@ -146,6 +151,7 @@ pub(super) fn voters(status: &StatusReport) -> Table {
         let state = match (voter.live, voter.leads) {
             (true, true) => "leads",
             (true, false) => "live",
+            (false, _) if voter.refused.is_some() => "KEPT OUT",
             (false, _) => "AWAY",
         };
         let contact =
@@ -227,6 +233,15 @@ mod tests {
         assert!(text.find("stops now") < text.find("goes on"));
         assert!(text.contains("no leader for 2.5 s") && !text.contains('\x1b'), "{text}");
         assert!(page(&status(2), true).starts_with("\x1b[1;32mmetadata majority HELD"));
+    }
+
+    #[test]
+    fn a_live_majority_that_admits_nothing_is_told_what_it_lacks() {
+        let leaderless = Majority { held: false, ..status(2).majority };
+        let led = Majority { leader: Some("v1".into()), ..leaderless.clone() };
+
+        assert!(counts(&leaderless).starts_with("2 live, 2 needed, but none of them leads;"));
+        assert!(counts(&led).starts_with("2 live, 2 needed, but no change is admitted;"));
     }
 
     #[test]
