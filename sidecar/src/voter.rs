@@ -3,7 +3,7 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::admin::{AdminServer, VoterAdmin};
-use crate::role::{MetadataRole, StartError, VoterConfig};
+use crate::role::{MetadataRole, StartError, VoterConfig, VoterOptions};
 use crate::session::SessionServer;
 
 /// A running voter. Stop it with [`Voter::stop`]; dropping it ends it without waiting.
@@ -21,12 +21,24 @@ impl Voter {
     ///
     /// [`StartError`] names the file or address; what had started is stopped again.
     pub async fn start(config: VoterConfig) -> Result<Voter, StartError> {
+        Voter::start_with(config, VoterOptions::default()).await
+    }
+
+    /// Like [`start`](Voter::start), for a voter that others reach at other addresses than it binds.
+    ///
+    /// # Errors
+    ///
+    /// As [`start`](Voter::start).
+    pub async fn start_with(
+        config: VoterConfig,
+        options: VoterOptions,
+    ) -> Result<Voter, StartError> {
         raise_open_files();
         let address = config.admin_listen;
         let bound = tokio::net::TcpListener::bind(address).await;
         let listen = |source| StartError::Listen { address, source };
         let listener = bound.map_err(listen)?;
-        let role = MetadataRole::start(config).await?;
+        let role = MetadataRole::start_with(config, options).await?;
         let sessions = SessionServer::start(role.clone());
         let started = {
             // Whatever is asked there, leases do not wait for it.

@@ -42,8 +42,13 @@ impl AdminSource for VoterAdmin {
     }
 
     fn view(&self) -> Option<Arc<View>> {
-        // One on an empty directory has nothing to show: an empty list would look like an empty cluster.
-        Some(self.role.view()).filter(|view| view.cluster.is_some())
+        // One on an empty directory has nothing to show: an empty list would look like an empty cluster. One that
+        // has halted would show what the cluster does not have.
+        Some(self.role.view()).filter(|view| view.cluster.is_some() && self.role.halted().is_none())
+    }
+
+    fn advertised(&self) -> Option<String> {
+        Some(self.role.admin_address().to_owned())
     }
 
     fn role(&self) -> Option<&MetadataRole> {
@@ -57,13 +62,17 @@ impl AdminSource for VoterAdmin {
     fn readiness(&self) -> Readiness {
         let majority = self.role.quorum_status().majority;
         let (live, needed) = (majority.live, majority.needed);
-        let admin = if majority.held {
+        let admin = if let Some(reason) = self.role.halted() {
+            Ready::No { reason: format!("this voter has stopped voting for good: {reason}") }
+        } else if majority.held {
             Ready::Yes
         } else if live < needed {
             let missing = majority.missing.join(", ");
             Ready::No {
                 reason: format!("{live} of {needed} voters needed are live; missing {missing}"),
             }
+        } else if majority.leader.is_some() {
+            Ready::No { reason: "no change has been admitted lately".to_owned() }
         } else {
             Ready::No { reason: "no leader is known".to_owned() }
         };
@@ -80,6 +89,12 @@ impl AdminSource for VoterAdmin {
         text.gauge("nodes_gone", "Nodes declared gone", gone);
         let changes = self.role.changes_admitted();
         text.counter("changes_admitted_total", "Changes admitted while this voter led", changes);
+        let help = "1: this voter has stopped voting for good and has to be replaced";
+        text.gauge("voter_halted", help, u8::from(self.role.halted().is_some()));
+        let help = "Other voters that answer, and have different metadata or have lost entries";
+        text.gauge("voters_differing", help, self.role.voters_differing());
+        let help = "The newest metadata layout that every voter and learner is known to read";
+        text.gauge("layout_read_by_all", help, self.role.layout_read_by_all());
         let sessions = self.sessions.status();
         text.gauge("sessions", "Nodes with a session here", sessions.sessions);
         text.gauge("nodes_silent", "Nodes that are late with renewals", sessions.suspected.len());
@@ -110,6 +125,9 @@ async fn make(role: &MetadataRole, request: ChangeRequest, deadline: Duration) -
     let refuse = |reason: &Refusal, retry_after_ms| {
         AdminAnswer::refused(reason, &role.quorum_status().majority, retry_after_ms)
     };
+    if let Some(reason) = role.halted() {
+        return refuse(&Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+    }
     let is_trial = request.dry_run;
     if let AdminChange::Voters(change) = request.change {
         let request = VoterRequest { operation, change, dry_run: is_trial };

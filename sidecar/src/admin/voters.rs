@@ -115,7 +115,7 @@ pub(super) async fn drill(
 
 pub(super) async fn snapshot(State(source): State<Source>) -> Response {
     let Some(role) = source.role().cloned() else { return no_voter() };
-    if role.view().cluster.is_none() {
+    if source.view().is_none() {
         return no_cluster();
     }
     match tokio::task::spawn_blocking(move || role.snapshot()).await {
@@ -126,10 +126,7 @@ pub(super) async fn snapshot(State(source): State<Source>) -> Response {
 
 fn with_view(source: &Source, answer: impl FnOnce(&View, &QuorumStatus) -> Response) -> Response {
     let Some(role) = source.role() else { return no_voter() };
-    let view = MetadataRole::view(role);
-    if view.cluster.is_none() {
-        return no_cluster();
-    }
+    let Some(view) = source.view() else { return no_cluster() };
     answer(&view, &role.quorum_status())
 }
 
@@ -141,7 +138,7 @@ fn no_cluster() -> Response {
     problem(
         StatusCode::SERVICE_UNAVAILABLE,
         "no_cluster",
-        "this voter is in no cluster; ask another",
+        "this voter is in no cluster, or has stopped voting; ask another",
     )
 }
 

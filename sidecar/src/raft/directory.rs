@@ -5,6 +5,8 @@
 //! | `lock` | locked exclusively by the process that uses the directory |
 //! | `voter` | magic, version, CRC-32, then postcard: name, storage id, cluster, Raft id, lineage that refused it |
 //! | `log.redb` | the Raft log |
+//! | `log.commits` | how many commits the log has had at least |
+//! | `halted` | only if the voter has stopped voting for good: why, as text |
 //! | `snapshots/` | snapshot files |
 
 use std::fs::{self, File};
@@ -15,6 +17,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::halt::Halt;
 use super::log_store::LogStore;
 use super::state_machine::StateMachine;
 use super::types::{RaftId, id_of_disk};
@@ -138,7 +141,7 @@ impl VoterDirectory {
         if path.exists() && !path.is_dir() {
             return Err(DirectoryError::NotADirectory { path: path.to_owned() });
         }
-        fs::create_dir_all(path.join("snapshots")).map_err(at(path))?;
+        make_directory(&path.join("snapshots")).map_err(at(path))?;
         let lock_path = path.join("lock");
         let lock = File::options()
             .create(true)
@@ -200,6 +203,11 @@ impl VoterDirectory {
         self.path.join("snapshots")
     }
 
+    /// Reads whether the voter has halted.
+    pub(crate) fn halt(&self) -> Result<Halt, DirectoryError> {
+        Halt::open(self.path.join("halted"))
+    }
+
     /// Checks that everything the log has dropped is in the snapshot that the voter starts from.
     pub(crate) fn expect_whole(
         &self,
@@ -231,6 +239,16 @@ impl VoterDirectory {
         self.identity = identity;
         Ok(())
     }
+}
+
+/// Makes a directory and its missing parents, and syncs the name of each in its parent. A voter whose directory vanished in
+/// a power cut would have forgotten its votes.
+fn make_directory(path: &Path) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let missing: Vec<&Path> = path.ancestors().take_while(|it| !it.is_dir()).collect();
+    fs::create_dir_all(&path)?;
+    let mut parents = missing.into_iter().filter_map(Path::parent);
+    parents.try_for_each(|parent| File::open(parent)?.sync_all())
 }
 
 /// Writes a file aside, syncs it, renames it into place and syncs the directory. Returns it open for reading.

@@ -62,6 +62,14 @@ pub(crate) async fn read_frame<T: DeserializeOwned>(
     stream: &mut (impl AsyncRead + Unpin),
     bytes_max: usize,
 ) -> Result<T, FrameError> {
+    Ok(postcard::from_bytes(&read_payload(stream, bytes_max).await?)?)
+}
+
+/// Reads and checks one frame of at most `bytes_max` payload bytes, without decoding it.
+pub(super) async fn read_payload(
+    stream: &mut (impl AsyncRead + Unpin),
+    bytes_max: usize,
+) -> Result<Vec<u8>, FrameError> {
     let mut header = [0; HEADER_BYTES];
     stream.read_exact(&mut header).await?;
     let [a, b, c, d, e, f, g, h] = header;
@@ -76,7 +84,7 @@ pub(crate) async fn read_frame<T: DeserializeOwned>(
     if crc32fast::hash(&payload) != u32::from_le_bytes([e, f, g, h]) {
         return Err(FrameError::Checksum);
     }
-    Ok(postcard::from_bytes(&payload)?)
+    Ok(payload)
 }
 
 #[cfg(test)]

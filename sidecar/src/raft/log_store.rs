@@ -2,6 +2,9 @@
 //!
 //! Entries, votes, cuts and purges are synced before openraft hears of them. The committed index is written without a
 //! sync of its own: an older one is only a lower bound, and a new leader commits a barrier before it serves.
+//!
+//! A synced commit has two phases. After a commit of one phase redb takes damage for a torn write, and falls back to the
+//! commit before without a word.
 
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
@@ -12,10 +15,13 @@ use std::time::Duration;
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{LogId, LogState, OptionalSend, RaftLogReader, StorageError, StorageIOError, Vote};
-use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{
+    Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction,
+};
 use serde::Serialize;
 use tokio::time::Instant;
 
+use super::commit_mark::CommitMark;
 use super::reach::SnapshotReach;
 use super::state_machine::StateMachine;
 use super::types::{RaftId, TypeConfig};
@@ -28,9 +34,10 @@ const STATE: TableDefinition<&str, &[u8]> = TableDefinition::new("state");
 const VOTE: &str = "vote";
 const COMMITTED: &str = "committed";
 const PURGED: &str = "purged";
+/// How many synced commits there have been, in eight bytes, little endian; see [`CommitMark`].
+const COMMITS: &str = "commits";
 
-/// How many bytes of entries one read for replication returns; at least one entry. They must reach a voter within one
-/// heartbeat, or openraft begins anew.
+/// How many bytes of entries one read for replication returns; at least one entry.
 const READ_BYTES_TARGET: usize = 512 << 10;
 /// How many purged entries one transaction removes: appends wait for it.
 const REMOVED_AT_ONCE: usize = 64;
@@ -51,6 +58,8 @@ pub(crate) enum StoreError {
         #[from]
         source: DecodeError,
     },
+    #[error("it has lost commits: it has {found}, and this voter had made {noted}")]
+    FellBack { found: u64, noted: u64 },
     #[error("the snapshot that was to take the place of the log was not written")]
     NoSnapshot,
     #[error("a store task ended early: {source}")]
@@ -60,6 +69,17 @@ pub(crate) enum StoreError {
 impl<E: Into<redb::Error>> From<E> for StoreError {
     fn from(error: E) -> StoreError {
         StoreError::Database { source: Box::new(error.into()) }
+    }
+}
+
+impl StoreError {
+    /// Whether the file does not hold what was written to it.
+    pub(crate) fn is_damage(&self) -> bool {
+        match self {
+            StoreError::Database { source } => matches!(**source, redb::Error::Corrupted(_)),
+            StoreError::FellBack { .. } => true,
+            _ => false,
+        }
     }
 }
 
@@ -77,6 +97,14 @@ pub(crate) struct LogStore {
     purging: Arc<tokio::sync::Mutex<bool>>,
     /// The last vote that was stored or read.
     vote: Arc<Mutex<Option<Vote<RaftId>>>>,
+    /// `None` where the database is no file.
+    mark: Option<Arc<CommitMark>>,
+}
+
+fn commits_in(state: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<u64, StoreError> {
+    let Some(count) = state.get(COMMITS)? else { return Ok(0) };
+    let malformed = redb::Error::Corrupted("the count of commits is cut short".to_owned());
+    Ok(u64::from_le_bytes(*count.value().first_chunk().ok_or(malformed)?))
 }
 
 /// Makes the file aside: one that lost its power halfway would never open again.
@@ -97,12 +125,22 @@ impl LogStore {
     /// Opens or makes the file. One that is there is read whole: a damaged one may not be taken for an empty one, nor for a
     /// sound one, by a voter that has voted.
     pub(crate) fn open(path: &Path) -> Result<LogStore, StoreError> {
+        let opened = CommitMark::open(&path.with_extension("commits"));
+        let (mark, noted) = opened.map_err(redb::StorageError::from)?;
         if !path.try_exists().map_err(redb::StorageError::from)? {
+            if noted > 0 {
+                return Err(StoreError::FellBack { found: 0, noted });
+            }
             make(path)?;
         }
         let mut opening = Database::builder();
         opening.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
-        LogStore::on(opening.open(path)?)
+        let database = opening.open(path)?;
+        let found = commits_in(&database.begin_read()?.open_table(STATE)?)?;
+        if found < noted {
+            return Err(StoreError::FellBack { found, noted });
+        }
+        Ok(LogStore { mark: Some(Arc::new(mark)), ..LogStore::on(database)? })
     }
 
     /// Has purges wait until the snapshots of `machine` on disk hold what they drop.
@@ -112,7 +150,8 @@ impl LogStore {
 
     /// The same on a database that is open, wherever its bytes are.
     pub(super) fn on(database: Database) -> Result<LogStore, StoreError> {
-        let transaction = database.begin_write()?;
+        let mut transaction = database.begin_write()?;
+        transaction.set_two_phase_commit(true);
         let purged = {
             let mut log = transaction.open_table(LOG)?;
             let state = transaction.open_table(STATE)?;
@@ -128,7 +167,7 @@ impl LogStore {
         let first = Arc::new(purged.into());
         let purging = Arc::new(true.into());
         let (sync_us, reach, vote) = (Arc::default(), None, Arc::default());
-        Ok(LogStore { database, sync_us, first, reach, purging, vote })
+        Ok(LogStore { database, sync_us, first, reach, purging, vote, mark: None })
     }
 
     /// The index behind everything that was dropped from the log.
@@ -144,6 +183,17 @@ impl LogStore {
     /// The newest leader or candidate this voter has agreed to, as stored.
     pub(crate) fn vote(&self) -> Option<Vote<RaftId>> {
         *self.vote.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps a voter that led when it stopped from resuming its term, which openraft would do at once. If its directory was
+    /// restored or copied, it would write other entries under ids that the followers already have.
+    pub(crate) async fn resign(&mut self, id: RaftId) -> Result<(), StorageError<RaftId>> {
+        let Some(vote) = self.read_vote().await? else { return Ok(()) };
+        let term = vote.leader_id().term;
+        if vote != Vote::new_committed(term, id) {
+            return Ok(());
+        }
+        self.save_vote(&Vote::new(term, id)).await
     }
 
     fn note_vote(&self, vote: Option<Vote<RaftId>>) {
@@ -169,18 +219,32 @@ impl LogStore {
         .map_err(|source| StoreError::Task { source })?
     }
 
-    async fn put<T: Serialize>(
+    /// Makes a change and syncs it.
+    async fn commit(
         &self,
-        key: &'static str,
-        value: &T,
-        durability: Durability,
+        change: impl FnOnce(&WriteTransaction) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), StoreError> {
-        let bytes = encode(value);
+        let mark = self.mark.clone();
         self.run(move |database| {
             let mut transaction = database.begin_write()?;
-            transaction.set_durability(durability)?;
-            transaction.open_table(STATE)?.insert(key, bytes.as_slice())?;
+            transaction.set_durability(Durability::Immediate)?;
+            transaction.set_two_phase_commit(true);
+            change(&transaction)?;
+            let mut state = transaction.open_table(STATE)?;
+            let count = commits_in(&state)? + 1;
+            state.insert(COMMITS, count.to_le_bytes().as_slice())?;
+            drop(state);
             transaction.commit()?;
+            let noted = mark.map_or(Ok(()), |mark| mark.write(count));
+            Ok(noted.map_err(redb::StorageError::from)?)
+        })
+        .await
+    }
+
+    async fn put<T: Serialize>(&self, key: &'static str, value: &T) -> Result<(), StoreError> {
+        let bytes = encode(value);
+        self.commit(move |transaction| {
+            transaction.open_table(STATE)?.insert(key, bytes.as_slice())?;
             Ok(())
         })
         .await
@@ -249,16 +313,11 @@ impl LogStore {
 
     async fn write_entries(&self, entries: Vec<(u64, Vec<u8>)>) -> Result<(), StoreError> {
         let began = Instant::now();
-        let written = self.run(move |database| {
-            let mut transaction = database.begin_write()?;
-            transaction.set_durability(Durability::Immediate)?;
-            {
-                let mut table = transaction.open_table(LOG)?;
-                for (index, bytes) in &entries {
-                    table.insert(index, bytes.as_slice())?;
-                }
+        let written = self.commit(move |transaction| {
+            let mut table = transaction.open_table(LOG)?;
+            for (index, bytes) in &entries {
+                table.insert(index, bytes.as_slice())?;
             }
-            transaction.commit()?;
             Ok(())
         });
         written.await?;
@@ -315,7 +374,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote<RaftId>) -> Result<(), StorageError<RaftId>> {
-        let saved = self.put(VOTE, vote, Durability::Immediate).await;
+        let saved = self.put(VOTE, vote).await;
         saved.map_err(|e| StorageIOError::write_vote(&e))?;
         self.note_vote(Some(*vote));
         Ok(())
@@ -331,8 +390,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         &mut self,
         committed: Option<LogId<RaftId>>,
     ) -> Result<(), StorageError<RaftId>> {
-        let saved = self.put(COMMITTED, &committed, Durability::None).await;
-        Ok(saved.map_err(|e| StorageIOError::write(&e))?)
+        let bytes = encode(&committed);
+        let saved = self.run(move |database| {
+            let mut transaction = database.begin_write()?;
+            transaction.set_durability(Durability::None)?;
+            transaction.open_table(STATE)?.insert(COMMITTED, bytes.as_slice())?;
+            Ok(transaction.commit()?)
+        });
+        Ok(saved.await.map_err(|e| StorageIOError::write(&e))?)
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId<RaftId>>, StorageError<RaftId>> {
@@ -371,12 +436,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate(&mut self, log_id: LogId<RaftId>) -> Result<(), StorageError<RaftId>> {
-        let cut = self.run(move |database| {
-            let mut transaction = database.begin_write()?;
-            transaction.set_durability(Durability::Immediate)?;
-            transaction.open_table(LOG)?.retain_in(log_id.index.., |_, _| false)?;
-            transaction.commit()?;
-            Ok(())
+        let cut = self.commit(move |transaction| {
+            Ok(transaction.open_table(LOG)?.retain_in(log_id.index.., |_, _| false)?)
         });
         Ok(cut.await.map_err(|e| StorageIOError::write_logs(&e))?)
     }
@@ -410,7 +471,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 impl LogStore {
     /// Notes durably that the log begins behind `log_id`, and removes what lies below in its own time.
     async fn drop_until(&self, log_id: LogId<RaftId>) -> Result<(), StoreError> {
-        self.put(PURGED, &log_id, Durability::Immediate).await?;
+        self.put(PURGED, &log_id).await?;
         self.first.fetch_max(log_id.index + 1, Ordering::AcqRel);
         let store = self.clone();
         tokio::spawn(async move {
@@ -424,5 +485,74 @@ impl LogStore {
             }
         });
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::storage::RaftLogStorageExt as _;
+
+    use super::*;
+    use crate::raft::store_tests::{entry, scratch};
+
+    // The bytes are taken while the store is open, as a killed process leaves them. One bit is flipped in the last entry,
+    // and then each bit of the byte by which redb chooses between its last two commits.
+    #[tokio::test]
+    async fn a_log_that_was_not_closed_never_opens_without_its_last_commit() {
+        let directory = scratch();
+        let path = directory.path().join("log.redb");
+        let mut log = LogStore::open(&path).unwrap();
+        log.blocking_append((0..5).map(entry)).await.unwrap();
+        log.blocking_append([entry(5)]).await.unwrap();
+        let whole = std::fs::read(&path).unwrap();
+        log.close();
+        let last = encode(&entry(5));
+        let in_entry = whole.windows(last.len()).rposition(|bytes| bytes == last).unwrap();
+        let flips = (0..8).map(|bit| (9, 1u8 << bit)).chain([(in_entry + 4, 1)]);
+        let mut refused = Vec::new();
+
+        for (position, bit) in flips {
+            let mut flipped = whole.clone();
+            flipped[position] ^= bit;
+            std::fs::write(&path, flipped).unwrap();
+            match LogStore::open(&path) {
+                Ok(mut log) => {
+                    let entries = log.try_get_log_entries(..).await.unwrap();
+                    assert_eq!(entries.len(), 6, "bit {bit} at {position}");
+                    log.close();
+                }
+                Err(error) => refused.push((position, error.is_damage())),
+            }
+        }
+
+        assert!(refused.contains(&(in_entry + 4, true)), "{refused:?}");
+    }
+
+    #[tokio::test]
+    async fn a_log_file_from_a_backup_is_refused() {
+        let directory = scratch();
+        let path = directory.path().join("log.redb");
+        let mut log = LogStore::open(&path).unwrap();
+        log.blocking_append([entry(0)]).await.unwrap();
+        let backup = std::fs::read(&path).unwrap();
+        log.save_vote(&Vote::new(3, 2)).await.unwrap();
+        log.close();
+
+        std::fs::write(&path, backup).unwrap();
+
+        let error = LogStore::open(&path).unwrap_err();
+        assert!(matches!(error, StoreError::FellBack { found: 1, noted: 2 }), "{error}");
+    }
+
+    #[tokio::test]
+    async fn only_the_leader_itself_gives_up_its_term_at_a_start() {
+        let directory = scratch();
+        let mut log = LogStore::open(&directory.path().join("log.redb")).unwrap();
+        log.save_vote(&Vote::new_committed(3, 2)).await.unwrap();
+
+        log.resign(1).await.unwrap();
+        assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(3, 2)));
+        log.resign(2).await.unwrap();
+        assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new(3, 2)));
     }
 }

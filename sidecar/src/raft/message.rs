@@ -1,5 +1,5 @@
-//! What voters say to each other. Postcard: variants and fields are only appended; another layout gets another
-//! [`PROTOCOL_VERSION`].
+//! What voters say to each other. Postcard is positional, so a message never changes: a new protocol version appends
+//! variants, and they are sent only to a voter that speaks it (see `hello.rs`).
 
 use openraft::error::{InstallSnapshotError, RaftError};
 use openraft::raft::{
@@ -10,13 +10,15 @@ use openraft::{LogId, Vote};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::addresses::Reached;
+use super::history::History;
 use super::types::{RaftId, TypeConfig};
 use crate::role::{Answer, LeaderLoad, VoterRequest};
 use crate::state::{Proposal, StorageId};
 
 /// The first bytes of a connection between voters.
 pub(crate) const VOTER_MAGIC: [u8; 8] = *b"PALVOTE1";
-/// The version of everything behind the magic.
+/// The oldest version that this build speaks, and the one that its hello begins with.
 pub(crate) const PROTOCOL_VERSION: u16 = 6;
 
 /// Who calls, and whom.
@@ -61,8 +63,8 @@ pub(crate) enum HelloRefusal {
     #[error("{name:?} is no voter of the cluster")]
     UnknownVoter { name: String },
     #[error(
-        "voter {name:?} has another data directory than the one the cluster knows: it was wiped or replaced; \
-         restore the old directory or replace the voter"
+        "voter {name:?} has another data directory than the one the cluster knows: it was wiped or replaced. \
+         Start it on its own disk if that still exists, never on a backup; otherwise replace the voter"
     )]
     OtherStorage { name: String },
     #[error(
@@ -70,6 +72,14 @@ pub(crate) enum HelloRefusal {
          voter again on an empty one"
     )]
     OlderLineage { lineage: u64 },
+    /// Since version 7. The voter that was called has halted.
+    #[error("it has stopped voting for good: {reason}")]
+    Halted { reason: String },
+    /// Since version 7.
+    #[error(
+        "another process runs as voter {name:?} on a copy of this directory; stop one of the two"
+    )]
+    Duplicate { name: String },
 }
 
 /// One question on a connection; each gets one [`Response`], in order.
@@ -100,6 +110,8 @@ pub(crate) enum Request {
     WouldVote {
         last_log: Option<LogId<RaftId>>,
     },
+    /// Since version 7, in place of [`Request::Ping`].
+    Inquire(PeerReport),
 }
 
 /// One answer.
@@ -115,6 +127,18 @@ pub(crate) enum Response {
     /// The vote it holds; `None` once its Raft core has stopped.
     Follows(Option<Vote<RaftId>>),
     WouldVote(bool),
+    Inquire(PeerReport, Box<Account>),
+}
+
+/// What a voter tells one other voter with the answer to its ping.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Account {
+    /// What it has applied lately.
+    pub(crate) history: History,
+    /// As the leader: an index that the asking voter has acknowledged and no longer has.
+    pub(crate) lost_index: Option<u64>,
+    /// Where it reaches the asking voter.
+    pub(crate) reaches_you: Option<Reached>,
 }
 
 /// The answer to a forwarded proposal.
@@ -158,4 +182,30 @@ pub(crate) struct VoterFacts {
     pub(crate) sync_us: u64,
     /// How long the leases last that it grants as the leader, in milliseconds.
     pub(crate) lease_ms: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn bytes(value: &impl Serialize) -> Vec<u8> {
+        postcard::to_stdvec(value).unwrap()
+    }
+
+    #[test]
+    fn the_messages_of_version_7_keep_their_bytes() {
+        let report = PeerReport::default();
+        let account = Box::new(Account {
+            history: History::of(&[3, 3], &[(2, 9)]),
+            lost_index: Some(5),
+            reaches_you: Some(Reached { address: "a".into(), recorded: "b".into() }),
+        });
+        let of_account = [1, 3, 1, 1, 2, 1, 2, 9, 1, 5, 1, 1, b'a', 1, b'b'];
+
+        assert_eq!(bytes(&HelloRefusal::Halted { reason: "r".into() }), [6, 1, b'r']);
+        assert_eq!(bytes(&HelloRefusal::Duplicate { name: "v".into() }), [7, 1, b'v']);
+        assert_eq!(bytes(&Request::Inquire(report.clone())), [vec![10], bytes(&report)].concat());
+        let expected = [&[8], &bytes(&report)[..], &of_account].concat();
+        assert_eq!(bytes(&Response::Inquire(report, account)), expected);
+    }
 }

@@ -2,8 +2,16 @@
 //!
 //! Owns every byte a voter keeps on disk and sends to other voters. Decides nothing about the metadata.
 
+mod addresses;
+mod appends;
+mod commit_mark;
+mod digest;
 mod directory;
+mod followers;
 mod frame;
+mod halt;
+mod hello;
+mod history;
 mod log_store;
 mod message;
 mod network;
@@ -19,12 +27,17 @@ mod store_tests;
 mod types;
 mod version1;
 
+pub(crate) use digest::Digester;
 pub(crate) use directory::{DirectoryError, Identity, VoterDirectory};
+pub(crate) use followers::Followers;
 pub(crate) use frame::{FRAME_BYTES_MAX, FrameError, read_frame, write_frame};
+pub(crate) use halt::Halt;
+pub(crate) use hello::{Introduction, OwnAddress, read_hello, write_answer};
+pub(crate) use history::{Comparison, Digests, History};
 pub(crate) use log_store::LogStore;
 pub(crate) use message::{
-    Greeting, Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION, PeerReport, ProposeAnswer,
-    Request, Response, VOTER_MAGIC, VoterFacts,
+    Account, Greeting, Hello, HelloAnswer, HelloRefusal, PeerReport, ProposeAnswer, Request,
+    Response, VOTER_MAGIC, VoterFacts,
 };
 pub(crate) use network::Network;
 pub(crate) use peer::{CallError, Connection, Peers, check_identity};

@@ -9,6 +9,9 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 
+use super::appends::Appends;
+use super::followers::Followers;
+use super::halt::Halt;
 use super::log_store::LogStore;
 use super::message::{Request, Response};
 use super::peer::{CallError, Peers};
@@ -19,12 +22,14 @@ use super::types::{Member, RaftId, TypeConfig, VoterNode};
 pub(crate) struct Network {
     peers: Peers,
     log: LogStore,
+    followers: Followers,
+    halt: Halt,
 }
 
 impl Network {
     /// `log` is where this voter keeps its vote.
-    pub(crate) fn new(peers: Peers, log: LogStore) -> Network {
-        Network { peers, log }
+    pub(crate) fn new(peers: Peers, log: LogStore, followers: Followers, halt: Halt) -> Network {
+        Network { peers, log, followers, halt }
     }
 }
 
@@ -34,7 +39,14 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     async fn new_client(&mut self, target: RaftId, node: &VoterNode) -> VoterNetwork {
         let VoterNode { name, address } = node.clone();
         let member = Member { id: target, name, address };
-        VoterNetwork { peers: self.peers.clone(), log: self.log.clone(), member }
+        VoterNetwork {
+            appends: Appends::new(self.peers.clone(), self.followers.clone(), member.clone()),
+            peers: self.peers.clone(),
+            log: self.log.clone(),
+            followers: self.followers.clone(),
+            halt: self.halt.clone(),
+            member,
+        }
     }
 }
 
@@ -43,7 +55,10 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub(crate) struct VoterNetwork {
     peers: Peers,
     log: LogStore,
+    followers: Followers,
+    halt: Halt,
     member: Member,
+    appends: Appends,
 }
 
 type RpcError<E> = RPCError<RaftId, VoterNode, E>;
@@ -55,16 +70,36 @@ impl VoterNetwork {
         action: openraft::RPCTypes,
         option: &RPCOption,
     ) -> Result<Response, RpcError<E>> {
-        let after = option.hard_ttl();
-        let called = self.peers.call(&self.member, request, after).await;
-        called.map_err(|error| match error {
-            CallError::TimedOut { .. } => {
-                let (id, target) = (self.member.id, self.member.id);
-                RPCError::Timeout(Timeout { action, id, target, timeout: after })
-            }
+        self.expect_voting().map_err(|error| self.failed(&error, action, option))?;
+        let called = self.peers.call(&self.member, request, option.hard_ttl()).await;
+        called.map_err(|error| self.failed(&error, action, option))
+    }
+
+    /// The Raft core of a halted voter runs on, and may take itself for the leader. Nothing of it leaves the process.
+    fn expect_voting(&self) -> Result<(), CallError> {
+        self.halt.reason().map_or(Ok(()), |_| Err(CallError::Halted))
+    }
+
+    fn failed<E: std::error::Error>(
+        &self,
+        error: &CallError,
+        action: openraft::RPCTypes,
+        option: &RPCOption,
+    ) -> RpcError<E> {
+        match error {
+            CallError::TimedOut { .. } => self.timed_out(action, option),
             // openraft asks again at once after a network error; it waits only for an unreachable one.
-            error => RPCError::Unreachable(Unreachable::new(&error)),
-        })
+            error => RPCError::Unreachable(Unreachable::new(error)),
+        }
+    }
+
+    fn timed_out<E: std::error::Error>(
+        &self,
+        action: openraft::RPCTypes,
+        option: &RPCOption,
+    ) -> RpcError<E> {
+        let (id, target) = (self.member.id, self.member.id);
+        RPCError::Timeout(Timeout { action, id, target, timeout: option.hard_ttl() })
     }
 
     fn remote<E: std::error::Error>(&self, source: E) -> RpcError<E> {
@@ -89,9 +124,11 @@ impl RaftNetwork<TypeConfig> for VoterNetwork {
             return Ok(AppendEntriesResponse::HigherVote(later));
         }
         let action = openraft::RPCTypes::AppendEntries;
-        match self.call(Request::Append(rpc), action, &option).await? {
-            Response::Append(answer) => answer.map_err(|error| self.remote(error)),
-            _ => Err(self.unfitting()),
+        self.expect_voting().map_err(|error| self.failed(&error, action, &option))?;
+        match self.appends.append(rpc).await {
+            Ok(Some(answer)) => answer.map_err(|error| self.remote(error)),
+            Ok(None) => Err(self.timed_out(action, &option)),
+            Err(error) => Err(self.failed(&error, action, &option)),
         }
     }
 
@@ -102,10 +139,15 @@ impl RaftNetwork<TypeConfig> for VoterNetwork {
     ) -> Result<InstallSnapshotResponse<RaftId>, RpcError<RaftError<RaftId, InstallSnapshotError>>>
     {
         let action = openraft::RPCTypes::InstallSnapshot;
-        match self.call(Request::Snapshot(rpc), action, &option).await? {
-            Response::Snapshot(answer) => answer.map_err(|error| self.remote(error)),
-            _ => Err(self.unfitting()),
+        let (vote, completes) = (rpc.vote, rpc.meta.last_log_id.filter(|_| rpc.done));
+        let answer = match self.call(Request::Snapshot(rpc), action, &option).await? {
+            Response::Snapshot(answer) => answer.map_err(|error| self.remote(error))?,
+            _ => return Err(self.unfitting()),
+        };
+        if let Some(last) = completes.filter(|_| answer.vote == vote) {
+            self.followers.note_acknowledged(vote, self.member.id, last.index);
         }
+        Ok(answer)
     }
 
     async fn vote(

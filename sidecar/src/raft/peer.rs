@@ -2,26 +2,32 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
+use uuid::Uuid;
 
+use super::addresses::{AddressBook, LAYOUT_OLDEST, Reached};
 use super::directory::Identity;
 use super::frame::{FRAME_BYTES_MAX, FrameError, read_frame, write_frame};
+use super::hello::{INQUIRE_SINCE, Introduction, OwnAddress, agreed_version, read_answer};
 use super::message::{
-    Greeting, Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION, Request, Response, VOTER_MAGIC,
+    Account, Greeting, Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION, PeerReport, Request,
+    Response, VOTER_MAGIC,
 };
 use super::state_machine::StateMachine;
 use super::types::{Member, RaftId, id_of_disk, is_founder};
 use crate::wire::resolver::Resolver;
 
-/// How long an answer to a hello may be.
-const HELLO_BYTES_MAX: usize = 4096;
 /// How many idle connections to one voter are kept.
-const IDLE_MAX: usize = 4;
+const IDLE_MAX: usize = 8;
 
 /// Why a question has no answer.
 #[derive(Debug, thiserror::Error)]
@@ -47,6 +53,12 @@ pub(crate) enum CallError {
     /// An answer to another question; the connection is dropped.
     #[error("{name} gave an answer that does not fit")]
     Unfitting { name: String },
+    /// The question has arrived.
+    #[error("{name} lacks entries that it has acknowledged")]
+    RolledBack { name: String },
+    /// Nothing was sent.
+    #[error("this voter has stopped voting for good")]
+    Halted,
 }
 
 impl CallError {
@@ -56,10 +68,12 @@ impl CallError {
             CallError::Connect { .. }
             | CallError::Refused { .. }
             | CallError::NotTheMember { .. }
-            | CallError::NoAddress { .. } => false,
-            CallError::Lost { .. } | CallError::TimedOut { .. } | CallError::Unfitting { .. } => {
-                true
-            }
+            | CallError::NoAddress { .. }
+            | CallError::Halted => false,
+            CallError::Lost { .. }
+            | CallError::TimedOut { .. }
+            | CallError::Unfitting { .. }
+            | CallError::RolledBack { .. } => true,
         }
     }
 }
@@ -71,9 +85,37 @@ pub(crate) struct Connection {
     stream: TcpStream,
     /// What the voter told about itself.
     pub(crate) greeting: Greeting,
+    /// `None` from a voter of protocol version 6.
+    pub(crate) introduction: Option<Introduction>,
 }
 
 impl Connection {
+    /// The process at the other end, if it has said which it is.
+    pub(crate) fn run(&self) -> Option<Uuid> {
+        self.introduction.as_ref().map(|introduction| introduction.run)
+    }
+
+    /// The newest metadata layout that the other end reads.
+    pub(crate) fn layout(&self) -> u8 {
+        self.introduction.as_ref().map_or(LAYOUT_OLDEST, |introduction| introduction.layout)
+    }
+
+    /// Pings in the newest way that both ends know. A voter of protocol version 6 gives no account.
+    pub(crate) async fn ping(
+        &mut self,
+        report: PeerReport,
+    ) -> Result<(PeerReport, Option<Account>), CallError> {
+        let request = match agreed_version(self.introduction.as_ref()) {
+            INQUIRE_SINCE.. => Request::Inquire(report),
+            _ => Request::Ping(report),
+        };
+        match self.call(&request).await? {
+            Response::Inquire(report, account) => Ok((report, Some(*account))),
+            Response::Ping(report) => Ok((report, None)),
+            _ => Err(CallError::Unfitting { name: self.name.clone() }),
+        }
+    }
+
     /// Asks one question. On an error the connection is of no more use.
     pub(crate) async fn call(&mut self, request: &Request) -> Result<Response, CallError> {
         let answered = async {
@@ -95,6 +137,26 @@ impl Connection {
     }
 }
 
+/// A question on its way. It resolves to the answer and the run that gave it. Dropping it loses only the answer.
+#[derive(Debug)]
+pub(super) struct Call {
+    name: String,
+    task: JoinHandle<Result<(Response, Option<Uuid>), CallError>>,
+}
+
+impl Future for Call {
+    type Output = Result<(Response, Option<Uuid>), CallError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        self.task.poll_unpin(context).map(|joined| {
+            joined.unwrap_or_else(|ended| {
+                let source = FrameError::from(io::Error::other(ended));
+                Err(CallError::Lost { name: self.name.clone(), source })
+            })
+        })
+    }
+}
+
 /// The other voters, as this one reaches them. Clones share the pool.
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
@@ -106,7 +168,8 @@ struct Shared {
     name: String,
     identity: Identity,
     machine: StateMachine,
-    addresses: BTreeMap<String, String>,
+    introduction: Introduction,
+    book: Mutex<AddressBook>,
     resolver: Resolver,
     connect_timeout: Duration,
     backoff: Duration,
@@ -119,6 +182,7 @@ impl Peers {
         identity: Identity,
         machine: StateMachine,
         addresses: BTreeMap<String, String>,
+        own_address: Option<OwnAddress>,
         connect_timeout: Duration,
         backoff: Duration,
     ) -> Peers {
@@ -128,7 +192,8 @@ impl Peers {
             name,
             identity,
             machine,
-            addresses,
+            introduction: Introduction::new(own_address),
+            book: Mutex::new(AddressBook::new(addresses)),
             resolver: Resolver::default(),
             connect_timeout,
             backoff,
@@ -137,11 +202,46 @@ impl Peers {
         Peers { shared: Arc::new(shared) }
     }
 
-    /// Where a member is reached. `--peers` is a list of founders; a voter that was added later under such a name is
-    /// where it was added.
+    /// Where a member is most likely reached.
     pub(crate) fn address_of(&self, member: &Member) -> String {
-        let founder = self.shared.addresses.get(&member.name).filter(|_| is_founder(member.id));
-        founder.unwrap_or(&member.address).clone()
+        self.candidates(member).swap_remove(0)
+    }
+
+    /// Where a member last answered.
+    pub(crate) fn reached(&self, id: RaftId) -> Option<Reached> {
+        self.book().reached(id).cloned()
+    }
+
+    /// What this process adds to its greeting.
+    pub(crate) fn introduction(&self) -> &Introduction {
+        &self.shared.introduction
+    }
+
+    /// Takes note of how a member has introduced itself.
+    pub(crate) fn note_introduction(&self, id: RaftId, introduction: Option<&Introduction>) {
+        self.book().note_introduction(id, introduction);
+    }
+
+    /// Where a member, which may be this voter, believes that it is reached.
+    pub(crate) fn told_address(&self, id: RaftId) -> Option<OwnAddress> {
+        self.introduction_of(id)?.address
+    }
+
+    /// The newest metadata layout that a member was last known to read; the oldest there is if it has not said.
+    pub(crate) fn layout_of(&self, id: RaftId) -> u8 {
+        self.introduction_of(id).map_or(LAYOUT_OLDEST, |introduction| introduction.layout)
+    }
+
+    fn introduction_of(&self, id: RaftId) -> Option<Introduction> {
+        if id == self.shared.identity.id {
+            return Some(self.shared.introduction.clone());
+        }
+        self.book().introduction(id).cloned()
+    }
+
+    /// Forgets what is known of everybody who is no member.
+    pub(crate) fn retain(&self, is_member: impl Fn(RaftId) -> bool) {
+        self.book().retain(is_member);
     }
 
     /// What this voter says of itself.
@@ -152,9 +252,29 @@ impl Peers {
         Greeting { id, storage, cluster: view.cluster, lineage: view.lineage, membership }
     }
 
-    /// Opens a connection to a member, outside the pool.
+    /// Opens a connection to a member, outside the pool, at the first of its addresses where it answers. Otherwise
+    /// returns the error of the most likely address.
     pub(crate) async fn connect(&self, member: &Member) -> Result<Connection, CallError> {
-        let connection = self.greet(&member.name, &self.address_of(member)).await?;
+        let mut failure = None;
+        for address in self.candidates(member) {
+            match self.connect_at(member, &address).await {
+                Ok(connection) => {
+                    let mut book = self.book();
+                    book.note_reached(member, address);
+                    book.note_introduction(member.id, connection.introduction.as_ref());
+                    return Ok(connection);
+                }
+                Err(error @ CallError::Refused { source: HelloRefusal::Halted { .. }, .. }) => {
+                    failure = Some(error);
+                }
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        Err(failure.expect("a member has an address to try"))
+    }
+
+    async fn connect_at(&self, member: &Member, address: &str) -> Result<Connection, CallError> {
+        let connection = self.greet(&member.name, address).await?;
         let view = self.shared.machine.view();
         check_identity(&view, member.id, &member.name, &connection.greeting)
             .map_err(|source| CallError::NotTheMember { name: member.name.clone(), source })?;
@@ -163,81 +283,85 @@ impl Peers {
 
     /// Opens a connection to whoever has that name there, member or not.
     pub(crate) async fn greet(&self, name: &str, address: &str) -> Result<Connection, CallError> {
-        let after = self.shared.connect_timeout;
-        match timeout(after, self.handshake(name, address)).await {
-            Ok(connected) => connected,
-            Err(elapsed) => Err(CallError::Connect {
-                name: name.to_owned(),
-                address: address.to_owned(),
-                source: io::Error::new(io::ErrorKind::TimedOut, elapsed),
-            }),
-        }
-    }
-
-    async fn handshake(&self, name: &str, address: &str) -> Result<Connection, CallError> {
         let name = name.to_owned();
-        let unreachable =
-            |source| CallError::Connect { name: name.clone(), address: address.to_owned(), source };
         if address.is_empty() {
             return Err(CallError::NoAddress { name });
         }
-        let mut stream = self.shared.resolver.connect(address).await.map_err(unreachable)?;
-        stream.set_nodelay(true).map_err(unreachable)?;
-        stream.write_all(&VOTER_MAGIC).await.map_err(unreachable)?;
+        match self.handshake(&name, address).await {
+            Ok((stream, HelloAnswer::Welcome(greeting), introduction)) => {
+                Ok(Connection { name, stream, greeting, introduction })
+            }
+            Ok((_, HelloAnswer::Refused(source), _)) => Err(CallError::Refused { name, source }),
+            Err(source) => Err(CallError::Connect { name, address: address.to_owned(), source }),
+        }
+    }
+
+    /// Takes two round trips, and each has the whole timeout.
+    async fn handshake(
+        &self,
+        name: &str,
+        address: &str,
+    ) -> io::Result<(TcpStream, HelloAnswer, Option<Introduction>)> {
+        let within = self.shared.connect_timeout;
+        let mut stream = timeout(within, self.shared.resolver.connect(address)).await??;
+        stream.set_nodelay(true)?;
         let hello = Hello {
             version: PROTOCOL_VERSION,
             from: self.shared.name.clone(),
-            to: name.clone(),
+            to: name.to_owned(),
             greeting: self.greeting(),
         };
-        let not_greeted = |error: FrameError| match error {
-            FrameError::Io { source } if source.kind() == io::ErrorKind::UnexpectedEof => {
-                unreachable(io::Error::new(
-                    source.kind(),
-                    "no voter answered: is it one's --listen?",
-                ))
+        let answered = timeout(within, async {
+            stream.write_all(&VOTER_MAGIC).await?;
+            write_frame(&mut stream, &(&hello, &self.shared.introduction)).await?;
+            read_answer(&mut stream).await
+        });
+        match answered.await? {
+            Ok((answer, introduction)) => Ok((stream, answer, introduction)),
+            Err(FrameError::Io { source }) if source.kind() == io::ErrorKind::UnexpectedEof => {
+                Err(io::Error::new(source.kind(), "no voter answered: is it one's --listen?"))
             }
-            error => unreachable(io::Error::other(error)),
-        };
-        write_frame(&mut stream, &hello).await.map_err(not_greeted)?;
-        match read_frame(&mut stream, HELLO_BYTES_MAX).await.map_err(not_greeted)? {
-            HelloAnswer::Refused(source) => Err(CallError::Refused { name, source }),
-            HelloAnswer::Welcome(greeting) => Ok(Connection { name, stream, greeting }),
+            Err(error) => Err(io::Error::other(error)),
         }
     }
 
     /// Asks one question over a pooled connection.
     ///
     /// Whoever stops waiting, after `after` or earlier, loses the answer and not the connection: a voter that answers a
-    /// little late would otherwise be greeted anew for each heartbeat, and hear none of them.
+    /// little late would otherwise be greeted anew for each question, and hear none of them.
     pub(crate) async fn call(
         &self,
         member: &Member,
         request: Request,
         after: Duration,
     ) -> Result<Response, CallError> {
-        let (peers, asked_of) = (self.clone(), member.clone());
-        let asking = async move {
-            let mut connection = match peers.take_idle(asked_of.id) {
-                Some(connection) => connection,
-                None => peers.connect(&asked_of).await?,
-            };
-            let response = connection.call(&request).await?;
-            peers.put_idle(asked_of.id, connection);
-            Ok(response)
-        };
-        let patience = after.max(self.shared.connect_timeout * 2);
-        let asking = tokio::spawn(timeout(patience, asking));
-        match timeout(after, asking).await {
-            Ok(Ok(Ok(answered))) => answered,
-            Ok(Ok(Err(_elapsed))) | Err(_elapsed) => {
-                Err(CallError::TimedOut { name: member.name.clone(), after })
-            }
-            Ok(Err(ended)) => {
-                let source = FrameError::from(io::Error::other(ended));
-                Err(CallError::Lost { name: member.name.clone(), source })
-            }
+        match timeout(after, self.begin_call(member, request, after.max(self.patience()))).await {
+            Ok(called) => called.map(|(response, _)| response),
+            Err(_elapsed) => Err(CallError::TimedOut { name: member.name.clone(), after }),
         }
+    }
+
+    /// Sends one question over a pooled connection, which is given up if no answer comes within `patience`.
+    pub(super) fn begin_call(&self, member: &Member, request: Request, patience: Duration) -> Call {
+        let (peers, asked) = (self.clone(), member.clone());
+        let asking = async move {
+            let mut connection = match peers.take_idle(asked.id) {
+                Some(connection) => connection,
+                None => peers.connect(&asked).await?,
+            };
+            let answered = (connection.call(&request).await?, connection.run());
+            peers.put_idle(asked.id, connection);
+            Ok(answered)
+        };
+        let late = CallError::TimedOut { name: member.name.clone(), after: patience };
+        let task =
+            tokio::spawn(async move { timeout(patience, asking).await.unwrap_or(Err(late)) });
+        Call { name: member.name.clone(), task }
+    }
+
+    /// How long a connection is kept for an answer at least.
+    pub(super) fn patience(&self) -> Duration {
+        self.shared.connect_timeout * 2
     }
 
     /// How long to leave a voter alone that cannot be reached.
@@ -248,6 +372,14 @@ impl Peers {
     /// Drops all idle connections.
     pub(crate) fn close(&self) {
         self.idle().clear();
+    }
+
+    fn candidates(&self, member: &Member) -> Vec<String> {
+        self.book().candidates(member, self.shared.machine.membership_index() == 0)
+    }
+
+    fn book(&self) -> MutexGuard<'_, AddressBook> {
+        self.shared.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn take_idle(&self, id: RaftId) -> Option<Connection> {
@@ -264,7 +396,7 @@ impl Peers {
         }
     }
 
-    fn idle(&self) -> std::sync::MutexGuard<'_, BTreeMap<RaftId, Vec<Connection>>> {
+    fn idle(&self) -> MutexGuard<'_, BTreeMap<RaftId, Vec<Connection>>> {
         self.shared.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

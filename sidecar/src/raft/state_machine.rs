@@ -12,10 +12,14 @@ use openraft::{
 };
 use tokio::sync::watch;
 
+use super::history::Authors;
 use super::reach::SnapshotReach;
 use super::snapshot::{self, Meta, SnapshotError, SnapshotFile};
 use super::types::{Applied, RaftId, TypeConfig, VoterNode};
 use crate::state::View;
+
+/// The view at each multiple of this index is kept until the next, for voters to compare.
+const CHECKPOINT_ENTRIES: u64 = 256;
 
 /// A handle of the state machine; clones share it.
 #[derive(Clone, Debug)]
@@ -24,6 +28,9 @@ pub(crate) struct StateMachine {
     /// Held for as long as entries are applied. Who only looks takes `published` and never waits for it.
     machine: Arc<Mutex<Machine>>,
     published: Arc<RwLock<Arc<View>>>,
+    /// Who wrote the entries that were applied.
+    authors: Arc<Mutex<Authors>>,
+    checkpoint: Arc<Mutex<Arc<View>>>,
     applied: Arc<watch::Sender<u64>>,
     /// The entry that holds the newest membership applied.
     membership_index: Arc<AtomicU64>,
@@ -78,6 +85,8 @@ impl StateMachine {
             reach: SnapshotReach::new(kept.map(|last| last.index)),
             directory: Arc::new(directory),
             published: Arc::new(RwLock::new(Arc::clone(&machine.view))),
+            authors: Arc::new(Mutex::new(Authors::beginning_at(machine.last_applied))),
+            checkpoint: Arc::default(),
             machine: Arc::new(Mutex::new(machine)),
             applied: Arc::new(applied),
         }
@@ -86,6 +95,16 @@ impl StateMachine {
     /// The view as of the last entries that were applied whole. Never waits for those that are being applied.
     pub(crate) fn view(&self) -> Arc<View> {
         Arc::clone(&self.published.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Which leaders wrote the entries that were applied lately.
+    pub(crate) fn authors(&self) -> Authors {
+        self.authors.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The view at the last index that every voter keeps one of; empty before the first.
+    pub(crate) fn checkpoint(&self) -> Arc<View> {
+        Arc::clone(&self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// The entry that holds the newest membership that was applied; 0: none.
@@ -117,7 +136,19 @@ impl StateMachine {
 
     fn apply_all(&self, entries: Vec<openraft::Entry<TypeConfig>>) -> Vec<Applied> {
         let mut machine = self.lock();
-        let applied = entries.into_iter().map(|entry| machine.apply(entry)).collect();
+        let apply = |entry: openraft::Entry<TypeConfig>| {
+            let id = entry.log_id;
+            let applied = machine.apply(entry);
+            self.authors.lock().unwrap_or_else(PoisonError::into_inner).note(id);
+            if id.index.is_multiple_of(CHECKPOINT_ENTRIES) {
+                let mut checkpoint = self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner);
+                let before = std::mem::replace(&mut *checkpoint, Arc::clone(&machine.view));
+                // The lock first: freeing the old view takes a while.
+                drop((checkpoint, before));
+            }
+            applied
+        };
+        let applied = entries.into_iter().map(apply).collect();
         self.publish(&machine);
         applied
     }
@@ -238,6 +269,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let mut machine = self.lock();
         machine.view = Arc::new(view);
         machine.last_applied = meta.last_log_id;
+        *self.authors.lock().unwrap_or_else(PoisonError::into_inner) =
+            Authors::beginning_at(meta.last_log_id);
         machine.membership = meta.last_membership.clone();
         machine.snapshot = Some((meta.clone(), file));
         self.publish(&machine);

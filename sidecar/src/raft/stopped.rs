@@ -117,6 +117,7 @@ impl StoppedVoter {
             self.directory.join(cluster)?;
         }
         snapshot::store(&self.directory.snapshots_path(), &meta, &snapshot::encode(&meta, &view))?;
+        self.directory.halt()?.lift()?;
         self.log.close();
         Ok(())
     }

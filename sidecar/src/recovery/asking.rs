@@ -15,7 +15,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// What became of one voter.
 #[derive(Debug)]
 enum Heard {
-    /// Nobody answers there, or somebody else: another voter, another cluster, a new disk.
+    /// Nobody answers there, or somebody else: another voter, another cluster, a new disk. Or it has halted.
     Lost,
     /// It runs on its own disk.
     Live { leads: bool },
@@ -72,7 +72,7 @@ async fn ask_all<'m>(
     machine: StateMachine,
     members: impl Iterator<Item = &'m Member>,
 ) -> Vec<(String, Heard)> {
-    let peers = Peers::new(identity, machine, BTreeMap::new(), ANSWER_WITHIN, ANSWER_WITHIN);
+    let peers = Peers::new(identity, machine, BTreeMap::new(), None, ANSWER_WITHIN, ANSWER_WITHIN);
     let asked = members.map(async |member| (member.name.clone(), ask(&peers, member).await));
     futures_util::future::join_all(asked).await
 }
@@ -82,17 +82,21 @@ async fn ask(peers: &Peers, member: &Member) -> Heard {
     match peers.call(member, ping, ANSWER_WITHIN).await {
         Ok(Response::Ping(report)) => Heard::Live { leads: report.leads },
         // It greeted, so it runs; a voter that has given way closes at the first question.
-        Ok(_) | Err(CallError::Lost { .. } | CallError::Unfitting { .. }) => {
-            Heard::Live { leads: false }
-        }
+        Ok(_)
+        | Err(
+            CallError::Lost { .. } | CallError::Unfitting { .. } | CallError::RolledBack { .. },
+        ) => Heard::Live { leads: false },
         Err(CallError::Refused { source, .. }) => match source {
-            HelloRefusal::OtherVoter { .. } | HelloRefusal::OtherCluster { .. } => Heard::Lost,
+            HelloRefusal::OtherVoter { .. }
+            | HelloRefusal::OtherCluster { .. }
+            | HelloRefusal::Halted { .. } => Heard::Lost,
             refusal => Heard::Refused(refusal),
         },
         Err(
             CallError::Connect { .. }
             | CallError::TimedOut { .. }
             | CallError::NoAddress { .. }
+            | CallError::Halted
             | CallError::NotTheMember { .. },
         ) => Heard::Lost,
     }

@@ -60,10 +60,13 @@ enum Leader {
 pub(super) async fn run_candidacy(voter: Arc<Voter>) {
     let timings = voter.config.timings;
     let mut contacts = voter.contacts.changed();
-    let mut drawn = fastrand::f64();
+    let (mut drawn, mut has_stood) = (fastrand::f64(), false);
     while let Some(held) = voter.held().await {
         let pause = if held.leads || !voter.may_stand() {
             timings.heartbeat
+        } else if voter.members().voters().len() == 1 && !has_stood {
+            // Nobody else can lead, so there is nobody to wait for.
+            Duration::ZERO
         } else {
             let patience = held.patience(voter.leader_of(&held.vote), &timings, drawn);
             patience.saturating_sub(held.heard.elapsed())
@@ -75,7 +78,7 @@ pub(super) async fn run_candidacy(voter: Arc<Voter>) {
                 _ = contacts.changed() => {}
             }
         } else if voter.stand_if_wanted().await {
-            drawn = fastrand::f64();
+            (drawn, has_stood) = (fastrand::f64(), true);
         } else {
             sleep(timings.heartbeat.mul_f64(0.25 + fastrand::f64() / 4.0)).await;
         }

@@ -16,8 +16,12 @@ use super::members::Members;
 use super::proposer::{DEADLINE_MAX, Local};
 use super::rails::{Seat, Seats};
 use super::voter::Voter;
-use crate::raft::{ProposeAnswer, RaftId, VoterNode, is_founder};
-use crate::state::{Command, Done, OperationId, Proposal, Refusal, VOTERS_MAX, name};
+use crate::raft::{
+    Connection, Member, ProposeAnswer, RaftId, VoterNode, check_identity, is_founder,
+};
+use crate::state::{
+    Command, Done, NEWEST_LAYOUT, OperationId, Proposal, Refusal, VOTERS_MAX, name,
+};
 
 /// A learner that lacks no more entries than this becomes a voter.
 const CAUGHT_UP_ENTRIES: u64 = 50;
@@ -28,7 +32,8 @@ pub(crate) const MAINTENANCE_KEY: &str = "voters.maintenance";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VoterChange {
-    /// Takes in a voter that waits on an empty directory. It learns first and votes once it has caught up.
+    /// Takes in a voter that waits on an empty directory. It learns first and votes once it has caught up. If a member
+    /// of that name answers there on its own directory, this records its new address.
     Add {
         /// Its name.
         name: String,
@@ -85,6 +90,10 @@ enum Step {
     /// It is so already.
     Nothing,
     AddLearner {
+        id: RaftId,
+        node: VoterNode,
+    },
+    SetAddress {
         id: RaftId,
         node: VoterNode,
     },
@@ -255,28 +264,65 @@ impl Voter {
     ) -> Result<Step, Refusal> {
         name::check_node_name(name)?;
         name::check_address(address)?;
-        let known = members.by_name(name);
-        if known.is_none() {
-            expect_settled(members)?;
-        }
-        if members.all().count() as u64 >= VOTERS_MAX {
-            return Err(Refusal::LimitReached { limit: "voters".into(), value: VOTERS_MAX });
-        }
         let greeted = self.peers.greet(name, address).await.map_err(|error| {
             Refusal::VoterUnreachable { name: name.to_owned(), why: error.to_string() }
         })?;
-        let told = greeted.greeting;
-        match known {
-            // Asked for again: it is this very disk.
-            Some(known) if known.id == told.id => return Ok(Step::Nothing),
-            Some(_) => return Err(Refusal::VoterExists { name: name.to_owned() }),
-            None => {}
+        let (id, known) = (greeted.greeting.id, members.by_name(name));
+        let node = VoterNode { name: name.to_owned(), address: address.to_owned() };
+        if let Some(known) = known.filter(|known| self.is_member(known, &greeted)) {
+            let is_same = known.address == address;
+            return Ok(if is_same { Step::Nothing } else { Step::SetAddress { id, node } });
         }
-        if told.cluster.is_some() || is_founder(told.id) {
+        // What is wrong with the newcomer comes first, then what removing another voter would cure: `voter replace` tells
+        // the two apart before it removes anybody.
+        if greeted.greeting.cluster.is_some() || is_founder(id) {
             return Err(Refusal::VoterNotWaiting { name: name.to_owned() });
         }
-        let node = VoterNode { name: name.to_owned(), address: address.to_owned() };
-        Ok(Step::AddLearner { id: told.id, node })
+        let is_newest = self.machine.view().has_directories();
+        let found = if is_newest { NEWEST_LAYOUT } else { self.layout_read_by_all() };
+        let supported = greeted.layout();
+        if supported < found {
+            return Err(Refusal::NewerVersion { found, supported });
+        }
+        if known.is_some() {
+            return Err(Refusal::VoterExists { name: name.to_owned() });
+        }
+        expect_settled(members)?;
+        if members.all().count() as u64 >= VOTERS_MAX {
+            return Err(Refusal::LimitReached { limit: "voters".into(), value: VOTERS_MAX });
+        }
+        Ok(Step::AddLearner { id, node })
+    }
+
+    /// Whether the process that was greeted is this member: it has its directory, and not a copy that runs beside it.
+    fn is_member(&self, member: &Member, greeted: &Connection) -> bool {
+        let running = match member.id == self.id {
+            true => Some(self.peers.introduction().run),
+            false => self.contacts.get(&member.name).and_then(|contact| contact.run),
+        };
+        let told = &greeted.greeting;
+        member.id == told.id
+            && check_identity(&self.machine.view(), member.id, &member.name, told).is_ok()
+            && running.is_none_or(|run| Some(run) == greeted.run())
+    }
+
+    /// The entry for a member that says it is somewhere else than the membership has it, and is reached there.
+    fn new_address_of(&self, member: &Member) -> Option<(RaftId, VoterNode)> {
+        let address = self.peers.told_address(member.id)?.address;
+        (address != member.address && self.is_reached_at(member, &address))
+            .then(|| (member.id, VoterNode { name: member.name.clone(), address }))
+    }
+
+    /// Whether a member answers at `address`, to a voter that knows its present entry in the membership. For this voter
+    /// itself the others tell.
+    pub(super) fn is_reached_at(&self, member: &Member, address: &str) -> bool {
+        let silent = self.config.timings.voter_silent;
+        let live = self.contacts.all().into_iter().filter(|(_, contact)| contact.is_live(silent));
+        let mut reached = live.filter_map(|(name, contact)| match member.id == self.id {
+            true => contact.account.reaches_you,
+            false => self.peers.reached(member.id).filter(|_| name == member.name),
+        });
+        reached.any(|reached| reached.address == address && reached.recorded == member.address)
     }
 
     async fn take(&self, step: Step, until: Instant) -> Result<(), NotDone> {
@@ -284,6 +330,9 @@ impl Voter {
             Step::Nothing => return Ok(()),
             Step::AddLearner { id, node } => {
                 (ChangeMembers::AddNodes(BTreeMap::from([(id, node)])), true)
+            }
+            Step::SetAddress { id, node } => {
+                (ChangeMembers::SetNodes(BTreeMap::from([(id, node)])), true)
             }
             Step::RemoveVoter(id) => (ChangeMembers::RemoveVoters(BTreeSet::from([id])), false),
             Step::RemoveLearner(id) => (ChangeMembers::RemoveNodes(BTreeSet::from([id])), true),
@@ -371,7 +420,7 @@ fn expect_settled(members: &Members) -> Result<(), Refusal> {
     if is_settled { Ok(()) } else { Err(Refusal::VoterChangeRunning) }
 }
 
-/// As the leader: makes voters of learners that have caught up, and ends what a former leader left half done.
+/// As the leader: makes voters of learners that have caught up, records where members have moved, and ends what a former leader left half done.
 pub(super) async fn run_promotion(voter: Arc<Voter>) {
     let timings = voter.config.timings;
     loop {
@@ -387,7 +436,9 @@ pub(super) async fn run_promotion(voter: Arc<Voter>) {
                 let names: Vec<_> = voters.voters().iter().map(|m| m.name.clone()).collect();
                 tracing::info!(voters = names.join(","), "the voters have changed");
             }
-            Ok(Err(error)) => tracing::warn!(%error, "a learner did not become a voter yet"),
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "a change of voters failed; it is tried again")
+            }
             Err(_) => tracing::warn!("a change of voters takes long; it is tried again"),
         }
     }
@@ -397,6 +448,9 @@ fn next_change(voter: &Voter) -> Option<ChangeMembers<RaftId, VoterNode>> {
     let members = voter.members();
     if let Some(target) = members.target() {
         return Some(ChangeMembers::ReplaceAllVoters(target));
+    }
+    if let Some(moved) = members.all().find_map(|member| voter.new_address_of(member)) {
+        return Some(ChangeMembers::SetNodes(BTreeMap::from([moved])));
     }
     let metrics = voter.raft.metrics();
     let metrics = metrics.borrow();

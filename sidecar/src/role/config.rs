@@ -25,6 +25,16 @@ pub struct VoterConfig {
     pub timings: Timings,
 }
 
+/// What a voter may be given beside its [`VoterConfig`]. Begin with [`VoterOptions::default`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct VoterOptions {
+    /// Where other voters and nodes reach it, as `host:port`. They try this address when the one that they know fails.
+    pub advertise: Option<String>,
+    /// Where others reach its admin API, as `host:port`; [`VoterConfig::admin_listen`] by default.
+    pub advertise_admin: Option<String>,
+}
+
 /// Every duration of the metadata role and of leases. The same on all voters and nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
@@ -138,7 +148,10 @@ pub enum StartError {
         supported: u32,
     },
     /// A file of the directory is damaged.
-    #[error("{path} is damaged: {what}; restore it or replace this voter")]
+    #[error(
+        "{path} is damaged: {what}; move the directory away and replace this voter (`palisade voter replace`), \
+         never restore it alone from a backup"
+    )]
     Damaged {
         /// The file.
         path: PathBuf,

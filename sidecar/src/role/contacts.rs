@@ -1,19 +1,21 @@
 //! Who answers: pings between members on connections of their own, so that every voter knows the quorum without asking
 //! a leader. Follows the membership: who joins is pinged, who leaves is forgotten.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
+use uuid::Uuid;
 
 use super::facts;
 use super::voter::Voter;
-use crate::raft::{
-    CallError, Connection, Greeting, HelloRefusal, Member, PeerReport, Request, Response,
-};
+use crate::raft::{Account, CallError, Connection, Greeting, HelloRefusal, Member, PeerReport};
+
+/// Of so many pings the quickest tells the round trip: the others may have waited for a busy machine.
+const ROUND_TRIPS_KEPT: usize = 5;
 
 /// What is known of one other member.
 #[derive(Clone, Debug, Default)]
@@ -30,12 +32,40 @@ pub(super) struct Contact {
     pub(super) refused: Option<(HelloRefusal, Instant)>,
     /// How far its wall clock is ahead of this one's, in milliseconds.
     pub(super) clock_ahead_ms: Option<i64>,
+    /// The process that answers, for as long as the connection to it stands.
+    pub(super) run: Option<Uuid>,
+    /// What it last told this voter in particular; empty from a voter of protocol version 6.
+    pub(super) account: Account,
+    /// An index at which its metadata differs from this voter's.
+    pub(super) differs_at: Option<u64>,
+    /// An index that it has acknowledged to this voter, as the leader, and no longer has.
+    pub(super) lost_index: Option<u64>,
+    round_trips: VecDeque<Duration>,
 }
 
 impl Contact {
     /// Whether it answered lately.
-    pub(super) fn is_live(&self, silent: Duration) -> bool {
+    pub(super) fn answers(&self, silent: Duration) -> bool {
         !self.is_broken && self.heard.is_some_and(|heard| heard.elapsed() < silent)
+    }
+
+    /// Whether it answered lately, and this voter can work with it.
+    pub(super) fn is_live(&self, silent: Duration) -> bool {
+        self.answers(silent) && self.differs_at.is_none() && self.lost_index.is_none()
+    }
+
+    /// Why it has stopped voting for good, if it says so.
+    pub(super) fn halted(&self) -> Option<&str> {
+        match &self.refused {
+            Some((HelloRefusal::Halted { reason }, _)) => Some(reason),
+            _ => None,
+        }
+    }
+
+    /// How long a round trip to it takes, once enough pings have told.
+    pub(super) fn round_trip(&self) -> Option<Duration> {
+        let quickest = self.round_trips.iter().min().copied();
+        quickest.filter(|_| self.round_trips.len() == ROUND_TRIPS_KEPT)
     }
 
     /// Whether it has been asked at least once, with whatever result.
@@ -51,6 +81,7 @@ impl Contact {
             HelloRefusal::UnknownVoter { .. }
                 | HelloRefusal::OtherStorage { .. }
                 | HelloRefusal::OlderLineage { .. }
+                | HelloRefusal::Duplicate { .. }
         );
         (is_about_us && at.elapsed() < silent).then_some(refusal)
     }
@@ -79,6 +110,16 @@ impl Contacts {
 
     pub(super) fn all(&self) -> BTreeMap<String, Contact> {
         self.lock().clone()
+    }
+
+    /// Notes an index at which a member differs from this voter, or that the two are equal.
+    pub(super) fn note_difference(&self, name: &str, index: Option<u64>) {
+        let mut contacts = self.lock();
+        let Some(contact) = contacts.get_mut(name) else { return };
+        if let (None, Some(index)) = (contact.differs_at, index) {
+            tracing::error!(voter = name, index, "another voter has different metadata");
+        }
+        contact.differs_at = index;
     }
 
     fn update(&self, name: &str, change: impl FnOnce(&mut Contact)) {
@@ -110,6 +151,7 @@ pub(super) async fn run_contacts(voter: Arc<Voter>) {
     let mut running: BTreeMap<String, (Member, AbortHandle)> = BTreeMap::new();
     loop {
         let members = voter.members();
+        voter.peers.retain(|id| members.by_id(id).is_some());
         let wanted = |name: &str| members.by_name(name).filter(|member| member.id != voter.id);
         running.retain(|name, (member, task)| {
             let is_wanted = wanted(name) == Some(&*member);
@@ -140,12 +182,19 @@ pub(super) async fn run_contacts(voter: Arc<Voter>) {
 
 async fn run_pings(voter: Arc<Voter>, member: Member) {
     let timings = voter.config.timings;
-    let mut told = String::new();
+    let (mut told, mut run) = (String::new(), None);
     loop {
         let error = match voter.peers.connect(&member).await {
             Ok(connection) => {
                 told.clear();
-                if !ping_until_lost(&voter, &member.name, connection).await {
+                // What was known of its metadata may not hold for a process that has started since.
+                if connection.run().is_none() || connection.run() != run {
+                    voter.contacts.note_difference(&member.name, None);
+                }
+                run = connection.run();
+                let has_answered = ping_until_lost(&voter, &member, connection).await;
+                voter.contacts.update(&member.name, |contact| contact.run = None);
+                if !has_answered {
                     // It greets and says no more, as one does that has given way: it would be called again at once.
                     sleep(timings.ping).await;
                 }
@@ -180,16 +229,22 @@ fn tell_once(error: &CallError, told: &mut String) {
 }
 
 /// Returns whether it ever answered.
-async fn ping_until_lost(voter: &Voter, name: &str, mut connection: Connection) -> bool {
-    let timings = voter.config.timings;
+async fn ping_until_lost(voter: &Voter, member: &Member, mut connection: Connection) -> bool {
+    let (timings, name) = (voter.config.timings, &member.name);
     let mut has_answered = false;
     loop {
-        let ping = Request::Ping(voter.report());
+        let own = voter.report();
         let asked = Instant::now();
-        let answered = timeout(timings.voter_silent, connection.call(&ping)).await;
-        let Ok(Ok(Response::Ping(report))) = answered else { return has_answered };
+        let answered = timeout(timings.voter_silent, connection.ping(own)).await;
+        let Ok(Ok((report, account))) = answered else { return has_answered };
         has_answered = true;
-        let clock_ahead_ms = facts::clock_ahead_ms(report.facts.clock_ms, asked.elapsed());
+        let round_trip = asked.elapsed();
+        let clock_ahead_ms = facts::clock_ahead_ms(report.facts.clock_ms, round_trip);
+        let account = account.unwrap_or_default();
+        // Before it counts as live: a voter that differs must not make a majority for a moment.
+        voter.note_comparison(name, &account.history);
+        let lost_index = voter.lost_by(member.id, connection.run());
+        let own_lost_index = account.lost_index;
         voter.note_report(&report);
         voter.contacts.update(name, |contact| {
             contact.heard = Some(Instant::now());
@@ -198,7 +253,15 @@ async fn ping_until_lost(voter: &Voter, name: &str, mut connection: Connection) 
             contact.report = report;
             contact.greeting = Some(connection.greeting);
             contact.clock_ahead_ms = Some(clock_ahead_ms);
+            (contact.run, contact.account) = (connection.run(), account);
+            contact.lost_index = lost_index;
+            contact.round_trips.push_front(round_trip);
+            contact.round_trips.truncate(ROUND_TRIPS_KEPT);
         });
+        match own_lost_index {
+            Some(index) => voter.halt_as_rolled_back(name, index).await,
+            None => voter.halt_if_outvoted().await,
+        }
         voter.join_drill();
         tokio::select! {
             () = sleep(timings.ping) => {}

@@ -32,7 +32,8 @@ pub(super) async fn run_formation(voter: Arc<Voter>) {
             told = true;
             tracing::error!(
                 peer = %name, %cluster,
-                "this directory has been in no cluster, but a peer has: restore the directory or replace this voter"
+                "this directory has been in no cluster, but a peer has: start this voter on its own disk \
+                 (never on a backup), or with --join for `palisade voter replace`"
             );
         }
         if formed.is_none() && founders.all().all(|m| m.id == voter.id || is_met(&m.name)) {
@@ -154,7 +155,7 @@ fn all_storages(voter: &Voter) -> Option<Vec<(String, StorageId)>> {
     voter.members().voters().into_iter().map(storage).collect()
 }
 
-fn canary_interval(voter: &Voter) -> Duration {
+pub(super) fn canary_interval(voter: &Voter) -> Duration {
     let view = voter.machine.view();
     let set = view.config().find(|(key, _)| *key == CANARY_INTERVAL);
     set.and_then(|(_, entry)| crate::state::name::parse_duration(&entry.value))

@@ -11,12 +11,13 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::handover;
+use super::handshake::Caller;
 use super::metadata_role::{SESSION_MAGIC, SessionConnection};
 use super::voter::Voter;
 use crate::descriptors::Descriptors;
 use crate::raft::{
-    FRAME_BYTES_MAX, FrameError, Greeting, Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION,
-    Request, Response, VOTER_MAGIC, check_identity, id_of_disk, read_frame, write_frame,
+    Account, FRAME_BYTES_MAX, FrameError, HelloAnswer, Request, Response, VOTER_MAGIC, read_frame,
+    read_hello, write_answer, write_frame,
 };
 use crate::rare_warning::RareWarning;
 use crate::wire::port::{Port, http_refusal, say_goodbye};
@@ -76,6 +77,8 @@ async fn serve(
     };
     read?;
     match magic {
+        // The node asks another voter.
+        SESSION_MAGIC if voter.halt.reason().is_some() => Ok(()),
         SESSION_MAGIC => {
             // A full queue closes the connection; the node comes again.
             let _ = voter.sessions.try_send(SessionConnection { stream, from });
@@ -92,8 +95,7 @@ async fn turn_away(voter: &Voter, stream: TcpStream, first: [u8; 8]) -> Result<(
     let reached = Port::Voter;
     match Port::wanted_by([a, b, c, d]) {
         Some(Port::Admin) => {
-            let admin = voter.config.admin_listen.to_string();
-            say_goodbye(stream, http_refusal(reached, &admin).as_bytes()).await?;
+            say_goodbye(stream, http_refusal(reached, &voter.admin_address).as_bytes()).await?;
         }
         // The length of a hello, and the version behind it: a client with records.
         None if version == WIRE_VERSION && u32::from_le_bytes([a, b, c, d]) < HELLO_BYTES_MAX => {
@@ -115,14 +117,16 @@ async fn serve_voter(
     unknown: Unknown,
     places: &Semaphore,
 ) -> Result<(), FrameError> {
-    let hello = timeout(HELLO_WITHIN, read_frame(&mut stream, HELLO_BYTES_MAX as usize)).await;
-    let Ok(hello) = hello else { return Ok(()) };
-    let hello: Hello = hello?;
-    if let Some(lineage) = newer_lineage(voter, &hello.greeting) {
-        voter.give_way(lineage).await;
-    }
-    let answer = greet(voter, &hello);
-    write_frame(&mut stream, &answer).await?;
+    let Ok(hello) = timeout(HELLO_WITHIN, read_hello(&mut stream)).await else { return Ok(()) };
+    let caller = match hello? {
+        Ok((hello, introduction)) => Caller { hello, introduction },
+        Err(refusal) => {
+            return write_answer(&mut stream, &HelloAnswer::Refused(refusal), None).await;
+        }
+    };
+    let Some(answer) = caller.greet(voter).await else { return Ok(()) };
+    let introduction = caller.introduction.as_ref().map(|_| voter.peers.introduction());
+    write_answer(&mut stream, &answer, introduction).await?;
     if matches!(answer, HelloAnswer::Refused(_)) {
         return Ok(());
     }
@@ -130,74 +134,29 @@ async fn serve_voter(
     let Ok(_place) = places.try_acquire() else { return Ok(()) };
     loop {
         let request = read_frame(&mut stream, FRAME_BYTES_MAX).await?;
-        // A directory whose history has ended neither votes nor stores anything more.
-        if voter.superseded.borrow().is_some() {
+        if !is_served(voter, &caller, &request) {
             return Ok(());
         }
-        let response = answer_to(voter, request).await;
+        let response = answer_to(voter, &caller, request).await;
         write_frame(&mut stream, &response).await?;
     }
 }
 
-/// Checks version, names, cluster and directory of a caller.
-fn greet(voter: &Voter, hello: &Hello) -> HelloAnswer {
-    if hello.version != PROTOCOL_VERSION {
-        let supported = PROTOCOL_VERSION;
-        return HelloAnswer::Refused(HelloRefusal::OtherVersion { supported });
+/// Whether a request is answered. What was true at the handshake may have changed since.
+fn is_served(voter: &Voter, caller: &Caller, request: &Request) -> bool {
+    if voter.is_out_for_good() || caller.is_duplicate(voter) {
+        return false;
     }
-    if hello.to != voter.name() {
-        let name = voter.name().to_owned();
-        return HelloAnswer::Refused(HelloRefusal::OtherVoter { name });
-    }
-    match check_caller(voter, hello) {
-        Err(refusal) if !came_while_away(voter, &hello.greeting, &refusal) => {
-            HelloAnswer::Refused(refusal)
-        }
-        _ => HelloAnswer::Welcome(voter.peers.greeting()),
+    let from = &caller.hello.from;
+    match request {
+        Request::Ping(_) | Request::Inquire(_) => true,
+        _ if voter.contacts.get(from).is_some_and(|contact| contact.differs_at.is_some()) => false,
+        Request::Append(rpc) => !voter.refuses_append(from, rpc),
+        _ => true,
     }
 }
 
-/// Whether a caller is the member of its name, as far as this voter knows the members.
-fn check_caller(voter: &Voter, hello: &Hello) -> Result<(), HelloRefusal> {
-    let members = voter.members();
-    let known = members.by_name(&hello.from).map(|member| member.id);
-    // A voter that waits to be added knows nobody yet; whoever comes from a cluster may add it.
-    let is_waiting = members.all().next().is_none() && hello.greeting.cluster.is_some();
-    let view = voter.machine.view();
-    let Some(id) = known.or_else(|| is_waiting.then_some(hello.greeting.id)) else {
-        // A newer lineage says more than that the name is unknown.
-        let refusal = check_identity(&view, hello.greeting.id, &hello.from, &hello.greeting).err();
-        let name = crate::state::name::shorten(&hello.from);
-        return Err(match refusal {
-            Some(refusal @ HelloRefusal::OlderLineage { .. }) => refusal,
-            _ => HelloRefusal::UnknownVoter { name },
-        });
-    };
-    check_identity(&view, id, &hello.from, &hello.greeting)
-}
-
-/// Whether a caller that is kept out may have been added since this voter last heard of the members: it knows newer ones.
-/// It may be the leader, and the only one that can tell. Who was removed knows none that are newer, or is harmless: Raft
-/// counts no vote of its own.
-fn came_while_away(voter: &Voter, theirs: &Greeting, refusal: &HelloRefusal) -> bool {
-    let ours = voter.peers.greeting();
-    let is_about_members =
-        matches!(refusal, HelloRefusal::UnknownVoter { .. } | HelloRefusal::OtherStorage { .. });
-    is_about_members
-        && ours.cluster.is_some()
-        && (ours.cluster, ours.lineage) == (theirs.cluster, theirs.lineage)
-        && theirs.membership > ours.membership
-        && theirs.id == id_of_disk(theirs.storage)
-}
-
-/// The lineage of a caller from the same cluster, if it is newer than this voter's: the cluster was recovered without it.
-fn newer_lineage(voter: &Voter, theirs: &Greeting) -> Option<u64> {
-    let ours = voter.peers.greeting();
-    let is_same_cluster = ours.cluster.is_some() && ours.cluster == theirs.cluster;
-    (is_same_cluster && theirs.lineage > ours.lineage).then_some(theirs.lineage)
-}
-
-async fn answer_to(voter: &Arc<Voter>, request: Request) -> Response {
+async fn answer_to(voter: &Arc<Voter>, caller: &Caller, request: Request) -> Response {
     match request {
         Request::Append(rpc) => Response::Append(voter.raft.append_entries(rpc).await),
         Request::Vote(rpc) => Response::Vote(voter.raft.vote(rpc).await),
@@ -209,6 +168,18 @@ async fn answer_to(voter: &Arc<Voter>, request: Request) -> Response {
         Request::Ping(report) => {
             voter.note_report(&report);
             Response::Ping(voter.report())
+        }
+        Request::Inquire(report) => {
+            let (id, introduction) = (caller.hello.greeting.id, caller.introduction.as_ref());
+            voter.note_report(&report);
+            // With each ping, since a voter that is catching up forgets the members that it does not know yet.
+            voter.peers.note_introduction(id, introduction);
+            let account = Account {
+                history: voter.history(),
+                lost_index: voter.lost_by(id, introduction.map(|it| it.run)),
+                reaches_you: voter.peers.reached(id),
+            };
+            Response::Inquire(voter.report(), Box::new(account))
         }
         Request::ChangeVoters { request, deadline_ms } => {
             let deadline = Duration::from_millis(deadline_ms);

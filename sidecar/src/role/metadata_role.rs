@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::answer::{Answer, Confirmed, NotLeading, VoterHint};
 use super::changes::VoterRequest;
-use super::config::{StartError, Timings, VoterConfig};
+use super::config::{StartError, Timings, VoterConfig, VoterOptions};
 use super::load::DataLoad;
 use super::proposer::Asked;
 use super::quorum_status::QuorumStatus;
@@ -61,10 +61,22 @@ impl MetadataRole {
     ///
     /// [`StartError`] names the file or address and what to do.
     pub async fn start(config: VoterConfig) -> Result<MetadataRole, StartError> {
+        MetadataRole::start_with(config, VoterOptions::default()).await
+    }
+
+    /// Like [`start`](MetadataRole::start), for a voter that others reach at other addresses than it binds.
+    ///
+    /// # Errors
+    ///
+    /// As [`start`](MetadataRole::start).
+    pub async fn start_with(
+        config: VoterConfig,
+        options: VoterOptions,
+    ) -> Result<MetadataRole, StartError> {
         let address = config.listen;
         let bound = TcpListener::bind(address).await;
         let listener = bound.map_err(|source| StartError::Listen { address, source })?;
-        MetadataRole::start_on(config, listener).await
+        Ok(MetadataRole::of(start::start(config, options, listener).await?))
     }
 
     /// Like [`start`](MetadataRole::start), on a socket bound beforehand (`config.listen` is not looked at).
@@ -76,9 +88,12 @@ impl MetadataRole {
         config: VoterConfig,
         listener: TcpListener,
     ) -> Result<MetadataRole, StartError> {
-        let voter = start::start(config, listener).await?;
+        Ok(MetadataRole::of(start::start(config, VoterOptions::default(), listener).await?))
+    }
+
+    fn of(voter: Arc<Voter>) -> MetadataRole {
         let last = Arc::new(StopOnDrop(voter.stop.clone()));
-        Ok(MetadataRole { voter, _last: last })
+        MetadataRole { voter, _last: last }
     }
 
     /// Proposes a change under a fresh operation id, from any voter. Takes no longer than `deadline`.
@@ -179,9 +194,10 @@ impl MetadataRole {
         self.view().has_directories() || self.layout_read_by_all() >= NEWEST_LAYOUT
     }
 
-    /// The newest metadata layout that every member reads. Voters talk only to their own version.
-    fn layout_read_by_all(&self) -> u8 {
-        NEWEST_LAYOUT
+    /// The newest metadata layout that every voter and learner reads. A member that is away counts with what it said last,
+    /// and with the oldest layout if it has said nothing since this process started.
+    pub(crate) fn layout_read_by_all(&self) -> u8 {
+        self.voter.layout_read_by_all()
     }
 
     /// Waits until this voter leads or knows who does, for as long as `within`.
@@ -279,6 +295,11 @@ impl MetadataRole {
     #[must_use]
     pub fn name(&self) -> &str {
         self.voter.name()
+    }
+
+    /// Where others are told that its admin API is.
+    pub(crate) fn admin_address(&self) -> &str {
+        &self.voter.admin_address
     }
 
     /// The clock values it was started with.

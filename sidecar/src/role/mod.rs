@@ -2,6 +2,7 @@
 //!
 //! Owns the voter's tasks and what they know of each other. What the metadata is, `state` decides.
 
+mod agreement;
 mod answer;
 mod candidacy;
 mod changes;
@@ -15,6 +16,7 @@ mod facts;
 mod figures;
 mod goes_on;
 mod handover;
+mod handshake;
 mod leadership;
 mod listener;
 mod load;
@@ -26,11 +28,12 @@ mod rails;
 mod rehearsal;
 mod sightings;
 mod start;
+mod troubles;
 mod voter;
 
 pub use answer::{Answer, Confirmed, NotLeading, VoterHint};
 pub use changes::{VoterChange, VoterRequest};
-pub use config::{StartError, Timings, VoterConfig};
+pub use config::{StartError, Timings, VoterConfig, VoterOptions};
 pub use doctor::Finding;
 pub use goes_on::PolicyShape;
 pub(crate) use goes_on::{Seen, partitions_of, what_goes_on};

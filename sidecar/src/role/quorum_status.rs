@@ -45,7 +45,7 @@ pub struct Membership {
 /// Whether a structural change can be admitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Majority {
-    /// Whether enough voters are live and one of them leads.
+    /// Whether enough voters are live, one of them leads, and a change or the canary was admitted lately.
     pub held: bool,
     /// Voters seen live from here, this one included.
     pub live: usize,
@@ -109,7 +109,8 @@ impl Voter {
         let quorum = self.quorum();
         let drill_left = self.drill_left();
         let leader = self.leader().filter(|_| drill_left.is_none());
-        let held = quorum.is_held() && leader.is_some() && !*self.stop.borrow();
+        let is_led = quorum.is_held() && leader.is_some() && !*self.stop.borrow();
+        let held = is_led && self.has_admitted_lately();
         let margin = quorum.margin();
         let Quorum { live, needed, missing } = quorum;
         let now = Instant::now();
@@ -121,7 +122,8 @@ impl Voter {
         let age = now.saturating_duration_since(led.unwrap_or(self.started));
         let (policies, counted) = self.counted(self.nodes_heard());
         let seen = Seen { held, live, needed, age, lease: self.config.timings.lease };
-        let (continues, stops) = what_goes_on(&seen, &policies);
+        let (continues, mut stops) = what_goes_on(&seen, &policies);
+        stops.extend(self.troubles().into_iter().map(|finding| finding.what));
         QuorumStatus {
             majority: Majority {
                 held,
@@ -167,18 +169,23 @@ impl Voter {
     }
 
     fn voter_status(&self, member: &Member) -> VoterStatus {
-        let silent = self.config.timings.voter_silent;
         let name = member.name.clone();
-        let address = self.peers.address_of(member);
+        // This voter's own `--peers` may be older than the address at which the others reach it.
+        let is_recorded = member.id == self.id && self.is_reached_at(member, &member.address);
+        let address =
+            if is_recorded { member.address.clone() } else { self.peers.address_of(member) };
         let seen = if member.id == self.id {
             let refused = self.seen().1.map(|refusal| refusal.to_string());
             let report = self.report();
-            (!*self.stop.borrow(), Some(0), report, refused)
+            (!*self.stop.borrow() && self.halt.reason().is_none(), Some(0), report, refused)
         } else {
             let contact = self.contacts.get(&name).unwrap_or_default();
             let refused = contact.refused.as_ref().map(|(refusal, _)| refusal.to_string());
+            let differs = contact.differs_at.filter(|_| self.halt.reason().is_none());
+            let refused =
+                refused.or(differs.map(|at| format!("its metadata differs at index {at}")));
             let last_contact_ms = contact.heard.map(|heard| millis(heard.elapsed()));
-            (contact.is_live(silent), last_contact_ms, contact.report, refused)
+            (self.counts(&contact), last_contact_ms, contact.report, refused)
         };
         let (live, last_contact_ms, report, refused) = seen;
         VoterStatus {

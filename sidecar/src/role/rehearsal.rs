@@ -24,6 +24,7 @@ impl MetadataRole {
         let view = voter.machine.view();
         let streams = view.streams().map(|it| (it.name.as_str(), it.replicas, it.ack_quorum));
         let mut findings = examine(&checkups);
+        findings.extend(voter.troubles());
         findings.extend(check_streams(streams));
         // Not what the stream was created with: a partition may have got copies since, or lost them to a recovery.
         let alone = view.streams().filter(|it| {
@@ -80,7 +81,9 @@ impl Voter {
         } else {
             let contact = self.contacts.get(&member.name).unwrap_or_default();
             let refused = contact.refused.as_ref().map(|(refusal, _)| refusal.to_string());
-            let live = contact.is_live(self.config.timings.voter_silent);
+            // One that answers and is of no use has a finding of its own among the troubles.
+            let live =
+                contact.answers(self.config.timings.voter_silent) || contact.halted().is_some();
             (live, contact.clock_ahead_ms.unwrap_or(0), contact.report.facts, refused)
         };
         Checkup {

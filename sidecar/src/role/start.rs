@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -13,16 +14,16 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::config::{StartError, VoterConfig};
+use super::config::{StartError, VoterConfig, VoterOptions};
 use super::contacts::{Contacts, run_contacts};
 use super::figures::{Figures, run_figures};
 use super::members::Members;
 use super::sightings::Sightings;
 use super::voter::{Voter, millis, supervise};
-use super::{candidacy, changes, confirmer, facts, leadership, listener, proposer};
+use super::{agreement, candidacy, changes, confirmer, facts, leadership, listener, proposer};
 use crate::raft::{
-    DirectoryError, LogStore, Network, Peers, Raft, RaftId, SnapshotError, StateMachine,
-    VoterDirectory,
+    DirectoryError, Followers, LogStore, Network, OwnAddress, Peers, Raft, RaftId, SnapshotError,
+    StateMachine, VoterDirectory,
 };
 use crate::state::name::{check_address, check_node_name};
 
@@ -51,42 +52,50 @@ struct Queues {
     confirmations: mpsc::Receiver<confirmer::Waiter>,
 }
 
+#[expect(clippy::too_many_lines, reason = "half of it lists the fields of the voter")]
 pub(super) async fn start(
     config: VoterConfig,
+    options: VoterOptions,
     listener: TcpListener,
 ) -> Result<Arc<Voter>, StartError> {
-    let founder = check(&config)?;
-    let address = config.listen;
-    notice_the_vanished(&listener).map_err(|source| StartError::Listen { address, source })?;
+    let founder = check(&config, &options)?;
+    let bound = notice_the_vanished(&listener).and_then(|()| listener.local_addr());
+    let bound = bound.map_err(|source| StartError::Listen { address: config.listen, source })?;
     let (path, name) = (config.data_directory.clone(), config.name.clone());
     let opened = tokio::task::spawn_blocking(move || open(&path, &name, founder)).await;
-    let (directory, log, machine) = opened.map_err(raft_error)??;
-    let identity = directory.identity().clone();
-    let id = identity.id;
-    let was_in_cluster = identity.cluster.is_some();
+    let (directory, mut log, machine) = opened.map_err(raft_error)??;
+    let halt = directory.halt().map_err(|error| directory_error(error, &config.name))?;
+    let (identity, followers) = (directory.identity().clone(), Followers::default());
+    let (id, was_in_cluster) = (identity.id, identity.cluster.is_some());
+    log.resign(id).await.map_err(raft_error)?;
     let peers = Peers::new(
         identity.clone(),
         machine.clone(),
         config.peers.iter().cloned().collect(),
+        own_address(&config, &options, bound),
         config.timings.voter_silent / 2,
         config.timings.heartbeat,
     );
     let raft_config = Arc::new(raft_config(&config).validate().map_err(raft_error)?);
-    let network = Network::new(peers.clone(), log.clone());
+    let network = Network::new(peers.clone(), log.clone(), followers.clone(), halt.clone());
     let raft = Raft::new(id, raft_config, network, log.clone(), machine.clone());
     let raft = raft.await.map_err(raft_error)?;
     let is_member = raft.is_initialized().await.map_err(raft_error)?;
     let (proposals, proposals_queue) = mpsc::channel(proposer::WAITING_MAX);
     let (confirmations, confirmations_queue) = mpsc::channel(confirmer::WAITING_MAX);
     let (sessions, session_receiver) = mpsc::channel(SESSIONS_WAITING_MAX);
-    let core_words = Mutex::new((raft.metrics(), Instant::now()));
     let voter = Arc::new(Voter {
+        core_words: Mutex::new((raft.metrics(), Instant::now())),
         id,
         storage: identity.storage,
         raft,
         machine,
         log,
         peers,
+        followers,
+        halt,
+        digests: Mutex::default(),
+        admin_address: options.advertise_admin.unwrap_or_else(|| config.admin_listen.to_string()),
         contacts: Contacts::new(),
         members: Mutex::default(),
         changing: tokio::sync::Mutex::default(),
@@ -103,7 +112,6 @@ pub(super) async fn start(
         session_receiver: Mutex::new(Some(session_receiver)),
         barrier: watch::channel(None).0,
         started: Instant::now(),
-        core_words,
         ages: Mutex::default(),
         figures: Figures::default(),
         sightings: Sightings::default(),
@@ -117,6 +125,19 @@ pub(super) async fn start(
     let forms = founder == Some(1) && id == 1 && !was_in_cluster && !is_member;
     spawn_tasks(&voter, listener, queues, forms);
     Ok(voter)
+}
+
+/// Where this voter tells the others that it is.
+fn own_address(
+    config: &VoterConfig,
+    options: &VoterOptions,
+    bound: SocketAddr,
+) -> Option<OwnAddress> {
+    let among_peers = config.peers.iter().find(|(name, _)| *name == config.name);
+    let address = (options.advertise.clone())
+        .or_else(|| among_peers.map(|(_, address)| address.clone()))
+        .or_else(|| (!bound.ip().is_unspecified()).then(|| bound.to_string()))?;
+    Some(OwnAddress { address, is_advertised: options.advertise.is_some() })
 }
 
 /// Ends connections whose other machine has lost its power: they would keep their places for ever, for nothing is said
@@ -143,6 +164,13 @@ fn spawn_tasks(voter: &Arc<Voter>, listener: TcpListener, queues: Queues, forms:
     run(Box::pin(run_figures(Arc::clone(voter))));
     run(Box::pin(run_contacts(Arc::clone(voter))));
     run(Box::pin(changes::run_promotion(Arc::clone(voter))));
+    run(Box::pin(agreement::run_digests(Arc::clone(voter))));
+    if let Some(reason) = voter.halt.reason() {
+        tracing::error!(
+            reason,
+            "this voter has stopped voting for good; replace it: `palisade voter replace`"
+        );
+    }
     if forms {
         run(Box::pin(leadership::run_formation(Arc::clone(voter))));
     }
@@ -150,7 +178,11 @@ fn spawn_tasks(voter: &Arc<Voter>, listener: TcpListener, queues: Queues, forms:
 }
 
 /// Checks names and peers; returns the voter's Raft id if it is among the first ones.
-fn check(config: &VoterConfig) -> Result<Option<RaftId>, StartError> {
+fn check(config: &VoterConfig, options: &VoterOptions) -> Result<Option<RaftId>, StartError> {
+    let mut advertised = options.advertise.iter().chain(&options.advertise_admin);
+    if let Some(address) = advertised.find(|address| check_address(address).is_err()) {
+        return Err(StartError::BadAddress { name: config.name.clone(), address: address.clone() });
+    }
     let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
     for (name, address) in &config.peers {
         if check_node_name(name).is_err() {
@@ -185,8 +217,10 @@ fn open(
     let machine = StateMachine::open(directory.snapshots_path())
         .map_err(|error| snapshot_error(error, directory.snapshots_path()))?;
     let path = directory.log_path();
-    let log = LogStore::open(&path)
-        .map_err(|source| StartError::Store { path, source: Box::new(source) })?;
+    let log = LogStore::open(&path).map_err(|source| match source.is_damage() {
+        true => StartError::Damaged { path, what: source.to_string() },
+        false => StartError::Store { path, source: Box::new(source) },
+    })?;
     directory.expect_whole(&log, &machine).map_err(|error| directory_error(error, name))?;
     let log = log.purged_behind(&machine);
     Ok((directory, log, machine))

@@ -21,8 +21,8 @@ use super::metadata_role::SessionConnection;
 use super::proposer::Waiting;
 use super::sightings::Sightings;
 use crate::raft::{
-    HelloRefusal, LogStore, Member, PeerReport, Peers, Raft, RaftId, StateMachine, VoterDirectory,
-    VoterFacts, VoterNode,
+    Digests, Followers, Halt, HelloRefusal, LogStore, Member, PeerReport, Peers, Raft, RaftId,
+    StateMachine, VoterDirectory, VoterFacts, VoterNode,
 };
 use crate::state::{NodeId, Refusal, StorageId};
 use crate::stop_flag::raised;
@@ -38,6 +38,11 @@ pub(super) struct Voter {
     pub(super) machine: StateMachine,
     pub(super) log: LogStore,
     pub(super) peers: Peers,
+    pub(super) followers: Followers,
+    pub(super) halt: Halt,
+    pub(super) digests: Mutex<Digests>,
+    /// Where others are told that its admin API is.
+    pub(super) admin_address: String,
     pub(super) contacts: Contacts,
     /// The newest membership, as last looked at.
     pub(super) members: Mutex<Arc<Members>>,
@@ -145,8 +150,10 @@ impl Voter {
         let members = self.members();
         let contacts = self.contacts.all();
         let superseded = *self.superseded.borrow();
-        let refusal = superseded
-            .map(|lineage| HelloRefusal::OlderLineage { lineage })
+        let for_good = superseded.map(|lineage| HelloRefusal::OlderLineage { lineage });
+        let for_good = for_good.or_else(|| self.halted());
+        let refusal = for_good
+            .clone()
             .or_else(|| contacts.values().find_map(|contact| contact.keeps_out(silent).cloned()));
         let Some(refusal) = refusal else {
             let is_live = |name: &str| {
@@ -156,11 +163,11 @@ impl Voter {
         };
         // Somebody knows a cluster: whoever has been in none does not count.
         let lets_in = |name: &str| {
-            let contact = contacts.get(name).filter(|contact| contact.is_live(silent));
+            let contact = contacts.get(name).filter(|contact| self.counts(contact));
             contact.is_some_and(|c| c.greeting.is_some_and(|told| told.cluster.is_some()))
         };
         let accepted = members.quorum(|name| name == self.name() || lets_in(name));
-        if accepted.is_held() && superseded.is_none() {
+        if accepted.is_held() && for_good.is_none() {
             return (accepted, None);
         }
         let refuses =
@@ -232,6 +239,25 @@ impl Voter {
         );
     }
 
+    /// Whether another voter counts as live in what this one shows. A voter that has halted differs from the others, and
+    /// they are the majority all the same.
+    pub(super) fn counts(&self, contact: &Contact) -> bool {
+        let silent = self.config.timings.voter_silent;
+        if self.halt.reason().is_some() { contact.answers(silent) } else { contact.is_live(silent) }
+    }
+
+    /// Whether this directory neither votes nor stores anything any more.
+    pub(super) fn is_out_for_good(&self) -> bool {
+        self.superseded.borrow().is_some() || self.halt.reason().is_some()
+    }
+
+    /// The newest metadata layout that every voter and learner reads.
+    pub(super) fn layout_read_by_all(&self) -> u8 {
+        let members = self.members();
+        let layouts = members.all().map(|member| self.peers.layout_of(member.id));
+        layouts.fold(self.peers.layout_of(self.id), u8::min)
+    }
+
     /// The Raft term in which this voter leads, if it does and a majority acknowledged it lately.
     ///
     /// Good for routing and for status. Proves nothing: only a round of its own does.
@@ -257,7 +283,7 @@ impl Voter {
 
     /// The Raft term whose leader this voter is as far as it has heard, however long ago anybody said so.
     pub(super) fn elected_term(&self) -> Option<u64> {
-        if self.is_resigning.load(Ordering::Relaxed) || self.superseded.borrow().is_some() {
+        if self.is_resigning.load(Ordering::Relaxed) || self.is_out_for_good() {
             return None;
         }
         let metrics = self.raft.metrics();
@@ -284,10 +310,9 @@ impl Voter {
         if self.leading_term().is_some() {
             return Some(self.name().to_owned());
         }
-        let silent = self.config.timings.voter_silent;
         let contacts = self.contacts.all();
         let mut leading =
-            contacts.into_iter().filter(|(_, c)| c.is_live(silent) && c.report.leads).peekable();
+            contacts.into_iter().filter(|(_, c)| self.counts(c) && c.report.leads).peekable();
         // Of two that say so, the one this voter follows.
         let followed = self.followed();
         let first = leading.peek().map(|(name, _)| name.clone());
@@ -333,7 +358,7 @@ impl Voter {
     pub(super) fn hint(&self, name: &str) -> Option<VoterHint> {
         let address = self.peers.address_of(self.members().by_name(name)?);
         let admin_address = if name == self.name() {
-            Some(self.config.admin_listen.to_string())
+            Some(self.admin_address.clone())
         } else {
             let told = self.contacts.get(name).map(|contact| contact.report.admin_address);
             told.filter(|told| !told.is_empty())
@@ -375,7 +400,7 @@ impl Voter {
             applied_index: self.machine.view().index,
             leads,
             last_admitted_age_ms: admitted.map(|admitted| millis(admitted.elapsed())),
-            admin_address: self.config.admin_listen.to_string(),
+            admin_address: self.admin_address.clone(),
             load: leads.then(|| self.figures.load()),
             facts: self.facts(),
             drill_ms_left: self.drill_left().map(millis),

@@ -31,12 +31,20 @@ pub(crate) struct SidecarRunArgs {
     /// Where it keeps its log, vote and snapshots.
     #[arg(long, env = "PALISADE_DATA_DIR", value_name = "D")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Where voters and nodes reach it; its address among --peers by default.
-    #[arg(long, env = "PALISADE_LISTEN", value_name = "IP:PORT")]
+    /// Where it listens for voters and nodes; its address among --peers by default.
+    #[arg(long, env = "PALISADE_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
     pub(crate) listen: Option<SocketAddr>,
+    /// The name or address at which voters and nodes reach it; the other voters try it when the
+    /// address that they know fails.
+    #[arg(long, env = "PALISADE_ADVERTISE", value_name = "HOST[:PORT]")]
+    pub(crate) advertise: Option<Advertised>,
     /// Where the admin API answers [default: 127.0.0.1:7401].
-    #[arg(long, env = "PALISADE_ADMIN_LISTEN", value_name = "IP:PORT")]
+    #[arg(long, env = "PALISADE_ADMIN_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
     pub(crate) admin_listen: Option<SocketAddr>,
+    /// The name or address at which others reach its admin API [default: as --admin-listen; for
+    /// 0.0.0.0, the host of --advertise].
+    #[arg(long, env = "PALISADE_ADVERTISE_ADMIN", value_name = "HOST[:PORT]")]
+    pub(crate) advertise_admin: Option<Advertised>,
     /// The first voters, this one included: `v1=HOST:PORT,v2=HOST:PORT,v3=HOST:PORT`.
     #[arg(long, env = "PALISADE_PEERS", value_delimiter = ',', value_name = "NAME=HOST:PORT")]
     pub(crate) peers: Vec<Peer>,
@@ -97,6 +105,10 @@ pub(crate) struct NodeRunArgs {
     /// Where the admin API of this node's voter answers [default: 127.0.0.1:7401].
     #[arg(long, env = "PALISADE_VOTER_ADMIN_LISTEN", value_name = "IP:PORT")]
     pub(crate) voter_admin_listen: Option<SocketAddr>,
+    /// The name or address at which others reach the admin API of this node's voter [default: as
+    /// --voter-admin-listen; for 0.0.0.0, its host in --voters].
+    #[arg(long, env = "PALISADE_VOTER_ADVERTISE_ADMIN", value_name = "HOST[:PORT]")]
+    pub(crate) voter_advertise_admin: Option<Advertised>,
     /// This node's voter waits on an empty directory for `palisade voter add`. May stay set for good.
     #[arg(long, env = "PALISADE_VOTER_JOIN")]
     pub(crate) voter_join: bool,
@@ -140,6 +152,8 @@ impl SidecarRunArgs {
             data_dir: self.data_dir.or(file.data_dir),
             listen: self.listen.or(file.listen),
             admin_listen: self.admin_listen.or(file.admin_listen),
+            advertise: self.advertise.or(file.advertise),
+            advertise_admin: self.advertise_admin.or(file.advertise_admin),
             peers: if self.peers.is_empty() { file.peers } else { self.peers },
             join: self.join || file.join,
             failure_domain: self.failure_domain.or(file.failure_domain),
@@ -165,6 +179,7 @@ impl NodeRunArgs {
             voters: if self.voters.is_empty() { file.voters } else { self.voters },
             voter_listen: self.voter_listen.or(file.voter_listen),
             voter_admin_listen: self.voter_admin_listen.or(file.voter_admin_listen),
+            voter_advertise_admin: self.voter_advertise_admin.or(file.voter_advertise_admin),
             voter_join: self.voter_join || file.voter_join,
             rack: self.rack.or(file.rack),
             shards: self.shards.or(file.shards),

@@ -40,17 +40,6 @@ fn needed<T>(value: Option<T>, flag: &str) -> Result<T, UsageError> {
     })
 }
 
-/// An address that others are told must be one that they can connect to.
-fn reachable(flag: &str, address: SocketAddr) -> Result<SocketAddr, UsageError> {
-    if address.ip().is_unspecified() {
-        return Err(UsageError(format!(
-            "--{flag} {address} is told to other processes, which cannot connect to it: name the address \
-             they reach this machine by"
-        )));
-    }
-    Ok(address)
-}
-
 /// Nothing here asks who is calling, so an address that others can reach is worth a loud line.
 fn warn_if_open(what: &str, address: SocketAddr) {
     if !address.ip().is_loopback() {

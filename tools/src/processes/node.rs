@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use anyhow::Context;
 use palisade_sidecar::agent::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
-use palisade_sidecar::role::VoterConfig;
+use palisade_sidecar::role::{VoterConfig, VoterOptions};
 use palisade_sidecar::voter::Voter;
 use rustix::process::{Signal, set_parent_process_death_signal};
 
@@ -37,8 +37,8 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
     warn_if_open("admin API", config.admin_listen);
     let directory = config.data_directory.display().to_string();
     let voter = match own_voter {
-        Some(config) => {
-            let voter = sidecar::start(config, json).await;
+        Some((config, options)) => {
+            let voter = sidecar::start(config, options, json).await;
             Some(voter.context(
                 "the voter of this node (--voter-listen and --voter-admin-listen choose its addresses)",
             )?)
@@ -120,7 +120,7 @@ async fn until_over(
 }
 
 /// The voter of this node, if it is among those that have a vote.
-fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<VoterConfig>> {
+fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<(VoterConfig, VoterOptions)>> {
     let voters = &args.voters;
     if !voters.is_empty() && voters.len().is_multiple_of(2) {
         let what = format!(
@@ -138,6 +138,9 @@ fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<VoterConfig>> {
         data_dir: Some(data_dir.join("voter")),
         listen: Some(needed(listen, "voter-listen")?),
         admin_listen: args.voter_admin_listen,
+        // An entry of 0.0.0.0 says what to bind, and nothing that others could use.
+        advertise: own.address.parse().ok(),
+        advertise_admin: args.voter_advertise_admin.clone(),
         peers: if args.voter_join { Vec::new() } else { voters.clone() },
         join: args.voter_join,
         failure_domain: args.rack.clone(),

@@ -3,11 +3,12 @@
 use std::net::Ipv4Addr;
 
 use anyhow::Context;
-use palisade_sidecar::role::{StartError, VoterConfig};
+use palisade_sidecar::role::{StartError, VoterConfig, VoterOptions};
 use palisade_sidecar::voter::Voter;
 
+use super::advertised::{advertised, advertised_admin};
 use super::timings::timings_of;
-use super::{configuration, needed, reachable, warn_if_open};
+use super::{configuration, needed, warn_if_open};
 use crate::cli::SidecarRunArgs;
 use crate::outcome::{Outcome, Refusal, UsageError};
 use crate::signals::StopSignals;
@@ -20,9 +21,9 @@ pub(crate) async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outc
     let file = configuration(args.config.as_deref())?;
     let args = args.over(file);
     let stop_within = args.stop_within;
-    let config = config_of(args)?;
+    let (config, options) = config_of(args)?;
     let name = config.name.clone();
-    let voter = start(config, json).await?;
+    let voter = start(config, options, json).await?;
     let failure = tokio::select! {
         () = signals.next() => None,
         failure = voter.role().ended() => failure,
@@ -33,12 +34,17 @@ pub(crate) async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outc
 }
 
 /// Starts a voter and says where it is.
-pub(super) async fn start(config: VoterConfig, json: bool) -> anyhow::Result<Voter> {
+pub(super) async fn start(
+    config: VoterConfig,
+    options: VoterOptions,
+    json: bool,
+) -> anyhow::Result<Voter> {
     let (name, listen, admin) = (config.name.clone(), config.listen, config.admin_listen);
     warn_if_open("voter", listen);
     warn_if_open("admin API", admin);
     let directory = config.data_directory.display().to_string();
-    let voter = Voter::start(config).await.map_err(|error| match error {
+    let VoterOptions { advertise, advertise_admin, .. } = options.clone();
+    let voter = Voter::start_with(config, options).await.map_err(|error| match error {
         StartError::Locked { .. } => Refusal(error.to_string()).into(),
         error => anyhow::Error::new(error),
     });
@@ -47,10 +53,14 @@ pub(super) async fn start(config: VoterConfig, json: bool) -> anyhow::Result<Vot
         let started = serde_json::json!({
             "event": "started", "voter": name, "listen": listen, "admin": format!("http://{admin}"),
             "data_dir": directory, "version": env!("CARGO_PKG_VERSION"),
+            "advertise": advertise, "advertise_admin": advertise_admin,
         });
         println!("{started}");
     } else {
         println!("voter {name} at {listen}, admin API at http://{admin}, data in {directory}");
+        if let Some(advertise) = advertise {
+            println!("voter {name} advertises {advertise}");
+        }
     }
     Ok(voter)
 }
@@ -63,7 +73,7 @@ pub(super) async fn stop(voter: Voter) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(super) fn config_of(args: SidecarRunArgs) -> Result<VoterConfig, UsageError> {
+pub(super) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptions), UsageError> {
     let name = needed(args.name, "name")?;
     if args.join && !args.peers.is_empty() {
         let what =
@@ -80,16 +90,22 @@ pub(super) fn config_of(args: SidecarRunArgs) -> Result<VoterConfig, UsageError>
     // A host name says where others connect, not which of this machine's addresses is meant.
     let own = own.and_then(|address| address.parse().ok());
     let listen = needed(args.listen.or(own), "listen")?;
-    Ok(VoterConfig {
+    let admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
+    let (advertise, advertise_admin) = (args.advertise.as_ref(), args.advertise_admin.as_ref());
+    let mut options = VoterOptions::default();
+    // Without it the others know the address from `--peers` or `voter add`, whatever is bound.
+    if advertise.is_some() {
+        options.advertise = advertised(listen, advertise)?;
+    }
+    options.advertise_admin = advertised_admin(admin_listen, advertise_admin, advertise)?;
+    let config = VoterConfig {
         data_directory: needed(args.data_dir, "data-dir")?,
         listen,
-        admin_listen: reachable(
-            "admin-listen",
-            args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into()),
-        )?,
+        admin_listen,
         failure_domain: args.failure_domain.unwrap_or_default(),
         timings: timings_of(args.profile, args.timings.as_ref()).map_err(UsageError)?,
         peers,
         name,
-    })
+    };
+    Ok((config, options))
 }

@@ -1,0 +1,53 @@
+//! Whether a voter has stopped voting for good, because its directory does not fit the cluster's history.
+//!
+//! The reason is kept as text in the file `halted`, so that a restart does not let the voter back in.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use super::directory::{DirectoryError, replace_file};
+
+/// A handle of the halt; clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Halt {
+    path: Arc<PathBuf>,
+    reason: Arc<OnceLock<String>>,
+}
+
+impl Halt {
+    /// Reads the file, if there is one.
+    pub(super) fn open(path: PathBuf) -> Result<Halt, DirectoryError> {
+        let reason = match std::fs::read(&path) {
+            Ok(bytes) => OnceLock::from(String::from_utf8_lossy(&bytes).trim().to_owned()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => OnceLock::new(),
+            Err(source) => return Err(DirectoryError::Io { path, source }),
+        };
+        Ok(Halt { path: Arc::new(path), reason: Arc::new(reason) })
+    }
+
+    /// Why the voter has halted, if it has.
+    pub(crate) fn reason(&self) -> Option<&str> {
+        self.reason.get().map(String::as_str)
+    }
+
+    /// Halts the voter at once, and then writes the reason down. Only the first reason counts.
+    pub(crate) async fn begin(&self, reason: String) -> io::Result<()> {
+        let (path, text) = (Arc::clone(&self.path), format!("{reason}\n"));
+        if self.reason.set(reason).is_err() {
+            return Ok(());
+        }
+        tokio::task::spawn_blocking(move || replace_file(&path, text.as_bytes()).map(drop)).await?
+    }
+
+    /// Removes the file, when a recovery makes this directory the beginning of a new history.
+    pub(super) fn lift(self) -> Result<(), DirectoryError> {
+        if self.reason().is_none() {
+            return Ok(());
+        }
+        let directory = self.path.parent().expect("a file lies in a directory");
+        let removed = std::fs::remove_file(&*self.path)
+            .and_then(|()| std::fs::File::open(directory)?.sync_all());
+        removed.map_err(|source| DirectoryError::Io { path: self.path.to_path_buf(), source })
+    }
+}
