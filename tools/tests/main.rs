@@ -21,3 +21,4 @@ mod lost_majority;
 mod majority;
 mod ports;
 mod recovery;
+mod voter_procedures;

@@ -9,7 +9,7 @@ use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient};
 use palisade_sidecar::role::{VoterChange, VoterStatus};
 use tokio::time::{Instant, sleep};
 
-use super::{ask, client, explained, make, print_answer, show};
+use super::{ask, client, explained, make, not_found, print_answer, show};
 use crate::cli::{AdminArgs, ChangeArgs, VoterChangeArgs, VoterCommand, VoterReplaceArgs};
 use crate::outcome::{Outcome, Refusal};
 
@@ -25,6 +25,9 @@ pub(crate) async fn run(command: &VoterCommand, json: bool) -> anyhow::Result<Ou
             changed(change, &args.change, json).await
         }
         VoterCommand::Replace(args) => replace(args, json).await,
+        VoterCommand::SetAddress(args) => {
+            set_address(&args.name, &args.address, &args.change, json).await
+        }
         VoterCommand::Transfer(args) => {
             changed(VoterChange::Transfer { name: args.name.clone() }, &args.change, json).await
         }
@@ -109,44 +112,120 @@ async fn votes_by(until: Instant, name: &str, args: &AdminArgs) -> anyhow::Resul
     Ok(false)
 }
 
-/// Two changes, each of which leaves a majority that survives no less than now. Repeating it goes on where it ended, so
-/// it has no operation id: one id is for one change. Prints the last answer.
+/// Records where a member runs now, and waits until the list shows it there.
+async fn set_address(
+    name: &str,
+    address: &str,
+    args: &VoterChangeArgs,
+    json: bool,
+) -> anyhow::Result<Outcome> {
+    let asked = args.change();
+    let (client, until) = (client(&asked.admin), Instant::now() + asked.admin.deadline);
+    // Under any other name the same change would add a voter.
+    find(&client, name, &asked.admin).await?.ok_or_else(|| not_found("voter", name))?;
+    let change = VoterChange::Add { name: name.to_owned(), address: address.to_owned() };
+    let outcome = changed(change, args, json).await?;
+    if outcome != Outcome::Done || asked.dry_run {
+        return Ok(outcome);
+    }
+    while Instant::now() < until {
+        if find(&client, name, &asked.admin).await?.is_some_and(|voter| voter.address == address) {
+            return Ok(Outcome::Done);
+        }
+        sleep(LOOK_AGAIN).await;
+    }
+    eprintln!(
+        "{name} is not listed at {address}: the voter that was asked reaches it elsewhere (see its --peers), or the \
+         leader runs a build that changes no addresses"
+    );
+    Ok(Outcome::Unknown)
+}
+
+/// Two changes, each of which leaves a majority that survives no less than now. Both are tried dry before the first is
+/// made. Repeating the command goes on where it ended, so it has no operation id. Prints the last answer.
 async fn replace(args: &VoterReplaceArgs, json: bool) -> anyhow::Result<Outcome> {
     let admin = args.admin.admin();
     let until = Instant::now() + admin.deadline;
-    let old = find(&client(&admin), &args.old, &admin).await?;
-    let is_live = old.as_ref().is_some_and(|voter| voter.live);
-    let is_there = old.is_some();
-    // The new one, after an earlier try.
-    let is_replaced = args.old == args.new
-        && old.is_some_and(|voter| voter.live && voter.address == args.address);
-    if is_live && args.old == args.new && !is_replaced {
+    let mut change = ChangeArgs { dry_run: true, operation_id: None, admin };
+    let (steps, mut answer) = plan_replacement(args, &change).await?;
+    if args.dry_run || !is_admitted(&answer) {
+        if !json && is_admitted(&answer) {
+            steps.iter().try_for_each(|step| writeln!(stdout(), "would {step}"))?;
+        }
+        return print_answer(&answer, json);
+    }
+    change.dry_run = false;
+    for (place, step) in steps.iter().enumerate() {
+        answer = ask(AdminChange::Voters(step.clone()), &change).await?;
+        if let (Some(done), AdminAnswer::Refused { message, .. }) = (steps[..place].last(), &answer)
+        {
+            // Not the exit code of a refusal, which says that nothing has changed.
+            anyhow::bail!(
+                "the replacement is half done: \"{done}\" was admitted and \"{step}\" was refused: {message}. \
+                 Put that right and repeat the command"
+            );
+        }
+        if !is_admitted(&answer) {
+            break;
+        }
+        let is_add = matches!(step, VoterChange::Add { .. });
+        if is_add && !votes_by(until, &args.new, &change.admin).await? {
+            print_answer(&answer, json)?;
+            return Ok(Outcome::Unknown);
+        }
+    }
+    print_answer(&answer, json)
+}
+
+/// The changes that are left of a replacement, in order, and the answer of the dry run that decides whether it begins.
+async fn plan_replacement(
+    args: &VoterReplaceArgs,
+    dry_run: &ChangeArgs,
+) -> anyhow::Result<(Vec<VoterChange>, AdminAnswer)> {
+    let add = VoterChange::Add { name: args.new.clone(), address: args.address.clone() };
+    let remove = VoterChange::Remove { name: args.old.clone(), force: false };
+    let old = find(&client(&dry_run.admin), &args.old, &dry_run.admin).await?;
+    let added = ask(AdminChange::Voters(add.clone()), dry_run).await?;
+    let Some(old) = old else {
+        eprintln!("{} is no voter (any more); what is left is to add {}", args.old, args.new);
+        return Ok((vec![add], added));
+    };
+    let is_same_name = args.old == args.new;
+    // The leader gives these reasons only for a newcomer that it reaches and that waits to be added.
+    let is_cured_by_removal = match &added {
+        AdminAnswer::Refused { reason, .. } => match reason.as_str() {
+            "voter_exists" => is_same_name,
+            "voter_change_running" => old.learner,
+            "limit_reached" => !old.live,
+            _ => false,
+        },
+        _ => false,
+    };
+    if is_same_name && is_admitted(&added) {
+        // The member itself answers there: it is the new one, after an earlier try.
+        return Ok((vec![add], added));
+    }
+    if is_same_name && old.live {
         let what =
             format!("{} still runs: stop it first, or give the new one another name", args.old);
         return Err(Refusal(what).into());
     }
-    let remove = VoterChange::Remove { name: args.old.clone(), force: false };
-    let add = VoterChange::Add { name: args.new.clone(), address: args.address.clone() };
-    let change = ChangeArgs { dry_run: false, operation_id: None, admin };
+    if !is_admitted(&added) && !is_cured_by_removal {
+        return Ok((Vec::new(), added));
+    }
+    if old.live && !old.learner {
+        // Once the new one votes, the old one can go without taking away from the margin that there is now.
+        return Ok((vec![add, remove], added));
+    }
     // One that is down adds nothing: without it the others need no more than before.
-    if is_there && !is_live {
-        let removed = ask(AdminChange::Voters(remove.clone()), &change).await?;
-        if !matches!(removed, AdminAnswer::Admitted { .. }) {
-            return print_answer(&removed, json);
-        }
-    }
-    let added = ask(AdminChange::Voters(add), &change).await?;
-    if !matches!(added, AdminAnswer::Admitted { .. }) {
-        return print_answer(&added, json);
-    }
-    if !votes_by(until, &args.new, &change.admin).await? {
-        print_answer(&added, json)?;
-        return Ok(Outcome::Unknown);
-    }
-    if !is_live || is_replaced {
-        return print_answer(&added, json);
-    }
-    print_answer(&ask(AdminChange::Voters(remove), &change).await?, json)
+    let removed = ask(AdminChange::Voters(remove.clone()), dry_run).await?;
+    let is_under_way = is_admitted(&added)
+        && matches!(&removed, AdminAnswer::Refused { reason, .. } if reason == "voter_change_running");
+    Ok(if is_under_way { (vec![add, remove], added) } else { (vec![remove, add], removed) })
+}
+
+fn is_admitted(answer: &AdminAnswer) -> bool {
+    matches!(answer, AdminAnswer::Admitted { .. })
 }
 
 async fn find(

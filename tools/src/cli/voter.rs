@@ -16,6 +16,8 @@ pub(crate) enum VoterCommand {
     Remove(VoterRemoveArgs),
     /// Put a new voter, started with --join, in the place of another one.
     Replace(VoterReplaceArgs),
+    /// Record the address at which a voter runs now, on its own directory.
+    SetAddress(VoterAddArgs),
     /// Make a voter the leader.
     Transfer(VoterNameArgs),
     /// Say that a voter is about to stop for a while, if the rest can go on without it.
@@ -96,6 +98,9 @@ pub(crate) struct VoterReplaceArgs {
     /// The new one's --listen address, as the other voters reach it.
     #[arg(value_name = "HOST:PORT")]
     pub(crate) address: String,
+    /// Say what would be answered, and change nothing.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
     #[command(flatten)]
     pub(crate) admin: VoterAdminArgs,
 }

@@ -1,0 +1,107 @@
+//! Stands before one voter's port and passes on the frames of other voters: late or changed.
+
+use std::io::{self, Read as _, Write as _};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
+
+/// What happens to the frames on their way to the voter.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum Fault {
+    #[default]
+    None,
+    /// Each question takes so long. A connection has one at a time, so this is the round trip.
+    Delay(Duration),
+    /// The first bytes are replaced by the second, under a valid checksum.
+    Rewrite(&'static [u8], &'static [u8]),
+    /// A hello loses what protocol version 6 does not have, so both ends speak that version.
+    Version6,
+}
+
+pub(super) struct Link {
+    pub(super) address: String,
+    fault: Arc<Mutex<Fault>>,
+    is_over: Arc<AtomicBool>,
+}
+
+impl Link {
+    pub(super) fn before(voter: String) -> Link {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let link = Link { address, fault: Arc::default(), is_over: Arc::default() };
+        let (fault, is_over) = (Arc::clone(&link.fault), Arc::clone(&link.is_over));
+        thread::spawn(move || {
+            for near in listener.incoming().take_while(|_| !is_over.load(Ordering::Relaxed)) {
+                let (near, voter, fault) = (near.unwrap(), voter.clone(), Arc::clone(&fault));
+                // An error is the end of that connection, which the voters see for themselves.
+                thread::spawn(move || carry(&near, &voter, &fault));
+            }
+        });
+        link
+    }
+
+    pub(super) fn set(&self, fault: Fault) {
+        *self.fault.lock().unwrap() = fault;
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.is_over.store(true, Ordering::Relaxed);
+        // Wakes the thread that accepts.
+        drop(TcpStream::connect(&self.address));
+    }
+}
+
+fn carry(near: &TcpStream, voter: &str, fault: &Mutex<Fault>) -> io::Result<()> {
+    let far = TcpStream::connect(voter)?;
+    near.set_nodelay(true)?;
+    far.set_nodelay(true)?;
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            let copied = io::copy(&mut &far, &mut &*near);
+            near.shutdown(Shutdown::Both).and(copied)
+        });
+        let passed = pass_frames(near, &far, fault);
+        far.shutdown(Shutdown::Both).and(passed)
+    })
+}
+
+fn pass_frames(mut near: &TcpStream, mut far: &TcpStream, fault: &Mutex<Fault>) -> io::Result<()> {
+    let mut header = [0; 8];
+    near.read_exact(&mut header)?;
+    far.write_all(&header)?;
+    let mut is_first = true;
+    loop {
+        near.read_exact(&mut header)?;
+        let mut payload = vec![0; u32::from_le_bytes(*header.first_chunk().unwrap()) as usize];
+        near.read_exact(&mut payload)?;
+        let (is_hello, fault) = (std::mem::take(&mut is_first), *fault.lock().unwrap());
+        match fault {
+            Fault::Delay(round_trip) => thread::sleep(round_trip),
+            Fault::Rewrite(from, to) => {
+                if let Some(at) = payload.windows(from.len()).position(|bytes| bytes == from) {
+                    payload[at..at + to.len()].copy_from_slice(to);
+                }
+            }
+            Fault::Version6 if is_hello => payload.truncate(hello_bytes(&payload)),
+            _ => {}
+        }
+        let length = u32::try_from(payload.len()).unwrap().to_le_bytes();
+        far.write_all(&[&length[..], &crc32(&payload).to_le_bytes(), &payload].concat())?;
+    }
+}
+
+/// The length of a founder's hello in version 6, for names of two bytes and small numbers.
+fn hello_bytes(payload: &[u8]) -> usize {
+    // Version, two names, id and storage; then an optional cluster, the lineage and the membership.
+    let cluster_at = 1 + 3 + 3 + 1 + 17;
+    cluster_at + 1 + 17 * usize::from(payload[cluster_at]) + 2
+}
+
+fn crc32(bytes: &[u8]) -> u32 {
+    let shift = |crc: u32, _| (crc >> 1) ^ (0xedb8_8320 * (crc & 1));
+    !bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), shift))
+}
