@@ -16,7 +16,7 @@ use palisade_engine::io::transport::{Connection, Listener, Transport, TransportE
 use palisade_engine::io::{Environment, ShardMain};
 use palisade_engine::partition::{Read, Wait};
 use palisade_engine::replica::{LinkError, is_hello};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::data_answers::{
     append_failed, appended, options_of, read_answer, read_failed, watermarks,
@@ -28,13 +28,14 @@ use super::{owner_lookup, witnesses};
 use crate::descriptors::Descriptors;
 use crate::rare_warning::RareWarning;
 use crate::stop_flag::raised;
-use crate::wire::WireError;
 use crate::wire::data::{AppendRequest, DataError, ReadRequest, Request, Response, head, split};
+use crate::wire::discovery::{FromClient, TOLD_NODES_MAX, ToClient};
 use crate::wire::frame::HELLO_BYTES_MAX;
 use crate::wire::hello::{HelloAnswer, HelloRefusal, Lane, Welcome};
 use crate::wire::port::Port;
 use crate::wire::session::PartitionKey;
 use crate::wire::version::{NEWEST_VERSION, VERSION_10};
+use crate::wire::{WireError, decode_as, encode_as};
 
 /// Clients of one data port; fewer where the limit on open files is low.
 pub const CONNECTIONS_MAX: usize = 4_096;
@@ -242,8 +243,10 @@ async fn converse<C: Connection>(
     drop(stranger);
     greet(client, first, place.is_some()).await?;
     let Some(guest) = place else { return Ok(()) };
+    let watch_nodes = Notify::new();
     tokio::select! {
-        outcome = take_requests(client, guest) => outcome,
+        outcome = take_requests(client, guest, &watch_nodes) => outcome,
+        outcome = tell_nodes(client, &watch_nodes) => outcome,
         () = guest.gives_way() => Ok(()),
     }
 }
@@ -290,14 +293,45 @@ async fn seat<C>(client: &Client<C>, guests: &Guests) -> Option<Rc<Guest>> {
 async fn take_requests<C: Connection>(
     client: &Rc<Client<C>>,
     guest: &Guest,
+    watch_nodes: &Notify,
 ) -> Result<(), ConnectionError> {
     while let Some(frame) = client.connection.receive().await? {
+        if frame.first() == Some(&VERSION_10) {
+            let FromClient::WatchNodes = decode_as(VERSION_10, &frame)?;
+            watch_nodes.notify_one();
+            continue;
+        }
         client.rooms.clients.hear(guest);
         let (number, request, payload) = split::<Request>(frame)?;
         let Ok(permit) = client.requests.clone().acquire_owned().await else { return Ok(()) };
         handle(client, number, request, payload, permit);
     }
     Ok(())
+}
+
+/// Once the client has `asked`, tells it where the other nodes are, and again after each change.
+async fn tell_nodes<C: Connection>(
+    client: &Client<C>,
+    asked: &Notify,
+) -> Result<(), ConnectionError> {
+    asked.notified().await;
+    let mut peers = client.served.state.peers.subscribe();
+    let mut told = Vec::new();
+    loop {
+        let addresses: Vec<String> = {
+            let peers = peers.borrow_and_update();
+            // The newest nodes are the least likely to have been retired.
+            peers.values().rev().take(TOLD_NODES_MAX).map(|peer| peer.address.clone()).collect()
+        };
+        if addresses != told {
+            told.clone_from(&addresses);
+            let message = encode_as(VERSION_10, &ToClient::Nodes(addresses));
+            client.connection.send(vec![message.into()]).await?;
+        }
+        if peers.changed().await.is_err() {
+            return Ok(());
+        }
+    }
 }
 
 /// The port that was wanted by somebody whose first word reads as such a length.

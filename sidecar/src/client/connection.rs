@@ -16,11 +16,14 @@ use tokio::time::{Instant, interval};
 
 use super::error::ClientError;
 use super::heard::Heard;
-use crate::wire::WireError;
+use super::node_list::NodeList;
 use crate::wire::data::{Request, Response, head, split};
+use crate::wire::discovery::{FromClient, ToClient};
 use crate::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, within, write_frame};
 use crate::wire::hello::{Hello, HelloAnswer};
 use crate::wire::session::PartitionKey;
+use crate::wire::version::VERSION_10;
+use crate::wire::{WireError, decode_as, encode_as};
 
 const READ_BUFFER_BYTES: usize = 256 << 10;
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
@@ -99,12 +102,13 @@ struct InFlight {
 }
 
 impl Connection {
-    /// Connects and says hello.
+    /// Connects and says hello. With `listed`, the node is asked to keep that list up to date.
     pub(super) async fn open(
         address: &str,
         hello: Hello,
         limits: Limits,
         patience: Duration,
+        listed: Option<NodeList>,
     ) -> Result<Connection, ClientError> {
         let in_flight = InFlight { asked: HashMap::new(), heard: Instant::now() };
         let waiting = Arc::new(Waiting(Mutex::new(Some(in_flight))));
@@ -117,6 +121,13 @@ impl Connection {
             let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, reader);
             let mut writer = BufWriter::with_capacity(WRITE_BUFFER_BYTES, writer);
             let answer = greet(&mut reader, &mut writer, hello).await?;
+            let may_watch =
+                matches!(&answer, HelloAnswer::Welcome(welcome) if welcome.speaks_v10());
+            if may_watch && listed.is_some() {
+                let watch = encode_as(VERSION_10, &FromClient::WatchNodes);
+                write_frame(&mut writer, &[watch.into()]).await?;
+                writer.flush().await?;
+            }
             Ok((reader, writer, answer))
         };
         let (reader, writer) = match within(patience, opening).await {
@@ -131,7 +142,7 @@ impl Connection {
         let (outgoing, queue) = mpsc::channel(limits.requests_max.max(1) + 1);
         let mut tasks = JoinSet::new();
         tasks.spawn(write_requests(writer, queue, waiting.clone()));
-        tasks.spawn(read_answers(reader, waiting.clone()));
+        tasks.spawn(read_answers(reader, waiting.clone(), listed));
         tasks.spawn(watch_for_silence(outgoing.clone(), waiting.clone()));
         Ok(Connection {
             address: address.to_owned(),
@@ -301,9 +312,18 @@ async fn write_requests(
     waiting.end();
 }
 
-async fn read_answers(mut reader: impl AsyncRead + Unpin, waiting: Arc<Waiting>) {
+async fn read_answers(
+    mut reader: impl AsyncRead + Unpin,
+    waiting: Arc<Waiting>,
+    listed: Option<NodeList>,
+) {
     let outcome = async {
         while let Some(frame) = read_frame(&mut reader, DATA_FRAME_BYTES_MAX).await? {
+            if let (Some(&VERSION_10), Some(listed)) = (frame.first(), &listed) {
+                let ToClient::Nodes(addresses) = decode_as(VERSION_10, &frame)?;
+                listed.hear(addresses);
+                continue;
+            }
             let (number, response, payload) = split::<Response>(frame)?;
             if let Some(sender) = waiting.take(number) {
                 // Nobody waits if the caller dropped its future; the answer is of no use then.

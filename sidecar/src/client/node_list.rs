@@ -1,12 +1,14 @@
-//! The data addresses of the cluster's nodes as the admin API lists them: a client's way back to a
-//! cluster whose nodes have all moved.
+//! The data addresses of the cluster's nodes, as the admin API lists them and as nodes tell them: a
+//! client's way back to a cluster whose nodes have all moved.
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::admin::AdminClient;
+use crate::wire::discovery::TOLD_NODES_MAX;
 
 /// The pause after one question, so that many clients in trouble do not overload the voters.
 const REST: Duration = Duration::from_millis(500);
@@ -19,6 +21,8 @@ pub(super) struct NodeList(Arc<Mutex<Listed>>);
 struct Listed {
     admin: Option<AdminClient>,
     addresses: Vec<String>,
+    /// What nodes have told, the most recent first.
+    told: VecDeque<String>,
     /// No new question is asked before this time.
     busy_until: Option<Instant>,
 }
@@ -31,6 +35,21 @@ impl NodeList {
     /// The nodes that were not declared gone; empty before the first answer.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.lock().addresses.clone()
+    }
+
+    /// The addresses that nodes have told, the most recent first.
+    pub(super) fn told(&self) -> Vec<String> {
+        self.lock().told.iter().cloned().collect()
+    }
+
+    /// Takes in what a node tells. Earlier addresses are kept for a while, since that node may lag.
+    pub(super) fn hear(&self, addresses: Vec<String>) {
+        let told = &mut self.lock().told;
+        for address in addresses.into_iter().take(TOLD_NODES_MAX) {
+            told.retain(|known| *known != address);
+            told.push_front(address);
+        }
+        told.truncate(2 * TOLD_NODES_MAX);
     }
 
     /// Asks for the list again, unless a question is under way or has just ended. It runs in the

@@ -152,7 +152,11 @@ impl Nodes {
                 bytes_max: config.in_flight_bytes_max,
             };
             let hello = Hello::of_client(&config.name, config.cluster);
-            Connection::open(address, hello, limits, config.connect_wait).await.map(Arc::new)
+            // A client that only follows partitions may have no connection but its first for waiting.
+            let listed = (lane <= 1).then(|| self.listed.clone());
+            Connection::open(address, hello, limits, config.connect_wait, listed)
+                .await
+                .map(Arc::new)
         };
         shared.join(Duration::ZERO, |connection| connection.is_open(), opening).await
     }
@@ -275,10 +279,11 @@ impl Nodes {
         is_enough(known)
     }
 
-    /// The addresses that the admin API listed last, then the configured ones, then the learned ones.
+    /// The addresses that the admin API listed last, then the configured ones, then those of owners and those that nodes told.
     fn addresses(&self) -> Vec<String> {
-        let (listed, known) = (self.listed.addresses(), lock(&self.known));
-        let all = listed.iter().chain(&self.config.nodes).chain(&known.addresses);
+        let (listed, told) = (self.listed.addresses(), self.listed.told());
+        let known = lock(&self.known);
+        let all = listed.iter().chain(&self.config.nodes).chain(&known.addresses).chain(&told);
         let mut seen = BTreeSet::new();
         all.filter(|address| seen.insert(*address)).cloned().collect()
     }

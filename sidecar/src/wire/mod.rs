@@ -5,6 +5,7 @@
 
 pub mod data;
 pub(crate) mod directory;
+pub(crate) mod discovery;
 pub mod frame;
 pub mod hello;
 pub mod port;

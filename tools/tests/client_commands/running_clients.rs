@@ -50,6 +50,42 @@ fn stderr_of(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
+/// Starts a node at its host with another port: that of the unused place `spare` on a shared network.
+fn moved_node(cluster: &Cluster, name: &str, spare: &str) -> Launched {
+    let (old, spare) = (cluster.address(name), cluster.address(spare));
+    let host = old.rsplit_once(':').unwrap().0;
+    let port = spare.strip_prefix(&format!("{host}:")).unwrap_or("7100");
+    let flags = format!("--listen {host}:{port} --admin-listen {}", admin_address(cluster, name));
+    Launched::node(cluster, name, &flags, 1_024)
+}
+
+#[test]
+fn producer_without_an_admin_address_follows_a_rolling_move() {
+    let mut cluster = Cluster::new(1, 4);
+    ["v1", "n1", "n2"].iter().for_each(|name| cluster.start(name));
+    cluster.until_held();
+    cluster.until_serving();
+    done(&cluster, "stream create s --replicas 2 --deadline 20s", "");
+    done(&cluster, "produce s --deadline 60s", "0\n");
+    let shown = cluster.palisade(&["v1"], &["partition", "show", "s/0"]).json;
+    let [owner, follower] = if shown["owner"] == "n1" { ["n1", "n2"] } else { ["n2", "n1"] };
+    let arguments = format!("produce s --deadline 60s --nodes {}", cluster.address(owner));
+    let running = command(&cluster, &arguments).env_remove("PALISADE_ADMIN").spawn();
+    let running = Producer(Some(running.unwrap()));
+
+    // The producer never needs the follower, so only the owner can tell it the new address.
+    cluster.kill(follower);
+    let _follower = moved_node(&cluster, follower, "n3");
+    running.send("1");
+    cluster.until("the follower is back", || consumed(&cluster, "") == "0\n1\n");
+    cluster.kill(owner);
+    let _owner = moved_node(&cluster, owner, "n4");
+    running.send("2");
+
+    running.finish();
+    assert_eq!(consumed(&cluster, ""), "0\n1\n2\n");
+}
+
 #[test]
 fn producers_find_the_cluster_again_after_every_node_has_moved() {
     let cluster = voter_with_places(2);
@@ -62,12 +98,7 @@ fn producers_find_the_cluster_again_after_every_node_has_moved() {
     cluster.until("both have produced", || consumed(&cluster, "") == "before\nbefore\n");
 
     drop(node);
-    // The same host with the port of the unused place, which is free on a shared network too.
-    let (old, spare) = (cluster.address("n1"), cluster.address("n2"));
-    let host = old.rsplit_once(':').unwrap().0;
-    let port = if spare.starts_with(host) { spare.rsplit_once(':').unwrap().1 } else { "7100" };
-    let flags = format!("--listen {host}:{port} --admin-listen {}", admin_address(&cluster, "n1"));
-    let _moved = Launched::node(&cluster, "n1", &flags, 1_024);
+    let _moved = moved_node(&cluster, "n1", "n2");
     producers.iter().for_each(|producer| producer.send("after"));
 
     producers.into_iter().for_each(Producer::finish);
