@@ -200,9 +200,7 @@ pub enum Refusal {
         name: String,
     },
     /// Only a drained node without replicas can be retired.
-    #[error(
-        "the node {name:?} still has {replicas} replicas, or is not drained; drain it and move them first"
-    )]
+    #[error("the node {name:?} {}", why_in_use(name, *replicas))]
     NodeInUse {
         /// Its name.
         name: String,
@@ -324,6 +322,17 @@ pub enum Refusal {
         /// Where its last run served.
         address: String,
     },
+}
+
+/// Why a node cannot be retired, and what to do.
+fn why_in_use(name: &str, replicas: u32) -> String {
+    match replicas {
+        0 => format!("is not drained; run `palisade node drain {name}` first"),
+        _ => format!(
+            "still has replicas ({replicas}); `palisade node drain {name} --replicas` moves each \
+             to a node that has no replica of that partition, so add a node if there is none"
+        ),
+    }
 }
 
 impl Refusal {

@@ -1,5 +1,7 @@
 //! `palisade node`: what nodes there are, and what they may be given.
 
+use std::io::{Write as _, stdout};
+
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_sidecar::admin::{AdminChange, NodeEntry};
@@ -37,13 +39,44 @@ async fn show_one(args: &NodeShowArgs, json: bool) -> anyhow::Result<Outcome> {
 
 async fn set_duty(args: &NodeDutyArgs, duty: Duty, json: bool) -> anyhow::Result<Outcome> {
     let (node, expected_version) = (args.name.clone(), args.expected_version);
-    make(AdminChange::SetDuty { node, duty, expected_version }, &args.change, json).await
+    let change = AdminChange::SetDuty { node, duty, expected_version };
+    let outcome = make(change, &args.change, json).await?;
+    if outcome == Outcome::Done && !json && !args.change.dry_run {
+        writeln!(stdout(), "  {}", what_follows(&args.name, duty))?;
+    }
+    Ok(outcome)
+}
+
+/// Says what a node does from now on, and how to see when it is done.
+fn what_follows(node: &str, duty: Duty) -> String {
+    let watch = format!("`palisade node show {node}` shows how many are left");
+    match duty {
+        Duty::Serving => {
+            format!("{node} serves; `palisade rebalance` gives it a share of existing partitions")
+        }
+        Duty::Drained => {
+            format!("{node} hands over the partitions it owns and keeps its replicas; {watch}")
+        }
+        Duty::Emptying => format!("the replicas of {node} move to other nodes; {watch}"),
+        Duty::Retired => format!("{node} is retired and can be stopped"),
+        Duty::Waiting => format!("{node} waits for `palisade node admit {node}`"),
+    }
 }
 
 fn table(nodes: &[NodeEntry]) -> String {
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED);
-    table.set_header(["node", "rack", "duty", "session", "owns", "replicas", "version"]);
+    table.set_header([
+        "node",
+        "rack",
+        "duty",
+        "session",
+        "owns",
+        "replicas",
+        "version",
+        "address",
+        "admin address",
+    ]);
     for node in nodes {
         let session = match (node.gone, node.silent) {
             (true, _) => "gone",
@@ -58,6 +91,8 @@ fn table(nodes: &[NodeEntry]) -> String {
             node.partitions_owned.to_string(),
             node.replicas.to_string(),
             node.version.to_string(),
+            node.data_address.clone(),
+            node.admin_address.clone(),
         ]);
     }
     format!("{table}\n{}", kept(nodes))
