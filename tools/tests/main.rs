@@ -13,6 +13,7 @@ mod embedded;
 mod failures;
 mod full_disk;
 mod harness;
+mod health;
 mod late_writes;
 mod launch;
 mod log_commands;

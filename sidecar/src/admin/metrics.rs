@@ -5,7 +5,7 @@ use std::fmt::{Display, Write as _};
 
 use super::messages::StatusReport;
 use super::source::{Readiness, Ready};
-use crate::role::{Job, PolicyShape};
+use crate::role::{Job, MetadataRole, PolicyShape};
 
 /// What a figure is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +32,23 @@ impl MetricsText {
         debug_assert!(name.ends_with("_total"), "{name} is a counter");
         self.head(MetricKind::Counter, name, help);
         self.line(format_args!("palisade_{name} {value}"));
+    }
+
+    /// A counter under a name that it had before. It has no type, because under OpenMetrics that
+    /// name would put it into the family of a gauge.
+    pub(crate) fn former_counter(&mut self, name: &str, successor: &str, value: u64) {
+        self.line(format_args!("# HELP palisade_{name} The same as palisade_{successor}"));
+        self.line(format_args!("palisade_{name} {value}"));
+    }
+
+    /// How far this process's wall clock is from the cluster's time, if that is known.
+    pub(crate) fn clock_offset(&mut self, ahead_ms: Option<i64>) {
+        if let Some(ahead_ms) = ahead_ms {
+            let help = "How far this machine's clock is ahead of the cluster's time";
+            let sign = if ahead_ms < 0 { "-" } else { "" };
+            let offset = format_args!("{sign}{}", seconds(ahead_ms.unsigned_abs()));
+            self.gauge("clock_offset_seconds", help, offset);
+        }
     }
 
     /// One gauge for each value of a label.
@@ -113,6 +130,26 @@ pub(super) fn of_status(status: &StatusReport, readiness: &Readiness, text: &mut
     let ready = ready.into_iter().filter(|(_, ready)| **ready != Ready::NotHere);
     let ready = ready.map(|(job, ready)| (job.to_owned(), u8::from(*ready == Ready::Yes)));
     text.gauges("ready", "1: /ready/WORK answers 200", "work", ready);
+}
+
+/// What a voter knows of the nodes and their replicas.
+pub(super) fn of_health(role: &MetadataRole, text: &mut MetricsText) {
+    let health = role.health();
+    let view = health.view();
+    let gone = view.nodes().map(|node| (node.name.clone(), u8::from(health.is_missed(node))));
+    text.gauges("node_gone", "1: the node is gone, and the cluster counts on it", "node", gone);
+    let stalled =
+        view.nodes().map(|node| (node.name.clone(), u8::from(health.is_stalled(node.id))));
+    text.gauges("node_disk_stalled", "1: the node reports a disk that hangs", "node", stalled);
+    let help = "Partitions with a replica that is away, failed, stalled or lastingly behind";
+    text.gauge("partitions_under_replicated", help, health.under_replicated());
+    // A voter that is still applying its log would count up as if losses were accepted now.
+    if role.quorum_status().majority.held {
+        let losses = view.partitions().map(|(_, _, it)| u64::from(it.descriptor.loss_generation));
+        let help = "How often a loss of records was accepted, summed over all partitions";
+        text.gauge("partition_losses", help, losses.sum::<u64>());
+    }
+    text.clock_offset(role.clock_ahead_ms());
 }
 
 /// Milliseconds in seconds.

@@ -9,6 +9,7 @@ mod messages;
 mod metrics;
 mod origin;
 mod outlook;
+mod partition_health;
 mod role_source;
 mod server;
 mod show;
@@ -24,7 +25,10 @@ pub use messages::{
     OperationEntry, PartitionEntry, StatusReport, StreamEntry,
 };
 pub use metrics::{MetricKind, MetricsText, seconds};
+#[cfg(test)]
+pub(crate) use outlook::may_stop_node;
 pub use outlook::{Fate, Outlook, StreamOutlook, can_stop, explain};
+pub use partition_health::PartitionHealth;
 pub use role_source::VoterAdmin;
 pub use server::{AdminServer, BODY_BYTES_MAX};
 pub use source::{AGE_HEADER, AdminSource, BoxFuture, Page, Readiness, Ready};

@@ -2,15 +2,22 @@
 //! metadata and the quorum as one voter sees them; nothing is asked and nothing changed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::role::{QuorumStatus, Seat, Seats, Seen, partitions_of, what_goes_on};
+use super::messages::AdminAnswer;
+use crate::role::{
+    ClusterHealth, Majority, QuorumStatus, ReplicaState, Seat, Seats, Seen, partitions_of,
+    what_goes_on,
+};
 use crate::state::{NodeId, Partition, PartitionId, Policy, Refusal, View, name};
 
 /// What is shown may be so old before nothing is concluded from it.
 const AGE_MS_MAX: u64 = 5000;
+/// When to ask again while a node's report is missing: reports come about this often.
+const REPORT_RETRY_AFTER_MS: u64 = 500;
 
 /// What becomes of a partition, for whoever appends to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,12 +69,31 @@ pub struct StreamOutlook {
     pub partitions: BTreeMap<Fate, u32>,
 }
 
-/// Tells what would go on and what would stop if these voters and nodes were lost now.
+/// Tells what would go on and what would stop if these voters and nodes were lost now, by the
+/// metadata alone. `GET /v1/explain` also counts what the nodes report of lag and disks.
 ///
 /// # Errors
 ///
 /// [`Refusal`]: a name is neither a voter nor a node.
 pub fn explain(view: &View, quorum: &QuorumStatus, lost: &[String]) -> Result<Outlook, Refusal> {
+    explain_by(view, quorum, lost, |id, _, node| view.serves(node, id))
+}
+
+/// Like [`explain`], and does not count on replicas that are stalled or lastingly behind.
+pub(super) fn explain_now(
+    health: &ClusterHealth,
+    quorum: &QuorumStatus,
+    lost: &[String],
+) -> Result<Outlook, Refusal> {
+    explain_by(health.view(), quorum, lost, |id, it, node| health.is_sound(id, it, node))
+}
+
+fn explain_by(
+    view: &View,
+    quorum: &QuorumStatus,
+    lost: &[String],
+    is_sound: impl Fn(PartitionId, &Partition, NodeId) -> bool,
+) -> Result<Outlook, Refusal> {
     let is_lost = |name: &str| lost.iter().any(|lost| lost == name);
     for name in lost {
         let is_voter = quorum.voters.iter().any(|voter| voter.name == *name);
@@ -83,7 +109,7 @@ pub fn explain(view: &View, quorum: &QuorumStatus, lost: &[String]) -> Result<Ou
         view.nodes().filter(|node| is_lost(&node.name)).map(|node| node.id).collect();
     let mut fates: BTreeMap<uuid::Uuid, BTreeMap<Fate, u32>> = BTreeMap::new();
     for (id, stream, partition) in view.partitions() {
-        let serves = |node| view.serves(node, id) && !nodes_lost.contains(&node);
+        let serves = |node| is_sound(id, partition, node) && !nodes_lost.contains(&node);
         let fate = fate(partition, stream.policy, serves, majority_held);
         *fates.entry(id.stream).or_default().entry(fate).or_default() += 1;
     }
@@ -156,12 +182,68 @@ fn fate(
     }
 }
 
-/// Tells whether a voter or node can be stopped for a while without anything else stopping.
+/// Why a voter or node cannot stop now.
+#[derive(Debug)]
+pub(crate) struct Objection {
+    pub(crate) refusal: Refusal,
+    /// The replicas of the partition it names that are not in sync, for people.
+    faulty: Vec<String>,
+}
+
+impl From<Refusal> for Objection {
+    fn from(refusal: Refusal) -> Objection {
+        Objection { refusal, faulty: Vec::new() }
+    }
+}
+
+impl fmt::Display for Objection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.faulty.as_slice() {
+            [] => self.refusal.fmt(f),
+            faulty => write!(f, "{}; not counted on: {}", self.refusal, faulty.join(", ")),
+        }
+    }
+}
+
+impl Objection {
+    /// The refusal for the caller, who may ask again soon if only a report is missing.
+    pub(super) fn answer(&self, majority: &Majority) -> AdminAnswer {
+        let lacks_report =
+            matches!(self.refusal, Refusal::CannotKnow { .. }) && !self.faulty.is_empty();
+        let retry_after_ms = if lacks_report { REPORT_RETRY_AFTER_MS } else { 0 };
+        let mut answer = AdminAnswer::refused(&self.refusal, majority, retry_after_ms);
+        if let AdminAnswer::Refused { message, .. } = &mut answer {
+            *message = self.to_string();
+        }
+        answer
+    }
+}
+
+/// Tells whether a voter or node can be stopped for a while without anything else stopping, by the
+/// metadata alone. [`AdminClient::can_stop`](super::AdminClient::can_stop) also counts what the
+/// nodes report of lag and disks, so ask that before you stop a node.
 ///
 /// # Errors
 ///
 /// [`Refusal`]: what would stop, or what cannot be known from here.
 pub fn can_stop(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), Refusal> {
+    may_stop_voter(view, quorum, name)?;
+    let stopped = first_stopped(view, name, |id, _, node| view.serves(node, id));
+    stopped.map_or(Ok(()), |stopped| Err(stopped.refusal(name)))
+}
+
+/// Like [`can_stop`], and counts only on replicas that are known to be in sync.
+pub(super) fn can_stop_now(
+    health: &ClusterHealth,
+    quorum: &QuorumStatus,
+    name: &str,
+) -> Result<(), Objection> {
+    may_stop_voter(health.view(), quorum, name)?;
+    may_stop_node(health, name)
+}
+
+/// Checks that the name is known and the metadata current, and that a voter of that name may stop.
+fn may_stop_voter(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), Refusal> {
     let node = view.node_by_name(name);
     let is_voter = quorum.voters.iter().any(|voter| voter.name == name && !voter.learner);
     if node.is_none() && !is_voter {
@@ -178,9 +260,6 @@ pub fn can_stop(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), Re
     if is_voter {
         seats(quorum).may_stop(name)?;
     }
-    if node.is_some() {
-        may_stop_node(view, quorum, name)?;
-    }
     Ok(())
 }
 
@@ -195,23 +274,63 @@ fn seats(quorum: &QuorumStatus) -> Seats {
     Seats(voters.map(seat).collect())
 }
 
-/// A node may stop if each partition it has a copy of goes on or moves. What has stopped already does not count.
-fn may_stop_node(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), Refusal> {
-    let stopping = view.node_by_name(name).map(|node| node.id);
-    let held = quorum.majority.held;
-    let stops = |(id, stream, partition): &(PartitionId, &crate::state::Stream, &Partition)| {
-        let serves = |node| view.serves(node, *id);
-        let will_serve = |node| serves(node) && Some(node) != stopping;
-        fate(partition, stream.policy, serves, held) != Fate::Stops
-            && fate(partition, stream.policy, will_serve, held) == Fate::Stops
+/// A node may stop if each partition it has a copy of goes on or moves with replicas that are in sync.
+pub(crate) fn may_stop_node(health: &ClusterHealth, name: &str) -> Result<(), Objection> {
+    let stopped_with = |states: &[ReplicaState]| {
+        first_stopped(health.view(), name, |id, it, node| {
+            states.contains(&health.state(id, it, node))
+        })
     };
-    let mut stopped = view.partitions().filter(stops);
-    let Some((first, stream, _)) = stopped.next() else { return Ok(()) };
-    Err(Refusal::StopsPartitions {
-        name: name.to_owned(),
-        partitions: 1 + stopped.count() as u64,
-        first: format!("{}/{}", stream.name, first.index),
-    })
+    let Some(unsure) = stopped_with(&[ReplicaState::InSync]) else { return Ok(()) };
+    let (refusal, stopped) = match stopped_with(&[ReplicaState::InSync, ReplicaState::Unknown]) {
+        Some(stopped) => (stopped.refusal(name), stopped),
+        None => {
+            let what = format!(
+                "whether {} would go on without {name:?}: a node has sent no current report on it",
+                unsure.name
+            );
+            (Refusal::CannotKnow { what }, unsure)
+        }
+    };
+    let replicas = health.replicas(stopped.id, stopped.partition).into_iter();
+    let faulty = replicas.filter(|it| it.node != name && it.state != ReplicaState::InSync);
+    Err(Objection { refusal, faulty: faulty.map(|replica| replica.to_string()).collect() })
+}
+
+/// The first partition that would stop with a node, and how many would.
+struct Stopped<'v> {
+    id: PartitionId,
+    name: String,
+    partition: &'v Partition,
+    count: u64,
+}
+
+impl Stopped<'_> {
+    fn refusal(&self, node: &str) -> Refusal {
+        let first = self.name.clone();
+        Refusal::StopsPartitions { name: node.to_owned(), partitions: self.count, first }
+    }
+}
+
+/// Finds what would stop with the node `name` while the majority is held, if only replicas count
+/// that are `counted_on`. What has stopped already by the metadata does not count.
+fn first_stopped<'v>(
+    view: &'v View,
+    name: &str,
+    counted_on: impl Fn(PartitionId, &Partition, NodeId) -> bool,
+) -> Option<Stopped<'v>> {
+    let stopping = view.node_by_name(name)?.id;
+    let mut stopped = view.partitions().filter(|(id, stream, partition)| {
+        let serves = |node| view.serves(node, *id);
+        let will_serve = |node| node != stopping && counted_on(*id, partition, node);
+        partition.has_replica(stopping)
+            && serves(stopping)
+            && fate(partition, stream.policy, serves, true) != Fate::Stops
+            && fate(partition, stream.policy, will_serve, true) == Fate::Stops
+    });
+    let (id, stream, partition) = stopped.next()?;
+    let name = format!("{}/{}", stream.name, id.index);
+    Some(Stopped { id, name, partition, count: 1 + stopped.count() as u64 })
 }
 
 #[cfg(test)]

@@ -33,10 +33,15 @@ impl VoterAdmin {
 
 impl AdminSource for VoterAdmin {
     fn status(&self) -> StatusReport {
-        let mut nodes = NodeEntry::all(&self.role.view());
-        let silent = self.role.silent_nodes();
+        let health = self.role.health();
+        let mut nodes = NodeEntry::all(health.view());
         for node in &mut nodes {
-            node.silent = silent.contains(&NodeId(node.id));
+            node.silent = health.is_silent(NodeId(node.id));
+            // Without a majority, a node that has restarted cannot register where it listens now.
+            if let Some(report) = health.report(NodeId(node.id)) {
+                node.data_address.clone_from(&report.data_address);
+                node.admin_address.clone_from(&report.admin_address);
+            }
         }
         StatusReport::new(self.role.name(), self.role.quorum_status(), nodes)
     }

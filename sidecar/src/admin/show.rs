@@ -8,14 +8,16 @@ use axum::extract::{Path, Query, Request, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{Html, IntoResponse, Json, Response};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::messages::{ConfigEntry, LatestElection, OperationEntry, PartitionEntry, StreamEntry};
 use super::metrics::{self, MetricsText};
+use super::partition_health::PartitionHealth;
 use super::server::{Source, bad_request, problem};
 use super::source::{AGE_HEADER, Ready};
-use crate::role::MetadataRole;
+use crate::agent::NodeStatus;
+use crate::role::{ClusterHealth, MetadataRole};
 use crate::state::{OperationId, Refusal, View};
 
 /// How many elections are shown.
@@ -49,9 +51,17 @@ pub(super) async fn list_nodes(State(source): State<Source>) -> Response {
     Json(source.status().nodes).into_response()
 }
 
+/// The answer to `GET /v1/node`.
+#[derive(Debug, Serialize)]
+struct NodeShown {
+    #[serde(flatten)]
+    status: NodeStatus,
+    health: Option<serde_json::Value>,
+}
+
 pub(super) async fn show_node(State(source): State<Source>) -> Response {
     match source.node() {
-        Some(node) => Json(node).into_response(),
+        Some(status) => Json(NodeShown { status, health: source.node_health() }).into_response(),
         None => problem(StatusCode::NOT_FOUND, "not_a_node", "this process serves no records"),
     }
 }
@@ -74,16 +84,18 @@ pub(super) async fn list_partitions(
         Ok(Query(query)) => query,
         Err(error) => return bad_request(&error.body_text()),
     };
-    listed(&source, |view| {
-        let wanted = query.stream.as_deref();
-        let partitions = view.partitions();
-        let partitions = partitions.filter(|(id, s, _)| {
-            wanted.is_none_or(|name| s.name == name)
-                && query.index.is_none_or(|index| id.index == index)
-        });
-        let entries = partitions.take(PARTITIONS_LISTED_MAX);
-        entries.map(|(id, s, p)| PartitionEntry::of(view, id, s, p)).collect::<Vec<_>>()
-    })
+    let Some(view) = source.view() else { return no_metadata() };
+    let health = source.role().map_or_else(|| ClusterHealth::new(view), MetadataRole::health);
+    let wanted = query.stream.as_deref();
+    let partitions = health.view().partitions().filter(|(id, stream, _)| {
+        wanted.is_none_or(|name| stream.name == name)
+            && query.index.is_none_or(|index| id.index == index)
+    });
+    let entries = partitions.take(PARTITIONS_LISTED_MAX).map(|(id, stream, partition)| {
+        let entry = PartitionEntry::of(health.view(), id, stream, partition);
+        PartitionHealth { entry, replica_states: health.replicas(id, partition) }
+    });
+    Json(entries.collect::<Vec<_>>()).into_response()
 }
 
 /// The latest elections of all partitions, the newest first.
@@ -140,10 +152,13 @@ pub(super) async fn show_metrics(State(source): State<Source>) -> Response {
     let mut text = MetricsText::default();
     metrics::of_status(&source.status(), &source.readiness(), &mut text);
     source.metrics(&mut text);
+    if let Some(role) = source.role() {
+        metrics::of_health(role, &mut text);
+    }
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text.into_text()).into_response()
 }
 
-fn listed<T: serde::Serialize>(source: &Source, list: impl FnOnce(&View) -> T) -> Response {
+fn listed<T: Serialize>(source: &Source, list: impl FnOnce(&View) -> T) -> Response {
     let Some(view) = source.view() else { return no_metadata() };
     Json(list(&view)).into_response()
 }

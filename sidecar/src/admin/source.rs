@@ -51,6 +51,11 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
         None
     }
 
+    /// What a node knows of its clock, its disk and its followers: `health` of `/v1/node`.
+    fn node_health(&self) -> Option<serde_json::Value> {
+        None
+    }
+
     /// Adds figures to `/metrics` beyond those of the status.
     fn metrics(&self, text: &mut MetricsText);
 

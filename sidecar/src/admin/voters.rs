@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::messages::AdminAnswer;
 use super::outlook;
 use super::server::{Source, bad_request, problem};
-use crate::role::{Majority, MetadataRole, QuorumStatus};
-use crate::state::{Refusal, View};
+use crate::role::{ClusterHealth, Majority, MetadataRole, QuorumStatus};
+use crate::state::Refusal;
 
 /// The answer to `GET /v1/can-stop/NAME`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,10 +47,10 @@ pub(super) async fn list(State(source): State<Source>) -> Response {
 }
 
 pub(super) async fn can_stop(State(source): State<Source>, Path(name): Path<String>) -> Response {
-    with_view(&source, |view, quorum| {
-        Json(match outlook::can_stop(view, quorum, &name) {
+    with_health(&source, |health, quorum| {
+        Json(match outlook::can_stop_now(health, quorum, &name) {
             Ok(()) => CanStop::Yes { can_stop: true, name },
-            Err(refusal) => CanStop::No(AdminAnswer::refused(&refusal, &quorum.majority, 0)),
+            Err(objection) => CanStop::No(objection.answer(&quorum.majority)),
         })
         .into_response()
     })
@@ -74,7 +74,7 @@ pub(super) async fn explain(
     };
     let names = query.if_lost.split(',').filter(|name| !name.is_empty());
     let lost: Vec<String> = names.map(str::to_owned).collect();
-    with_view(&source, |view, quorum| match outlook::explain(view, quorum, &lost) {
+    with_health(&source, |health, quorum| match outlook::explain_now(health, quorum, &lost) {
         Ok(outlook) => Json(outlook).into_response(),
         Err(refusal) => refused(StatusCode::NOT_FOUND, &refusal, &quorum.majority),
     })
@@ -124,10 +124,15 @@ pub(super) async fn snapshot(State(source): State<Source>) -> Response {
     }
 }
 
-fn with_view(source: &Source, answer: impl FnOnce(&View, &QuorumStatus) -> Response) -> Response {
+fn with_health(
+    source: &Source,
+    answer: impl FnOnce(&ClusterHealth, &QuorumStatus) -> Response,
+) -> Response {
     let Some(role) = source.role() else { return no_voter() };
-    let Some(view) = source.view() else { return no_cluster() };
-    answer(&view, &role.quorum_status())
+    if source.view().is_none() {
+        return no_cluster();
+    }
+    answer(&role.health(), &role.quorum_status())
 }
 
 fn refused(status: StatusCode, refusal: &Refusal, majority: &Majority) -> Response {

@@ -108,16 +108,21 @@ impl LookupLink {
 
     async fn connect(&mut self, state: &NodeState) -> Result<Lane, LinkError> {
         let voter = self.voters.next().ok_or(WireError::Closed)?;
-        let identity = state.identity();
-        let hello = Hello {
-            lane: hello::Lane::Lookup,
-            cluster: identity.membership.map(|membership| membership.cluster),
-            name: identity.name,
-            node: identity.membership.map(|membership| membership.node),
-            incarnation: identity.incarnation,
-        };
+        let hello = hello_of(state);
         let (stream, _welcome) =
             voter_link::open(&state.resolver, &voter, &hello, VOTER_WAIT).await?;
         Ok(Lane { voter, stream })
+    }
+}
+
+/// What this run says first on a look-up lane.
+pub(super) fn hello_of(state: &NodeState) -> Hello {
+    let identity = state.identity();
+    Hello {
+        lane: hello::Lane::Lookup,
+        cluster: identity.membership.map(|membership| membership.cluster),
+        name: identity.name,
+        node: identity.membership.map(|membership| membership.node),
+        incarnation: identity.incarnation,
     }
 }

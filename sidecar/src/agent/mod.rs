@@ -12,6 +12,7 @@ mod framed_file;
 mod gate_news;
 mod grant_applier;
 mod guests;
+mod health;
 mod history_file;
 mod late_pushes;
 mod lease_renewal;

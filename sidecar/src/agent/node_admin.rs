@@ -5,13 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use palisade_engine::engine::PartitionStatus;
 use palisade_engine::partition::LeaseState;
 
 use super::grant_applier::partition_id;
-use super::node_metrics;
 use super::node_state::{NodeState, Phase, lock};
 use super::node_status::NodeStatus;
 use super::restraint::Restraint;
+use super::{health, node_metrics};
 use crate::admin::{
     AdminAnswer, AdminClient, AdminSource, BoxFuture, ChangeRequest, MetricsText, NodeEntry, Page,
     Readiness, Ready, StatusReport,
@@ -31,6 +32,9 @@ pub(super) struct NodeAdmin {
 
 /// How long voters may take to fill a page for this node.
 const ELSEWHERE_WITHIN: Duration = Duration::from_millis(1000);
+
+/// An owner whose followers lag less than this has only just been elected, and is not cut off.
+const ELECTION_MS: u64 = 1000;
 
 impl AdminSource for NodeAdmin {
     fn status(&self) -> StatusReport {
@@ -57,10 +61,14 @@ impl AdminSource for NodeAdmin {
         let majority = self.quorum().majority;
         let (live, needed, missing) = (majority.live, majority.needed, majority.missing.join(", "));
         let voters = format!("{live} of {needed} voters needed are live; missing {missing}");
+        let stalled_s = self.state.health.report().disk_stalled_ms.map(|ms| ms / 1000);
         let data = match phase {
-            Phase::Serving => Ready::Yes,
+            Phase::Serving | Phase::Waiting { .. } if let Some(stalled_s) = stalled_s => {
+                Ready::No { reason: format!("its disk has not answered for {stalled_s} s") }
+            }
+            Phase::Serving => self.readiness_of_owner(),
             // Without voters it goes on with what it owns: the loss of the metadata is no loss of the data.
-            Phase::Waiting { .. } if self.serves() => Ready::Yes,
+            Phase::Waiting { .. } if self.acknowledges_in(self.owned()) => Ready::Yes,
             // What the last voter that was tried said is only a sign of this.
             Phase::Waiting { reason } if live < needed => {
                 let reason = self.cut_off().unwrap_or(reason);
@@ -90,6 +98,10 @@ impl AdminSource for NodeAdmin {
     fn node(&self) -> Option<NodeStatus> {
         Some(NodeStatus::of(&self.state))
     }
+
+    fn node_health(&self) -> Option<serde_json::Value> {
+        Some(health::describe(&self.state))
+    }
 }
 
 impl NodeAdmin {
@@ -97,11 +109,33 @@ impl NodeAdmin {
         NodeAdmin { state, restraint: Mutex::default(), changes_held_back: AtomicU64::new(0) }
     }
 
-    /// Whether some epoch that this run owns takes appends now.
-    fn serves(&self) -> bool {
+    fn owned(&self) -> Vec<PartitionStatus> {
+        let mut owned = self.state.engine().map_or_else(Vec::new, |engine| engine.partitions());
+        owned.retain(|partition| partition.owned.is_some());
+        owned
+    }
+
+    /// A node with a session is ready, unless it owns partitions and can acknowledge in none.
+    fn readiness_of_owner(&self) -> Ready {
+        let mut owned = self.owned();
+        if self.state.health.report().lagging.iter().all(|peer| peer.lag_ms < ELECTION_MS) {
+            owned.retain(|partition| !partition.is_cut_off);
+        }
+        if owned.is_empty() || self.acknowledges_in(owned) {
+            return Ready::Yes;
+        }
+        let otherwise = || {
+            "no partition that it owns takes appends: the disk is full or has failed, or the \
+             lease has ended"
+                .to_owned()
+        };
+        Ready::No { reason: self.cut_off().unwrap_or_else(otherwise) }
+    }
+
+    /// Whether any of these partitions, which this run owns, takes appends now.
+    fn acknowledges_in(&self, mut able: Vec<PartitionStatus>) -> bool {
         let Some(engine) = self.state.engine() else { return false };
-        let mut able = engine.partitions();
-        able.retain(|partition| partition.owned.is_some() && !partition.is_cut_off);
+        able.retain(|it| !it.is_cut_off && !it.is_disk_full && it.stopped.is_none());
         if matches!(engine.gate().status().lease, LeaseState::Usable { .. }) {
             return !able.is_empty();
         }

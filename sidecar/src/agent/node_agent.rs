@@ -21,7 +21,7 @@ use super::node_identity::{IdentityError, IdentityFile};
 use super::node_state::{NodeState, Phase, lock};
 use super::node_status::NodeStatus;
 use super::{
-    control_session, lease_renewal, opening, owner_lookup, peers, quorum_watch, succession,
+    control_session, health, lease_renewal, opening, owner_lookup, peers, quorum_watch, succession,
     taking_up, witnesses,
 };
 use crate::admin::AdminServer;
@@ -291,6 +291,7 @@ fn run_session(
             let mut stopping = state.stopping.subscribe();
             let serving = async {
                 tokio::join!(
+                    health::run(state.clone()),
                     control_session::run(state.clone()),
                     owner_lookup::run(state.clone(), asked),
                     quorum_watch::run(state.clone()),

@@ -4,9 +4,11 @@ use std::sync::atomic::Ordering;
 
 use palisade_engine::engine::{Engine, ShardMetrics};
 
+use super::health::peer_name;
 use super::node_state::{NodeState, lock};
 use super::node_status::NodeStatus;
 use crate::admin::{MetricsText, seconds};
+use crate::wire::session::health::PeerLag;
 
 pub(super) fn write(state: &NodeState, text: &mut MetricsText) {
     let status = NodeStatus::of(state);
@@ -50,6 +52,26 @@ pub(super) fn write(state: &NodeState, text: &mut MetricsText) {
     text.counter("read_bytes_total", "Bytes of batches sent to clients", read);
     let shards = state.engine().map(Engine::metrics).unwrap_or_default().shards;
     of_shards(&shards, text);
+    of_health(state, text);
+}
+
+/// The clock, the disk, and the lag of each node that follows this one.
+fn of_health(state: &NodeState, text: &mut MetricsText) {
+    let report = state.health.report();
+    text.clock_offset(state.health.clock_ahead_ms());
+    let help = "1: other clocks have confirmed this node's time, and records expire by it";
+    text.gauge("clock_confirmed", help, u8::from(state.health.clock().is_wall_trusted()));
+    let stalled = seconds(report.disk_stalled_ms.unwrap_or(0));
+    text.gauge("disk_stalled_seconds", "For how long the disk has not answered", stalled);
+    let by_peer = |of: fn(&PeerLag) -> String| {
+        report.lagging.iter().map(move |peer| (peer_name(state, peer.node), of(peer)))
+    };
+    let help = "Replicas of partitions owned here that are not in sync, by their node";
+    text.gauges("replicas_behind", help, "node", by_peer(|peer| peer.replicas.to_string()));
+    let help = "Records that those replicas lack";
+    text.gauges("replica_lag_records", help, "node", by_peer(|peer| peer.lag_records.to_string()));
+    let help = "The longest lag among those replicas";
+    text.gauges("replica_lag_seconds", help, "node", by_peer(|peer| seconds(peer.lag_ms)));
 }
 
 /// Reads one counter of a shard.
@@ -71,7 +93,7 @@ fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
         ("group_bytes_total", "Bytes of groups written", |s| s.group_bytes),
         ("tail_reads_total", "Reads answered from memory", |s| s.tail_reads),
         ("cold_reads_total", "Reads that went to the disk", |s| s.cold_reads),
-        ("segments_damaged_total", "Segments found to be damaged", |s| s.damaged_segments),
+        ("segments_found_damaged_total", "Segments found to be damaged", |s| s.damaged_segments),
         ("segments_repaired_total", "Damaged segments mended", |s| s.repaired_segments),
         ("records_repaired_total", "Records other copies had for them", |s| s.repaired_records),
         ("scrubbed_bytes_total", "Bytes read to find damage", |s| s.scrubbed_bytes),
@@ -83,6 +105,8 @@ fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
     for (name, help, of) in counters {
         text.counter(name, help, sum(of));
     }
+    let damaged = sum(|shard| shard.damaged_segments);
+    text.former_counter("segments_damaged_total", "segments_found_damaged_total", damaged);
     let waiting = sum(|shard| shard.appends_in_flight);
     text.gauge("appends_in_flight", "Appends not acknowledged yet", waiting);
     let preallocated = sum(ShardMetrics::preallocated_bytes);

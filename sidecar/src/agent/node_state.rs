@@ -14,6 +14,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
 use super::config::{NodeConfig, NodeError, NodeOptions, advertised};
 use super::data_port::CONNECTIONS_MAX;
+use super::health::Health;
 use super::history_file::HistoryFile;
 use super::node_identity::{IdentityError, IdentityFile, Membership, NodeIdentity};
 use super::owner_lookup::Question;
@@ -33,6 +34,8 @@ pub(super) struct NodeState {
     pub(super) config: NodeConfig,
     pub(super) options: NodeOptions,
     pub(super) clock: Arc<dyn Clock>,
+    /// Its clock, its disk and the lag of its followers.
+    pub(super) health: Health,
     /// Finds the voters' hosts.
     pub(super) resolver: Resolver,
     identity: Mutex<IdentityFile>,
@@ -160,6 +163,7 @@ impl NodeState {
             config,
             options,
             clock,
+            health: Health::default(),
             resolver: Resolver::default(),
             identity: Mutex::new(identity),
             history,

@@ -23,10 +23,11 @@ pub(super) async fn open_once(state: &Arc<NodeState>) -> Result<(), NodeError> {
     let node = NodeId::new(membership.node);
     let node = node.ok_or(NodeError::Refused { reason: "a node id out of range".to_owned() })?;
     let config = state.config.clone();
+    let clock = state.health.clock();
     let opening = tokio::task::spawn_blocking(move || {
         let scrub_bytes_per_second = config.scrub_bytes_per_second;
         let coordinator = Coordinator { node, cluster: membership.cluster };
-        Engine::builder(config.data_directory)
+        let builder = Engine::builder(config.data_directory)
             .shards(config.shards)
             .pin_shards(config.pin_shards)
             .io(config.io)
@@ -34,8 +35,8 @@ pub(super) async fn open_once(state: &Arc<NodeState>) -> Result<(), NodeError> {
             .limits(ShardLimits { scrub_bytes_per_second, ..ShardLimits::default() })
             .settings(config.settings)
             .coordinator(coordinator)
-            .storage(StorageId(identity.storage_id))
-            .open()
+            .storage(StorageId(identity.storage_id));
+        Engine::open_with_clock(builder.config().clone(), clock)
     });
     let engine = match opening.await {
         Ok(opened) => opened.map_err(NodeError::Open)?,

@@ -31,10 +31,14 @@ pub(super) async fn run(
     mut is_over: watch::Receiver<bool>,
 ) -> Result<(), WireError> {
     loop {
+        let next = async {
+            state.health.until_time_is_known(state.timings().lease / 2).await;
+            pushes.recv().await
+        };
         let push = tokio::select! {
             biased;
             _ = is_over.wait_for(|is_over| *is_over) => return Ok(()),
-            push = pushes.recv() => push,
+            push = next => push,
         };
         let Some(push) = push else { return Ok(()) };
         take(state, engine, push, &outbox, &is_over).await.inspect_err(|_| pushes.close())?;

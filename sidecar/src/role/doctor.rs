@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::goes_on::PolicyShape;
-use crate::state::FailedCopies;
+use crate::state::{CopyFault, FailedCopies};
 
 /// Wall clocks further apart than this make logs and retention hard to read.
 const CLOCKS_APART_MAX: Duration = Duration::from_millis(500);
@@ -22,6 +22,21 @@ pub struct Finding {
     pub what: String,
     /// What to do.
     pub advice: String,
+}
+
+impl Finding {
+    pub(crate) fn new(code: &str, what: String, advice: &str) -> Finding {
+        Finding { code: code.to_owned(), what, advice: advice.to_owned() }
+    }
+
+    /// `18000 s ahead of the cluster's time`.
+    pub(crate) fn clock_offset(ahead_ms: i64) -> String {
+        let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+        format!(
+            "{} s {side} the cluster's time",
+            ahead_ms.unsigned_abs().saturating_add(500) / 1000
+        )
+    }
 }
 
 /// One voter as the examining one knows it. Of a voter that was never heard only name and liveness are known.
@@ -72,7 +87,7 @@ pub(super) fn check_streams<'s>(
     );
     let advice =
         "create such streams anew with a larger `--ack-quorum`, a majority of the replicas";
-    Some(finding("single_acknowledgement", what, advice))
+    Some(Finding::new("single_acknowledgement", what, advice))
 }
 
 /// Looks at the streams that have partitions without a second copy, where there are nodes for one.
@@ -90,7 +105,7 @@ pub(super) fn check_copies_kept<'s>(
         "partitions with one copy: {name}{more}; without its node nobody can append to one or read it"
     );
     let advice = "`palisade partition replicas` gives a partition more copies, `stream create --replicas 3` a new stream";
-    Some(finding("single_copy", what, advice))
+    Some(Finding::new("single_copy", what, advice))
 }
 
 /// Looks at the copies that take no part in their partition.
@@ -101,8 +116,18 @@ pub(super) fn check_copies(failed: &FailedCopies) -> Option<Finding> {
         more => format!(" and {more} more"),
     };
     let what = format!("a copy takes no part: {first}{more}");
-    let advice = "see the log of its node; a restart looks at the copy anew, `palisade partition replicas` puts another in its place";
-    Some(finding("copy_failed", what, advice))
+    let advice = match failed.first.iter().find(|copy| copy.fault == CopyFault::Halted) {
+        Some(halted) => format!(
+            "the halted copy of {0} on {1} may be the only one with some acknowledged records: stop \
+             {1} and read them with `palisade log read DIR {0}` before you replace the copy with \
+             `palisade partition replicas` or go on from it with `palisade partition recover`",
+            halted.partition, halted.node
+        ),
+        None => "see the log of its node; a restart looks at the copy anew, `palisade partition \
+                 replicas` puts another in its place"
+            .to_owned(),
+    };
+    Some(Finding::new("copy_failed", what, &advice))
 }
 
 /// Looks for partitions that acknowledge nothing now.
@@ -113,30 +138,24 @@ pub(super) fn check_served(policies: &[PolicyShape]) -> Option<Finding> {
         let what = format!(
             "partitions without a live owner: {without_owner}; with one, and too few live replicas to acknowledge: {without_quorum}"
         );
-        let advice = "bring back the nodes that `palisade status` shows as gone or silent";
-        finding("partitions_not_served", what, advice)
+        let advice = "bring back the replicas that `palisade partition list` shows as not in sync; an owner that has restarted needs the majority to own again";
+        Finding::new("partitions_not_served", what, advice)
     })
-}
-
-fn finding(code: &str, what: String, advice: &str) -> Finding {
-    Finding { code: code.to_owned(), what, advice: advice.to_owned() }
 }
 
 fn check_count(voters: &[Checkup]) -> Option<Finding> {
     let count = voters.len();
     if count == 1 {
         let advice = "add two more: `palisade voter add`";
-        return Some(finding(
+        return Some(Finding::new(
             "single_voter",
             "there is one voter: losing it stops everything".into(),
             advice,
         ));
     }
-    let survived = |count: usize| (count - 1) / 2;
     count.is_multiple_of(2).then(|| {
-        let (survives, fewer) = (survived(count), count - 1);
-        let what = format!("{count} voters survive the loss of {survives}, as {fewer} would");
-        finding("even_voters", what, "add or remove one, so that their number is odd")
+        let what = format!("{count} voters tolerate no more failures than {} would", count - 1);
+        Finding::new("even_voters", what, "add or remove one, so that their number is odd")
     })
 }
 
@@ -147,11 +166,15 @@ fn check_live(voters: &[Checkup]) -> Vec<Finding> {
             let what = format!("voter {} is kept out: {why}", voter.name);
             let advice =
                 "remove it, then add it again on an empty directory: `palisade voter replace`";
-            finding("voter_kept_out", what, advice)
+            Finding::new("voter_kept_out", what, advice)
         }
         None => {
             let what = format!("voter {} does not answer", voter.name);
-            finding("voter_silent", what, "start it again, or replace it: `palisade voter replace`")
+            Finding::new(
+                "voter_silent",
+                what,
+                "start it again, or replace it: `palisade voter replace`",
+            )
         }
     })
     .collect()
@@ -168,7 +191,7 @@ fn check_maintenance(voters: &[Checkup]) -> Option<Finding> {
             voters.len()
         );
         let advice = "end it soon: `palisade voter maintenance NAME --end`; five voters would survive one more";
-        finding("no_margin_in_maintenance", what, advice)
+        Finding::new("no_margin_in_maintenance", what, advice)
     })
 }
 
@@ -184,7 +207,7 @@ fn check_domains(voters: &[Checkup]) -> Vec<Finding> {
     {
         let what = format!("it is not known what {} fail together with", names.join(", "));
         let advice = "start each voter with `--failure-domain`, the name of its rack, zone or host";
-        findings.push(finding("failure_domain_unknown", what, advice));
+        findings.push(Finding::new("failure_domain_unknown", what, advice));
     }
     for (domain, names) in by_domain.into_iter().filter(|(_, names)| names.len() > 1) {
         let names = (names.len(), names.join(", "));
@@ -193,7 +216,7 @@ fn check_domains(voters: &[Checkup]) -> Vec<Finding> {
             false => format!("{} share {domain} and fail together", names.1),
         };
         let advice = "move one of them: `palisade voter replace`";
-        findings.push(finding("shared_failure_domain", what, advice));
+        findings.push(Finding::new("shared_failure_domain", what, advice));
     }
     findings
 }
@@ -205,7 +228,7 @@ fn check_versions(voters: &[Checkup]) -> Option<Finding> {
         let each = voters.iter().filter(|voter| !voter.version.is_empty());
         let each: Vec<_> = each.map(|voter| format!("{} {}", voter.name, voter.version)).collect();
         let what = format!("the voters run different versions: {}", each.join(", "));
-        finding("versions_differ", what, "finish the upgrade, one voter at a time")
+        Finding::new("versions_differ", what, "finish the upgrade, one voter at a time")
     })
 }
 
@@ -217,7 +240,7 @@ fn check_leases(voters: &[Checkup]) -> Option<Finding> {
         let what = format!("the voters grant leases of different length: {}", each.join(", "));
         let advice =
             "start all voters with the same `--profile` and `--timings`, one after the other";
-        finding("leases_differ", what, advice)
+        Finding::new("leases_differ", what, advice)
     })
 }
 
@@ -229,10 +252,10 @@ fn check_clocks(voters: &[Checkup]) -> Option<Finding> {
     (apart > CLOCKS_APART_MAX).then(|| {
         let what =
             format!("the clock of {} is {apart:?} ahead of that of {}", first.name, last.name);
-        finding(
+        Finding::new(
             "clocks_apart",
             what,
-            "let both follow the same time servers; leases do not need it, people do",
+            "let both follow the same time servers; retention goes by the time on which most clocks agree",
         )
     })
 }
@@ -243,7 +266,7 @@ fn check_disk(voter: &Checkup) -> Vec<Finding> {
     if ["tmpfs", "ramfs"].contains(&&*voter.file_system) {
         let what = format!("the directory of {name} is in memory: a power cut forgets its votes");
         let advice = "move it to a disk: replace the voter with one whose --data-dir is on a disk";
-        findings.push(finding("directory_in_memory", what, advice));
+        findings.push(Finding::new("directory_in_memory", what, advice));
     }
     if ["nfs", "smb", "fuse"].contains(&&*voter.file_system) {
         let what = format!(
@@ -251,14 +274,14 @@ fn check_disk(voter: &Checkup) -> Vec<Finding> {
             voter.file_system
         );
         let advice = "replace the voter with one whose --data-dir is on a local disk";
-        findings.push(finding("directory_on_network", what, advice));
+        findings.push(Finding::new("directory_on_network", what, advice));
     }
     let sync = Duration::from_micros(voter.sync_us);
     if sync > SYNC_TIME_MAX {
         let what = format!("a synced write of {name} takes {sync:?} on average");
         let advice =
             "give it a faster disk, or one that others use less; a slow leader slows every change";
-        findings.push(finding("slow_disk", what, advice));
+        findings.push(Finding::new("slow_disk", what, advice));
     }
     findings
 }
@@ -323,6 +346,16 @@ mod tests {
 
             assert_eq!(codes(&voters), [code]);
         }
+    }
+
+    #[test]
+    fn halted_copy_is_to_be_read_before_it_is_replaced() {
+        let (partition, node) = ("s/0".to_owned(), "n1".to_owned());
+        let first = vec![crate::state::FailedCopy { partition, node, fault: CopyFault::Halted }];
+
+        let found = check_copies(&FailedCopies { count: 1, first }).unwrap();
+
+        assert!(found.advice.contains("`palisade log read DIR s/0` before"), "{found:?}");
     }
 
     #[test]

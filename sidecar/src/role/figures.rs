@@ -37,6 +37,8 @@ struct Counted {
     metadata: MetadataLoad,
     /// Not counted again before.
     next: Instant,
+    /// Counted again after this, because the nodes' health changes without the metadata.
+    expires: Instant,
 }
 
 impl Figures {
@@ -73,11 +75,12 @@ impl Voter {
         let view = self.machine.view();
         let began = Instant::now();
         if let Some(last) = &*counted
-            && ((last.index, &last.heard) == (view.index, &heard) || began < last.next)
+            && (began < last.next
+                || ((last.index, &last.heard) == (view.index, &heard) && began < last.expires))
         {
             return (Arc::clone(&last.policies), last.metadata.clone());
         }
-        let policies = Arc::new(PolicyShape::all(&view, heard.as_ref()));
+        let policies = Arc::new(PolicyShape::by_health(&self.health(), heard.as_ref()));
         let metadata = MetadataLoad::counted(&view);
         let next = Instant::now() + began.elapsed() * COUNTING_SHARE;
         *counted = Some(Counted {
@@ -86,6 +89,7 @@ impl Voter {
             policies: Arc::clone(&policies),
             metadata: metadata.clone(),
             next,
+            expires: began + self.config.timings.renew,
         });
         (policies, metadata)
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::health::ClusterHealth;
 use crate::state::{NodeId, Partition, PartitionId, Policy, View};
 
 /// How many streams of a policy are named; the rest is counted.
@@ -38,12 +39,34 @@ impl PolicyShape {
     /// leader has kept the metadata up with that.
     #[must_use]
     pub fn all(view: &View, heard: Option<&BTreeMap<NodeId, u64>>) -> Vec<PolicyShape> {
+        PolicyShape::count(view, heard, |id, _, node| view.serves(node, id))
+    }
+
+    /// The same, but replicas on a stalled disk or out of their owner's reach do not count.
+    pub(super) fn by_health(
+        health: &ClusterHealth,
+        heard: Option<&BTreeMap<NodeId, u64>>,
+    ) -> Vec<PolicyShape> {
+        let serves = |id, partition: &Partition, node| health.takes_part(id, partition, node);
+        PolicyShape::count(health.view(), heard, serves)
+    }
+
+    fn count(
+        view: &View,
+        heard: Option<&BTreeMap<NodeId, u64>>,
+        serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
+    ) -> Vec<PolicyShape> {
         let policies = [Policy::FailClosed, Policy::ServeSettled, Policy::SelfElect];
-        let shapes = policies.map(|policy| PolicyShape::of(view, policy, heard));
+        let shapes = policies.map(|policy| PolicyShape::of(view, policy, heard, &serves));
         shapes.into_iter().filter(|shape| shape.streams > 0).collect()
     }
 
-    fn of(view: &View, policy: Policy, heard: Option<&BTreeMap<NodeId, u64>>) -> PolicyShape {
+    fn of(
+        view: &View,
+        policy: Policy,
+        heard: Option<&BTreeMap<NodeId, u64>>,
+        serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
+    ) -> PolicyShape {
         let is_there = |node| heard.is_none_or(|heard| heard.contains_key(&node));
         let none = Vec::new();
         let mut shape = PolicyShape {
@@ -62,7 +85,7 @@ impl PolicyShape {
             }
             for (index, partition) in (0u32..).zip(&stream.partitions) {
                 let id = PartitionId { stream: stream.uuid, index };
-                let is_live = |node| is_there(node) && view.serves(node, id);
+                let is_live = |node| is_there(node) && serves(id, partition, node);
                 // An owner that has started again has its copy, and owns nothing.
                 let is_same =
                     |node| heard.is_none_or(|it| it.get(&node) == Some(&partition.incarnation));
@@ -136,7 +159,7 @@ pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String
     } else {
         let why = match seen.live < seen.needed {
             true => format!("{} of {} voters needed are live", seen.live, seen.needed),
-            false => "no voter leads".into(),
+            false => "enough voters are live, but no change is admitted".into(),
         };
         stops.push(format!(
             "create, alter, grow and delete streams; admit, drain and retire nodes; move partitions ({why})"
@@ -156,7 +179,9 @@ pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String
                 Policy::SelfElect => {
                     "unless a successor has elected itself, which only it can tell"
                 }
-                Policy::FailClosed | Policy::ServeSettled => "and get none now",
+                Policy::FailClosed | Policy::ServeSettled => {
+                    "and none can be elected without the majority"
+                }
             };
             let partitions = shape.named(shape.without_owner);
             stops.push(format!("appends to {partitions}: no live owner, {until}"));

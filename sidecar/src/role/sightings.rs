@@ -7,11 +7,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::health::HealthBoard;
 use crate::state::NodeId;
 
-/// When each node was last heard, and which incarnation of it.
+/// What this voter has heard from the nodes themselves.
 #[derive(Debug, Default)]
-pub(super) struct Sightings(Mutex<BTreeMap<NodeId, (Instant, u64)>>);
+pub(super) struct Sightings {
+    /// When each node was last heard, and which incarnation of it.
+    heard: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
+    /// What each reported last.
+    pub(super) health: HealthBoard,
+}
 
 impl Sightings {
     pub(super) fn note(&self, node: NodeId, incarnation: u64) {
@@ -31,6 +37,6 @@ impl Sightings {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Instant, u64)>> {
         // An entry is whole at every step.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -34,18 +34,27 @@ pub(super) struct Places {
     control: Semaphore,
     lookup: Semaphore,
     per_lane: usize,
+    lookups: usize,
     full: RareWarning,
 }
 
 impl Default for Places {
     fn default() -> Places {
-        let per_lane = Descriptors::of_process().for_lane(LANES_MAX);
-        let [lease, control, lookup] = std::array::from_fn(|_| Semaphore::new(per_lane));
-        Places { lease, control, lookup, per_lane, full: RareWarning::default() }
+        let descriptors = Descriptors::of_process();
+        let per_lane = descriptors.for_lane(LANES_MAX);
+        // Each node has one more look-up lane to every voter, for its health reports.
+        let lookups = descriptors.for_lane(2 * LANES_MAX);
+        let [lease, control, lookup] = [per_lane, per_lane, lookups].map(Semaphore::new);
+        Places { lease, control, lookup, per_lane, lookups, full: RareWarning::default() }
     }
 }
 
 impl Places {
+    /// How many connections of a lane there is room for.
+    fn count(&self, lane: Lane) -> usize {
+        if lane == Lane::Lookup { self.lookups } else { self.per_lane }
+    }
+
     fn of(&self, lane: Lane) -> &Semaphore {
         match lane {
             Lane::Lease => &self.lease,
@@ -111,7 +120,7 @@ async fn serve(
         if shared.places.full.is_due() {
             tracing::warn!(name = ?hello.name, lane = ?hello.lane, "refused a session: too many; a higher limit on open files may allow more");
         }
-        let refusal = HelloRefusal::TooMany { connections: shared.places.per_lane };
+        let refusal = HelloRefusal::TooMany { connections: shared.places.count(hello.lane) };
         return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
     };
     let welcome = Welcome::of_voter(cluster, shared.role.name());
@@ -119,10 +128,7 @@ async fn serve(
     match hello.lane {
         Lane::Control => apart(shared, control_lane::serve(shared.clone(), stream, hello)).await,
         Lane::Lease => lease_lane::serve(shared, stream, &hello).await,
-        Lane::Lookup => {
-            let node = hello.node.map(NodeId);
-            apart(shared, lookup::serve(shared.clone(), stream, node, hello.incarnation)).await
-        }
+        Lane::Lookup => apart(shared, lookup::serve(shared.clone(), stream, hello)).await,
         Lane::Data => Ok(()),
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Every effect carries (lineage, index), the metadata state it belongs to; an older one is dropped (I8).
 
+pub(crate) mod health;
+
 use serde::{Deserialize, Serialize};
 
 use crate::role::{NodeLoad, QuorumStatus};

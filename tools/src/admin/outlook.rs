@@ -1,24 +1,36 @@
 //! `palisade can-stop`, `explain`, `doctor` and `drill`: what to know before something is stopped, by a hand or by a
 //! fault.
 
-use palisade_sidecar::admin::{CanStop, Outlook};
+use std::time::Duration;
+
+use palisade_sidecar::admin::{AdminAnswer, CanStop, Outlook};
 use palisade_sidecar::role::Finding;
+use tokio::time::{Instant, sleep};
 
 use super::{client, explained, print_answer, show, word_of};
 use crate::cli::{AdminArgs, CanStopArgs, DrillCommand, ExplainArgs};
 use crate::outcome::Outcome;
 
+/// How long `can-stop` waits for the report of a node that has just started or become an owner.
+const REPORTS_WITHIN: Duration = Duration::from_secs(3);
+
 pub(crate) async fn can_stop(args: &CanStopArgs, json: bool) -> anyhow::Result<Outcome> {
-    let asked = client(&args.admin).can_stop(&args.name, args.admin.deadline).await;
-    match asked.map_err(explained)? {
-        CanStop::No(refusal) => print_answer(&refusal, json),
-        yes => show(&yes, json, |_| {
-            format!(
-                "{} can stop; nothing else stops with it\n\
-                 (a copy that is still catching up counts as one that is there)\n",
-                args.name
-            )
-        }),
+    let (client, deadline) = (client(&args.admin), args.admin.deadline);
+    let (started, patience) = (Instant::now(), REPORTS_WITHIN.min(deadline / 2));
+    loop {
+        let asked = client.can_stop(&args.name, deadline.saturating_sub(started.elapsed())).await;
+        match asked.map_err(explained)? {
+            CanStop::No(AdminAnswer::Refused { retry_after_ms: pause_ms @ 1.., .. })
+                if started.elapsed() + Duration::from_millis(pause_ms) <= patience =>
+            {
+                sleep(Duration::from_millis(pause_ms)).await;
+            }
+            CanStop::No(refusal) => return print_answer(&refusal, json),
+            yes @ CanStop::Yes { .. } => {
+                let text = format!("{} can stop; nothing else stops with it\n", args.name);
+                return show(&yes, json, |_| text);
+            }
+        }
     }
 }
 

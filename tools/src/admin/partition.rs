@@ -2,7 +2,8 @@
 
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
-use palisade_sidecar::admin::{AdminChange, PartitionEntry};
+use palisade_sidecar::admin::{AdminChange, PartitionHealth};
+use palisade_sidecar::role::ReplicaState;
 use palisade_sidecar::state::{FIRST_EVIDENCE, HISTORY_MAX};
 
 use super::{client, explained, make, not_found, show, word_of};
@@ -16,7 +17,9 @@ pub(crate) async fn run(command: &PartitionCommand, json: bool) -> anyhow::Resul
             return show(&find(args).await?, json, |found| table(std::slice::from_ref(found)));
         }
         PartitionCommand::History(args) => {
-            return show(&find(args).await?.history, json, |history| table_of_elections(history));
+            return show(&find(args).await?.entry.history, json, |history| {
+                table_of_elections(history)
+            });
         }
         PartitionCommand::Move(args) => {
             let (partition, to) = (args.partition.clone(), args.to.clone());
@@ -39,23 +42,40 @@ pub(crate) async fn run(command: &PartitionCommand, json: bool) -> anyhow::Resul
 
 async fn list(args: &PartitionListArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = client(&args.admin);
-    let partitions = client.partitions(args.stream.as_deref(), args.admin.deadline).await;
+    let partitions =
+        client.partition_health(args.stream.as_deref(), None, args.admin.deadline).await;
     show(&partitions.map_err(explained)?, json, |partitions| table(partitions))
 }
 
-async fn find(args: &PartitionShowArgs) -> anyhow::Result<PartitionEntry> {
+async fn find(args: &PartitionShowArgs) -> anyhow::Result<PartitionHealth> {
     let missing = || not_found("partition", &args.partition);
     let (stream, index) = args.partition.rsplit_once('/').ok_or_else(missing)?;
     let index = index.parse().map_err(|_not_a_number: std::num::ParseIntError| missing())?;
-    let found = client(&args.admin).partition(stream, index, args.admin.deadline).await;
-    found.map_err(explained)?.ok_or_else(missing)
+    let client = client(&args.admin);
+    let found = client.partition_health(Some(stream), Some(index), args.admin.deadline).await;
+    found.map_err(explained)?.pop().ok_or_else(missing)
 }
 
-fn table(partitions: &[PartitionEntry]) -> String {
+fn table(partitions: &[PartitionHealth]) -> String {
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED);
-    table.set_header(["partition", "owner", "epoch", "replicas", "ack quorum", "losses"]);
-    for partition in partitions {
+    table.set_header([
+        "partition",
+        "owner",
+        "epoch",
+        "replicas",
+        "ack quorum",
+        "losses",
+        "not in sync",
+    ]);
+    for PartitionHealth { entry: partition, replica_states, .. } in partitions {
+        let faulty = replica_states.iter().filter(|it| it.state != ReplicaState::InSync);
+        let faulty: Vec<_> = faulty.map(ToString::to_string).collect();
+        let faulty = match (replica_states.is_empty(), faulty.is_empty()) {
+            (true, _) => "unknown".to_owned(),
+            (false, true) => "none".to_owned(),
+            (false, false) => faulty.join(", "),
+        };
         table.add_row([
             partition.name.clone(),
             partition.owner.clone().unwrap_or_else(|| "(electing)".to_owned()),
@@ -63,6 +83,7 @@ fn table(partitions: &[PartitionEntry]) -> String {
             partition.replicas.join(", "),
             partition.ack_quorum.to_string(),
             partition.loss_generation.to_string(),
+            faulty,
         ]);
     }
     format!("{table}\n")

@@ -1,0 +1,194 @@
+//! The clock of a node's engine: its wall time is the cluster's time, whatever the machine's is.
+//!
+//! Wall time is kept as the cluster's time at which this machine booted, plus CLOCK_BOOTTIME. So
+//! setting the machine's clock changes nothing, also while no voter answers.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use palisade_engine::io::SystemClock;
+use palisade_engine::io::clock::{Clock, ClockReading, WallTime};
+use rustix::time::{ClockId, clock_gettime};
+
+use crate::agent::node_state::lock;
+use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
+
+/// For how long a voter's answer counts.
+const ANSWER_COUNTS_FOR: Duration = Duration::from_secs(3);
+
+/// When this machine booted by some clock, in microseconds since 1970. Unlike a reading of that
+/// clock it stays the same as time passes, so two clocks are compared by it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BootedAt(pub(super) u64);
+
+impl BootedAt {
+    /// By a clock that showed `time` at `boottime`.
+    pub(super) fn of(time: Duration, boottime: Duration) -> BootedAt {
+        BootedAt(micros(time.saturating_sub(boottime)).max(1))
+    }
+
+    /// By this machine's own wall clock.
+    pub(super) fn by_machine() -> BootedAt {
+        // Losing the processor between the two readings only makes the result earlier.
+        let read = || BootedAt::of(Duration::from_micros(SystemClock.wall().0), boottime());
+        read().max(read())
+    }
+
+    pub(super) fn agrees_with(self, other: BootedAt) -> bool {
+        self.0.abs_diff(other.0) <= micros(CLOCKS_AGREE_WITHIN)
+    }
+}
+
+/// The cluster's time on this node. Until it is known, this is the machine's clock, untrusted.
+#[derive(Debug, Default)]
+pub(super) struct ClusterClock {
+    /// A [`BootedAt`]; 0 until one is known.
+    booted_at_us: AtomicU64,
+    is_trusted: AtomicBool,
+    /// The last answer of each voter by name, and its CLOCK_BOOTTIME.
+    answers: Mutex<BTreeMap<String, (BootedAt, Duration)>>,
+}
+
+impl ClusterClock {
+    /// Begins with what an earlier run learnt since the machine booted. That is good for append
+    /// times. Records expire by it only if the machine's clock, `own`, says the same.
+    pub(super) fn resume(&self, stored: BootedAt, own: BootedAt) {
+        match stored.agrees_with(own) {
+            true => self.trust(own),
+            false => self.booted_at_us.store(stored.0, Ordering::Relaxed),
+        }
+    }
+
+    /// Takes the cluster's time as `voter` told it at `now`, on CLOCK_BOOTTIME.
+    pub(super) fn learn(&self, voter: &str, told: BootedAt, own: BootedAt, now: Duration) {
+        let mut answers = lock(&self.answers);
+        answers.retain(|_, (_, at)| now.saturating_sub(*at) <= ANSWER_COUNTS_FOR);
+        answers.insert(voter.to_owned(), (told, now));
+        let mut all: Vec<_> = answers.values().map(|(told, _)| *told).collect();
+        all.sort_unstable();
+        // A clock that is right is more exact than any answer, which has crossed the network.
+        let is_right = all.iter().any(|told| told.agrees_with(own));
+        self.trust(if is_right { own } else { all[all.len() / 2] });
+    }
+
+    fn trust(&self, booted_at: BootedAt) {
+        self.booted_at_us.store(booted_at.0, Ordering::Relaxed);
+        self.is_trusted.store(true, Ordering::Release);
+    }
+
+    /// What the engine goes by; `None` while that is the machine's clock for want of another.
+    pub(super) fn booted_at(&self) -> Option<BootedAt> {
+        Some(BootedAt(self.booted_at_us.load(Ordering::Relaxed))).filter(|at| at.0 != 0)
+    }
+
+    /// How far the machine's clock is ahead of the cluster's time, if that is known.
+    pub(super) fn machine_ahead_ms(&self) -> Option<i64> {
+        Some(BootedAt::by_machine().0.checked_signed_diff(self.booted_at()?.0)? / 1000)
+    }
+}
+
+impl Clock for ClusterClock {
+    fn now(&self) -> ClockReading {
+        SystemClock.now()
+    }
+
+    fn tick(&self) -> Duration {
+        SystemClock.tick()
+    }
+
+    fn wall(&self) -> WallTime {
+        match self.booted_at() {
+            Some(booted_at) => WallTime(booted_at.0.saturating_add(micros(boottime()))),
+            None => SystemClock.wall(),
+        }
+    }
+
+    fn is_wall_trusted(&self) -> bool {
+        self.is_trusted.load(Ordering::Acquire)
+    }
+}
+
+fn boottime() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::Boottime)).expect("CLOCK_BOOTTIME is not negative")
+}
+
+fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use palisade_engine::engine::{Engine, EngineConfig, IoChoice};
+    use palisade_engine::format::RecordBatch;
+    use palisade_engine::partition::AppendOptions;
+
+    use super::*;
+
+    const RIGHT: BootedAt = BootedAt(1_800_000_000_000_000);
+    const AHEAD: BootedAt = BootedAt(RIGHT.0 + 18_000_000_000);
+    const BEHIND: BootedAt = BootedAt(RIGHT.0 - 18_000_000_000);
+
+    fn state(clock: &ClusterClock) -> (Option<BootedAt>, bool) {
+        (clock.booted_at(), clock.is_wall_trusted())
+    }
+
+    #[test]
+    fn machine_clock_is_not_trusted_until_a_voter_has_answered() {
+        for own in [AHEAD, BEHIND] {
+            let clock = ClusterClock::default();
+            assert_eq!(state(&clock), (None, false));
+
+            clock.learn("v1", RIGHT, own, Duration::ZERO);
+
+            assert_eq!(state(&clock), (Some(RIGHT), true));
+            assert!(clock.wall().0.abs_diff(RIGHT.0 + micros(boottime())) < 60_000_000);
+        }
+    }
+
+    #[test]
+    fn right_machine_clock_is_kept_against_one_late_answer() {
+        let (clock, own) = (ClusterClock::default(), BootedAt(RIGHT.0 + 700));
+
+        clock.learn("v1", RIGHT, own, Duration::ZERO);
+        clock.learn("v2", BEHIND, own, Duration::from_secs(1));
+
+        assert_eq!(state(&clock), (Some(own), true));
+    }
+
+    #[test]
+    fn time_of_an_earlier_run_expires_records_only_if_the_machine_agrees() {
+        let (agreeing, differing) = (ClusterClock::default(), ClusterClock::default());
+
+        agreeing.resume(RIGHT, RIGHT);
+        differing.resume(RIGHT, AHEAD);
+
+        assert_eq!(state(&agreeing), (Some(RIGHT), true));
+        assert_eq!(state(&differing), (Some(RIGHT), false));
+    }
+
+    #[tokio::test]
+    async fn engine_expires_nothing_by_a_time_that_nobody_has_confirmed() {
+        let (directory, clock) = (tempfile::tempdir().unwrap(), Arc::new(ClusterClock::default()));
+        let mut config = EngineConfig::new(directory.path());
+        (config.shards, config.pin_shards, config.io) = (1, false, IoChoice::Blocking);
+        config.settings.retention.age_max = Some(Duration::from_secs(10));
+        let engine = Engine::open_with_clock(config, clock.clone()).unwrap();
+        let partition = engine.open_partition(&"s/0".parse().unwrap()).await.unwrap();
+        let mut batch = RecordBatch::builder();
+        batch.push(b"record").unwrap();
+        partition.append(batch.finish(), AppendOptions::default()).await.unwrap();
+        let own = BootedAt::by_machine();
+        let later = BootedAt(own.0 + 20_000_000);
+
+        clock.resume(later, own);
+        assert_eq!(partition.apply_retention().await.unwrap().0, 0);
+        clock.learn("v1", later, own, Duration::ZERO);
+
+        assert_eq!(partition.apply_retention().await.unwrap().0, 1);
+        engine.close().await.unwrap();
+    }
+}

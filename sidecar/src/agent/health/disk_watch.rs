@@ -1,0 +1,122 @@
+//! Finds out whether the node's disk still answers.
+//!
+//! A disk that hangs fails no call, and an idle replica makes none. So the node also syncs a few
+//! bytes of its own at intervals, in a file without a name, on a thread that nobody waits for.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use palisade_engine::engine::ShardMetrics;
+use rustix::io::Errno;
+
+use super::blocking;
+use crate::agent::node_state::lock;
+
+/// A disk is stalled once a write or a shard has waited this long.
+const STALLED_AFTER: Duration = Duration::from_secs(3);
+/// The name that the probe's file has until it is open.
+const PROBE_NAME: &str = "disk-probe";
+
+/// What is known of the disk. Times are on CLOCK_BOOTTIME.
+#[derive(Debug, Default)]
+pub(super) struct DiskWatch {
+    file: Arc<Mutex<Option<File>>>,
+    /// When the probe began that has not ended yet.
+    probing_since: Mutex<Option<Duration>>,
+    /// Why the last probe failed.
+    error: Mutex<Option<String>>,
+    /// The turns of each shard, and when that count was first seen.
+    turns: Mutex<Vec<(u64, Duration)>>,
+}
+
+impl DiskWatch {
+    /// Writes and syncs in `directory`. Takes as long as the disk does.
+    pub(super) async fn probe(&self, directory: &Path, now: Duration) {
+        *lock(&self.probing_since) = Some(now);
+        let (file, path) = (Arc::clone(&self.file), directory.join(PROBE_NAME));
+        let probed = blocking(move || write(&mut lock(&file), &path)).await;
+        *lock(&self.probing_since) = None;
+        *lock(&self.error) = probed.err().filter(is_of_device).map(|error| error.to_string());
+    }
+
+    /// Why the disk refused the last probe, if it did.
+    pub(super) fn error(&self) -> Option<String> {
+        lock(&self.error).clone()
+    }
+
+    /// For how long the disk has been stalled, if it is.
+    pub(super) fn stalled(&self, shards: &[ShardMetrics], now: Duration) -> Option<Duration> {
+        let mut turns = lock(&self.turns);
+        turns.resize(shards.len(), (0, now));
+        for (seen, shard) in turns.iter_mut().zip(shards) {
+            if seen.0 != shard.turns {
+                *seen = (shard.turns, now);
+            }
+        }
+        let writes = shards.iter().filter_map(|shard| shard.oldest_write);
+        let waits = turns.iter().map(|(_, since)| *since).chain(writes);
+        let oldest = waits.chain(*lock(&self.probing_since)).min()?;
+        Some(now.saturating_sub(oldest)).filter(|waited| *waited >= STALLED_AFTER)
+    }
+}
+
+/// Leaves no file open after an error, so that the next probe begins anew.
+fn write(open: &mut Option<File>, path: &Path) -> io::Result<()> {
+    let file = match open.take() {
+        Some(file) => file,
+        None => {
+            let file = File::create(path)?;
+            std::fs::remove_file(path)?;
+            file
+        }
+    };
+    file.write_all_at(b"probe", 0)?;
+    file.sync_data()?;
+    *open = Some(file);
+    Ok(())
+}
+
+/// A lack of room or of descriptors is an answer of a healthy disk, and is reported elsewhere.
+fn is_of_device(error: &io::Error) -> bool {
+    let limits = [Errno::NOSPC, Errno::DQUOT, Errno::MFILE, Errno::NFILE];
+    Errno::from_io_error(error).is_none_or(|errno| !limits.contains(&errno))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn disk_is_stalled_while_a_write_a_shard_or_the_probe_waits() {
+        let watch = DiskWatch::default();
+        let shard =
+            |turns, oldest_write| [ShardMetrics { turns, oldest_write, ..Default::default() }];
+
+        assert_eq!(watch.stalled(&shard(1, Some(at(9))), at(10)), None);
+        assert_eq!(watch.stalled(&shard(2, Some(at(9))), at(13)), Some(at(4)));
+        assert_eq!(watch.stalled(&shard(2, None), at(18)), Some(at(5)));
+        assert_eq!(watch.stalled(&shard(3, None), at(19)), None);
+        *lock(&watch.probing_since) = Some(at(19));
+        assert_eq!(watch.stalled(&shard(4, None), at(25)), Some(at(6)));
+    }
+
+    #[tokio::test]
+    async fn probe_tells_of_an_error_until_it_succeeds_and_leaves_no_file() {
+        let (watch, directory) = (DiskWatch::default(), tempfile::tempdir().unwrap());
+
+        watch.probe(&directory.path().join("missing"), at(0)).await;
+        assert!(watch.error().is_some());
+        watch.probe(directory.path(), at(0)).await;
+
+        assert_eq!((watch.error(), watch.stalled(&[], at(60))), (None, None));
+        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+    }
+}

@@ -1,0 +1,98 @@
+//! What a node finds about its own machine, for `palisade doctor` and for its log.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use palisade_engine::io::clock::Clock;
+use palisade_engine::partition::LeaseState;
+
+use super::millis;
+use crate::agent::node_state::NodeState;
+use crate::role::Finding;
+use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
+
+/// How long after its start a node may be without the cluster's time.
+const UNCONFIRMED_FOR_MAX: Duration = Duration::from_secs(10);
+/// For how long a lease that the clocks ended stays a finding.
+const PARTED_TOLD_FOR: Duration = Duration::from_secs(60);
+
+/// Looks at the node again and again. Times are on CLOCK_BOOTTIME.
+#[derive(Debug)]
+pub(super) struct Findings {
+    started_at: Duration,
+    /// When the lease was last seen dropped because the lease clocks had parted.
+    parted_at: Option<Duration>,
+    /// The codes found at the last look, which the log has already.
+    logged: BTreeSet<String>,
+}
+
+impl Findings {
+    pub(super) fn new(now: Duration) -> Findings {
+        Findings { started_at: now, parted_at: None, logged: BTreeSet::new() }
+    }
+
+    /// Returns what is wrong now, and logs what is new.
+    pub(super) fn examine(
+        &mut self,
+        state: &NodeState,
+        stalled: Option<Duration>,
+        now: Duration,
+    ) -> Vec<Finding> {
+        let mut found = Vec::from_iter(self.check_wall_clock(state, now));
+        found.extend(self.check_lease_clocks(state, now));
+        found.extend(check_disk(state, stalled));
+        for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
+            tracing::warn!(code = finding.code, "{}; {}", finding.what, finding.advice);
+        }
+        self.logged = found.iter().map(|finding| finding.code.clone()).collect();
+        found
+    }
+
+    fn check_wall_clock(&self, state: &NodeState, now: Duration) -> Option<Finding> {
+        let name = &state.config.name;
+        let is_trusted = state.health.clock.is_wall_trusted();
+        let is_far = |ms: &i64| ms.unsigned_abs() > millis(CLOCKS_AGREE_WITHIN);
+        if let Some(ahead_ms) = state.health.clock_ahead_ms().filter(is_far) {
+            let what = format!("the clock of node {name} is {}", Finding::clock_offset(ahead_ms));
+            let advice = "set that clock and let it follow a time server; meanwhile the node goes \
+                          by the cluster's time";
+            return Some(Finding::new("node_clock_off", what, advice));
+        }
+        (!is_trusted && now.saturating_sub(self.started_at) > UNCONFIRMED_FOR_MAX).then(|| {
+            let what = format!(
+                "no majority of clocks has confirmed the clock of node {name}, so it expires no \
+                 records by age"
+            );
+            let advice = "compare the clocks of the voters and nodes, and start or upgrade the \
+                          voters that do not answer it";
+            Finding::new("node_clock_unconfirmed", what, advice)
+        })
+    }
+
+    fn check_lease_clocks(&mut self, state: &NodeState, now: Duration) -> Option<Finding> {
+        if state.engine()?.gate().status().lease == LeaseState::ClocksParted {
+            self.parted_at = Some(now);
+        }
+        (now.saturating_sub(self.parted_at?) <= PARTED_TOLD_FOR).then(|| {
+            let what = format!(
+                "node {} dropped its lease within the last minute, because CLOCK_BOOTTIME and \
+                 CLOCK_MONOTONIC_RAW parted",
+                state.config.name
+            );
+            let advice = "check whether its machine was suspended, and check its clock source";
+            Finding::new("lease_clocks_parted", what, advice)
+        })
+    }
+}
+
+fn check_disk(state: &NodeState, stalled: Option<Duration>) -> Option<Finding> {
+    let name = &state.config.name;
+    let advice = "look at the device and the kernel's log, and stop no other node meanwhile";
+    if let Some(stalled) = stalled {
+        let what = format!("the disk of node {name} has not answered for {} s", stalled.as_secs());
+        return Some(Finding::new("disk_stalled", what, advice));
+    }
+    let error = state.health.disk.error()?;
+    let what = format!("the data directory of node {name} takes no write: {error}");
+    Some(Finding::new("disk_failing", what, advice))
+}

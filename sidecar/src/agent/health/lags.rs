@@ -1,0 +1,90 @@
+//! Lists the replicas that are not in sync with this owner, and sums them up for a report.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use palisade_engine::engine::Engine;
+use palisade_engine::id::{Epoch, PartitionId as EngineId};
+use uuid::Uuid;
+
+use super::millis;
+use crate::agent::grant_applier::partition_id;
+use crate::agent::node_state::NodeState;
+use crate::state::PartitionId;
+use crate::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
+
+/// Every replica that is not known to be in sync, with its node.
+pub(super) fn list(state: &NodeState, engine: &Engine) -> Vec<(u32, PartitionLag)> {
+    let owned = engine.partitions().into_iter().filter_map(|it| Some((it.id, it.owned?)));
+    let owned: BTreeMap<_, _> = owned.collect();
+    let lags = engine.lagging_replicas().into_iter().map(|(id, lag)| {
+        let (is_reached, lag_records, lag_ms) = (lag.is_reached, lag.records, millis(lag.duration));
+        (lag.node.get(), PartitionLag { partition: id_of(id), is_reached, lag_records, lag_ms })
+    });
+    let mut lags: Vec<_> = lags.collect();
+    // The engine measures nothing until it owns a partition, and a replica that the report leaves
+    // out would count as in sync.
+    let own = engine.config().coordinator.map(|coordinator| coordinator.node.get());
+    for grant in state.inbox().held() {
+        let id = partition_id(grant.partition);
+        if owned.get(&id).is_none_or(|epoch| *epoch < Epoch::from_packed(grant.epoch)) {
+            let partition = id_of(id);
+            let lag = PartitionLag { partition, is_reached: false, lag_records: None, lag_ms: 0 };
+            let others = grant.replicas.iter().filter(|replica| Some(replica.node) != own);
+            lags.extend(others.map(|replica| (replica.node, lag)));
+        }
+    }
+    lags
+}
+
+/// Sums the lags up by node, and lists the longest ones.
+pub(super) fn by_peer(mut lags: Vec<(u32, PartitionLag)>) -> Vec<PeerLag> {
+    lags.sort_by_key(|(_, lag)| Reverse(lag.lag_ms));
+    let mut peers: BTreeMap<u32, PeerLag> = BTreeMap::new();
+    // Each node gets its part of the list, so that a dead one does not crowd the others out.
+    for (node, _) in &lags {
+        peers.entry(*node).or_insert_with(|| PeerLag { node: *node, ..PeerLag::default() });
+    }
+    let listed_max = (LISTED_LAGS_MAX / peers.len().max(1)).max(1);
+    let mut room = LISTED_LAGS_MAX;
+    for (node, lag) in lags {
+        let peer = peers.get_mut(&node).expect("each node was entered above");
+        peer.replicas += 1;
+        peer.lag_records = peer.lag_records.saturating_add(lag.lag_records.unwrap_or(0));
+        peer.lag_ms = peer.lag_ms.max(lag.lag_ms);
+        if room > 0 && peer.listed.len() < listed_max {
+            peer.listed.push(lag);
+            room -= 1;
+        }
+    }
+    peers.into_values().collect()
+}
+
+fn id_of(id: EngineId) -> PartitionId {
+    PartitionId { stream: Uuid::from_u128(id.stream.0), index: id.index.0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::session::health::{REPORT_BYTES_MAX, to_json};
+
+    fn lags(nodes: u32) -> Vec<(u32, PartitionLag)> {
+        let lag = |index: u32| {
+            let partition = PartitionId { stream: Uuid::from_u128(index.into()), index };
+            let (lag_records, lag_ms) = (Some(1 << 40), index.into());
+            (index % nodes, PartitionLag { partition, is_reached: false, lag_records, lag_ms })
+        };
+        (0..10_000).map(lag).collect()
+    }
+
+    #[test]
+    fn report_counts_ten_thousand_lagging_replicas_and_stays_small() {
+        let peers = by_peer(lags(2));
+
+        assert_eq!((peers[1].replicas, peers[1].lag_ms), (5_000, 9_999));
+        assert_eq!((peers[1].listed[0].lag_ms, peers[1].unlisted()), (9_999, 4_872));
+        assert!(to_json(&peers).len() < 40 << 10);
+        assert!(to_json(&by_peer(lags(1_000))).len() < REPORT_BYTES_MAX / 2);
+    }
+}

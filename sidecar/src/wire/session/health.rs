@@ -1,0 +1,143 @@
+//! What a node reports of its health on a look-up lane, and the time that a voter answers with.
+//!
+//! Reports and answers are JSON inside a frame of version 10. A reader ignores keys that it does
+//! not know and gives missing keys their default, so a new field needs no new wire version.
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::MetadataPoint;
+use crate::role::Finding;
+use crate::state::PartitionId;
+use crate::wire::WireError;
+
+/// The longest frame that a node sends on a look-up lane.
+pub(crate) const REPORT_BYTES_MAX: usize = 256 << 10;
+/// How many lagging replicas one report lists. It counts the others.
+pub(crate) const LISTED_LAGS_MAX: usize = 256;
+/// Wall clocks that are at most this far apart agree.
+pub(crate) const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(2);
+
+/// The questions that version 10 adds to the look-up lane.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LookupV10 {
+    /// Reports the node's health, and asks for the cluster's time.
+    Health {
+        /// The node's own wall clock when it sent this, in milliseconds since 1970.
+        wall_ms: u64,
+        /// A [`HealthReport`] as JSON.
+        report: String,
+    },
+}
+
+/// The answers that version 10 adds to the look-up lane.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LookupAnswerV10 {
+    /// A [`HealthAnswer`] as JSON.
+    Health(String),
+}
+
+/// A node's health. It holds exceptions only, so its size does not grow with the partitions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct HealthReport {
+    /// The report covers every partition that was granted to the node up to this point.
+    pub(crate) applied: MetadataPoint,
+    /// The addresses of this run, which a lost majority may not have registered.
+    pub(crate) data_address: String,
+    pub(crate) admin_address: String,
+    /// For how long its disk has not answered; `None` while it does.
+    pub(crate) disk_stalled_ms: Option<u64>,
+    /// The other nodes with replicas that are not in sync with this owner.
+    pub(crate) lagging: Vec<PeerLag>,
+    /// What the node has found by itself, for `doctor`.
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// The replicas on one other node that are not in sync with the reporting owner.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct PeerLag {
+    pub(crate) node: u32,
+    /// How many there are, listed or not.
+    pub(crate) replicas: u64,
+    /// The records that they lack together.
+    pub(crate) lag_records: u64,
+    /// The longest lag among them.
+    pub(crate) lag_ms: u64,
+    /// Those with the longest lag, as far as the report has room.
+    pub(crate) listed: Vec<PartitionLag>,
+}
+
+/// One replica that is not in sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PartitionLag {
+    pub(crate) partition: PartitionId,
+    pub(crate) is_reached: bool,
+    /// `None` until the replica has confirmed anything to this owner.
+    pub(crate) lag_records: Option<u64>,
+    pub(crate) lag_ms: u64,
+}
+
+/// What a voter answers to a report.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct HealthAnswer {
+    /// The cluster's time in milliseconds since 1970; `None` if too few clocks agree.
+    pub(crate) time_ms: Option<u64>,
+}
+
+impl PeerLag {
+    /// How many lagging replicas the report only counts.
+    pub(crate) fn unlisted(&self) -> u64 {
+        self.replicas.saturating_sub(self.listed.len() as u64)
+    }
+}
+
+/// Encodes a report or an answer.
+pub(crate) fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("every health type has a JSON form")
+}
+
+/// Decodes a report or an answer.
+pub(crate) fn from_json<T: DeserializeOwned>(json: &str) -> Result<T, WireError> {
+    serde_json::from_str(json).map_err(|error| WireError::Io(error.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::version::Versioned;
+
+    const REPORT: &str = concat!(
+        r#"{"applied":{"lineage":1,"index":2},"data_address":"a:1","admin_address":"a:2","#,
+        r#""disk_stalled_ms":3,"lagging":[{"node":4,"replicas":5,"lag_records":6,"lag_ms":7,"#,
+        r#""listed":[{"partition":{"stream":"00000000-0000-0000-0000-000000000008","index":9},"#,
+        r#""is_reached":true,"lag_records":6,"lag_ms":7}]}],"#,
+        r#""findings":[{"code":"c","what":"w","advice":"a"}]}"#,
+    );
+
+    #[test]
+    fn frames_keep_their_bytes() {
+        let question = LookupV10::Health { wall_ms: 300, report: "{}".to_owned() };
+        let answer = LookupAnswerV10::Health(to_json(&HealthAnswer { time_ms: Some(7) }));
+
+        assert_eq!(Versioned::<(), _>::V10(question).encode(), b"\x0a\x00\xac\x02\x02{}");
+        assert_eq!(Versioned::<(), _>::V10(answer).encode(), b"\x0a\x00\x0d{\"time_ms\":7}");
+    }
+
+    #[test]
+    fn report_keeps_its_keys() {
+        assert_eq!(to_json(&from_json::<HealthReport>(REPORT).unwrap()), REPORT);
+    }
+
+    #[test]
+    fn report_of_a_later_build_is_read() {
+        let report: HealthReport = from_json(r#"{"disk_stalled_ms":9,"later":[1]}"#).unwrap();
+
+        assert_eq!(report, HealthReport { disk_stalled_ms: Some(9), ..HealthReport::default() });
+        assert!(from_json::<HealthReport>("{").is_err());
+    }
+}
