@@ -1,16 +1,19 @@
 # Prometheus alert rules. Every name is one that /metrics prints; a test compares them.
+# Give each cluster a job of its own, or a label `cluster`: no rule mixes two of either.
+# `promtool test rules alerts_test.yml` tests the rules.
 groups:
   - name: palisade-majority
     rules:
       - alert: PalisadeMajorityLost
-        expr: max(palisade_majority_held) == 0
+        expr: max by (job, cluster) (palisade_majority_held) == 0
         for: 5s
         labels: { severity: critical }
         annotations:
           summary: Nothing structural can change, and the next failure may not be answered.
           action: Start the missing voters on their own directories. `palisade status` names them and lists what has stopped.
+      # By the process that sees most: a voter that is cut off from the others reports -1.
       - alert: PalisadeNoMargin
-        expr: min(palisade_majority_margin) == 0 and max(palisade_majority_held) == 1
+        expr: max by (job, cluster) (palisade_majority_margin) == 0 and max by (job, cluster) (palisade_majority_held) == 1
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -18,40 +21,51 @@ groups:
           action: Bring the voter back that `palisade_voter_live` shows as 0, before any maintenance.
       # Raise the limit with `canary.interval`, if that is above 10 s.
       - alert: PalisadeNothingAdmitted
-        expr: min(palisade_last_admitted_age_seconds) > 30
+        expr: min by (job, cluster) (palisade_last_admitted_age_seconds) > 30
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: Not even the canary has been admitted for half a minute.
           action: Look at the voters' disks and logs; a majority that is live and admits nothing is stuck.
       - alert: PalisadeVoterAway
-        expr: min by (voter) (palisade_voter_live) == 0
+        expr: min by (job, cluster, voter) (palisade_voter_live) == 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Voter {{ $labels.voter }} is not seen by at least one other process."
       - alert: PalisadeVoterDoubtsItself
-        expr: max(palisade_voter_doubts_itself) == 1
+        expr: max by (job, cluster) (palisade_voter_doubts_itself) == 1
         for: 10s
         labels: { severity: critical }
         annotations:
           summary: So many nodes fell silent at once that the leader suspects its own network and declares nobody gone.
+      - alert: PalisadeVoterHalted
+        expr: palisade_voter_halted > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "This voter has stopped voting, because its metadata differs or was rolled back."
+          action: "Replace it with `palisade voter replace`."
+      - alert: PalisadeVotersDiffer
+        expr: max by (job, cluster) (palisade_voters_differing) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Voters have different metadata at the same index. `palisade doctor` names them."
   - name: palisade-data
     rules:
       - alert: PalisadePartitionsWithoutOwner
-        expr: sum by (policy) (max by (policy) (palisade_partitions_without_owner)) > 0
+        expr: max by (job, cluster, policy) (palisade_partitions_without_owner) > 0
         for: 15s
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.policy }} streams have no owner that the voters know of."
       - alert: PalisadePartitionsWithoutQuorum
-        expr: sum(palisade_partitions_cut_off) > 0 or sum(max by (policy) (palisade_partitions_without_quorum)) > 0
+        expr: sum by (job, cluster) (palisade_partitions_cut_off) > 0 or sum by (job, cluster) (max by (job, cluster, policy) (palisade_partitions_without_quorum)) > 0
         for: 15s
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions have an owner and too few copies to acknowledge an append."
       - alert: PalisadeStreamsUnclaimed
-        expr: max(palisade_streams_unclaimed) > 0
+        expr: max by (job, cluster) (palisade_streams_unclaimed) > 0
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -66,9 +80,9 @@ groups:
         expr: palisade_partitions_stopped > 0
         labels: { severity: critical }
         annotations:
-          summary: A device error has stopped partitions of this node. Appends to them fail until it was verified and restarted.
+          summary: A device error, or a full disk on a copy-on-write file system, has stopped partitions of this node. Appends to them fail until it was verified and restarted.
       - alert: PalisadeCopiesFailed
-        expr: max(palisade_copies_failed) > 0
+        expr: max by (job, cluster) (palisade_copies_failed) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -80,7 +94,7 @@ groups:
         annotations:
           summary: Records on this node cannot be read, and no other replica has supplied them for five minutes.
       - alert: PalisadeAppendsRefusedForRoom
-        expr: palisade_partitions_disk_full > 0 or rate(palisade_appends_disk_full_total[1m]) > 0
+        expr: palisade_partitions_disk_full > 0 or rate(palisade_appends_disk_full_total[5m]) > 0
         labels: { severity: critical }
         annotations:
           summary: The disk of this node is full and appends are refused. Shorten retention, delete a stream, or add room.
@@ -91,8 +105,67 @@ groups:
         annotations:
           summary: Less than a tenth of this node's disk is free.
       - alert: PalisadeWorkUnderStrain
-        expr: max by (work) (palisade_work_under_strain) == 1
+        expr: max by (job, cluster, work) (palisade_work_under_strain) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.work }} job uses over 80 % of something that cannot grow."
+  - name: palisade-replicas
+    rules:
+      - alert: PalisadeNodeGone
+        expr: max by (job, cluster, node) (palisade_node_gone) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node }} is gone."
+          action: "Start it again, or move its replicas with `palisade node drain --replicas`."
+      - alert: PalisadePartitionsUnderReplicated
+        expr: max by (job, cluster) (palisade_partitions_under_replicated) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions lack a replica. `palisade partition list` shows which."
+      - alert: PalisadeReplicaLags
+        expr: max by (job, cluster, node) (palisade_replica_lag_seconds) > 30
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Replicas on node {{ $labels.node }} are more than 30 s behind their owners."
+      - alert: PalisadeDiskStalled
+        expr: max by (job, cluster, node) (palisade_node_disk_stalled) == 1
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of node {{ $labels.node }} does not answer. Stop no other node."
+      # Fires for an hour after the count has risen.
+      - alert: PalisadeLossAccepted
+        expr: max by (job, cluster) (palisade_partition_losses) > min_over_time(max by (job, cluster) (palisade_partition_losses)[1h:1m])
+        labels: { severity: critical }
+        annotations:
+          summary: "A partition has gone on without records that may have been acknowledged. `palisade partition list` shows the losses."
+  - name: palisade-processes
+    rules:
+      - alert: PalisadeClockOff
+        expr: abs(palisade_clock_offset_seconds) > 2
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of this machine is more than 2 s from the cluster's time."
+      - alert: PalisadeClockUnconfirmed
+        expr: palisade_clock_confirmed == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "This node does not know the cluster's time, and expires no records by age."
+      - alert: PalisadeProcessDown
+        expr: up == 0 and on (job, instance) last_over_time(palisade_build_info[1d])
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "This process cannot be scraped, so none of its own alerts can fire."
+      - alert: PalisadeMetricsAbsent
+        expr: absent(palisade_majority_held) or (max by (job, cluster) (last_over_time(palisade_majority_held[1d])) unless max by (job, cluster) (palisade_majority_held))
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No process of a cluster is scraped, so no other alert for it can fire."
