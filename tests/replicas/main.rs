@@ -7,6 +7,7 @@ mod cuts;
 mod failover;
 mod followers;
 mod journals;
+mod kept_records;
 mod last_writes;
 mod losses;
 mod lost_copies;

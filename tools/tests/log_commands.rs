@@ -1,5 +1,7 @@
 //! The offline log commands as scripts use them: bytes in and out, exit codes, and what they refuse.
 
+mod kept;
+
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};

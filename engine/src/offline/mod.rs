@@ -4,6 +4,7 @@
 
 mod contents;
 mod fault;
+mod kept;
 mod read;
 mod session;
 #[cfg(test)]
@@ -13,6 +14,7 @@ mod walk;
 
 pub use contents::{CheckpointError, DirectoryContents, PartitionContents};
 pub use fault::{Fault, FaultKind};
+pub use kept::{KeptBatches, KeptError, KeptFile, kept_files};
 pub use read::{ReadOutcome, read};
 pub use session::OfflineError;
 pub use verify::{PartitionReport, VerifyReport, verify};

@@ -8,7 +8,7 @@ use super::set_aside::{SetAside, SetAsideReason};
 use crate::format::{
     Checkpoint, FormatError, PlacedSlot, SlotWrite, SlotsError, believe_slots, place_checkpoint,
 };
-use crate::id::{PartitionName, Position};
+use crate::id::{Offset, PartitionName, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::journal::ReplayError;
 
@@ -73,13 +73,20 @@ pub(super) struct CheckpointStore {
     directory: PathBuf,
     /// Of the last checkpoint that was written whole.
     sequence: u64,
+    /// The committed offset in that checkpoint.
+    committed: Offset,
     file_bytes: u64,
 }
 
 impl CheckpointStore {
     /// The store of a partition that has no checkpoint yet.
     pub(super) fn new(directory: &Path) -> CheckpointStore {
-        CheckpointStore { directory: directory.to_owned(), sequence: 0, file_bytes: 0 }
+        CheckpointStore {
+            directory: directory.to_owned(),
+            sequence: 0,
+            committed: Offset::ZERO,
+            file_bytes: 0,
+        }
     }
 
     /// Reads the checkpoint to be believed. It may not be durable: sync its file before anything is done about it.
@@ -107,6 +114,7 @@ impl CheckpointStore {
                 let store = CheckpointStore {
                     directory: directory.to_owned(),
                     sequence: believed.checkpoint.sequence,
+                    committed: believed.checkpoint.committed,
                     // The first checkpoint of a run goes into a new file: a write of a killed process may
                     // still be on its way into this one, and its name may not be durable.
                     file_bytes: 0,
@@ -123,6 +131,11 @@ impl CheckpointStore {
     /// The number the next checkpoint must carry.
     pub(super) fn next_sequence(&self) -> u64 {
         self.sequence + 1
+    }
+
+    /// The committed offset that the next run would start with.
+    pub(super) fn committed(&self) -> Offset {
+        self.committed
     }
 
     /// Has the next checkpoint go to a new file, whatever room the present one has.
@@ -158,6 +171,7 @@ impl CheckpointStore {
                 self.file_bytes = bytes.len() as u64;
             }
         }
+        self.committed = checkpoint.committed;
         context.counters.checkpoints.add(1);
         Ok(())
     }

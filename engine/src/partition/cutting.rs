@@ -91,6 +91,7 @@ impl<D: Disk> PartitionLog<D> {
             return self.checkpoint_change(Intent::default()).await;
         }
         self.roll_locked().await?;
+        self.keep_aside(at.end).await?;
         let unused = self.put_back_unused();
         let kept = self.find_cut(at.end).await?;
         // Nothing above `committed` has driven anything out of the table.
@@ -159,6 +160,7 @@ impl<D: Disk> PartitionLog<D> {
     pub(super) async fn begin_anew(self: &Rc<Self>, reset: Reset) -> Result<(), ChangeError> {
         let to = reset.to;
         self.roll_locked().await?;
+        self.keep_aside(Offset::ZERO).await?;
         let unused = self.put_back_unused();
         let producers =
             Producers::from_entries(&reset.producers, self.context.limits.producers_max);

@@ -126,7 +126,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Reads batches from a segment for another replica: above `committed`, too, and never damaged ones.
-    async fn read_for_replica(
+    pub(super) async fn read_for_replica(
         self: &Rc<Self>,
         from: Offset,
         bytes_max: usize,

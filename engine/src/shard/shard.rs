@@ -226,6 +226,7 @@ impl<D: Disk> Shard<D> {
     pub(crate) async fn run(self: Rc<Self>) {
         let registration = Registration::new(self.setup.key, self.clone());
         self.context.scrub_in_background();
+        self.context.save_committed_in_background();
         self.context.begin_segments_in_background(self.setup.shards);
         let runtime = self.context.runtime.clone();
         let watched = Rc::downgrade(&self);

@@ -20,6 +20,13 @@ pub(crate) enum LogCommand {
     Verify(LogDirectoryArgs),
     /// Do what recovery would do: cut torn tails, quarantine damaged ranges. Nothing else.
     Repair(LogRepairArgs),
+    /// List or print the records that replicas kept aside after `partition recover`.
+    ///
+    /// They may have been acknowledged. The node may be running.
+    Kept {
+        /// A data directory, to list its files of kept records; or one of them, to print it.
+        path: PathBuf,
+    },
 }
 
 #[derive(Debug, Args)]

@@ -1,6 +1,7 @@
 //! `palisade log`: a data directory with no cluster on it. One file a command.
 
 pub(crate) mod append;
+pub(crate) mod kept;
 pub(crate) mod read;
 pub(crate) mod repair;
 pub(crate) mod show;

@@ -1,0 +1,139 @@
+//! Lists and reads the records that replicas kept aside before they dropped them from their logs.
+//!
+//! Takes no lock: the files never change once they have their names, so an engine may be running.
+
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use bytes::BytesMut;
+use rustix::fs::OFlags;
+
+use crate::engine::IDENTITY;
+use crate::format::{BATCH_HEADER_BYTES, BatchHeader, FormatError, StoredBatch};
+use crate::id::{BLOCK_BYTES, Offset, PartitionName, Position};
+use crate::io::open_regular;
+use crate::partition::{SET_ASIDE, parse_kept_name};
+
+/// Records that a replica dropped from its log after an accepted loss. They may have been
+/// acknowledged. The file stays until an operator removes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeptFile {
+    /// Where it lies.
+    pub path: PathBuf,
+    /// The partition that held the records.
+    pub partition: PartitionName,
+    /// The offset at which the dropped part of the log began.
+    pub start: Offset,
+}
+
+/// Why kept records could not be listed or read.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum KeptError {
+    /// The system refused.
+    #[error("{}: {source}", path.display())]
+    Io {
+        /// The file or directory.
+        path: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+    /// A batch is damaged or cut short. The batches in front of it are good.
+    #[error("{} at byte {position}: {source}", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// Where the batch begins.
+        position: Position,
+        /// What is wrong with it.
+        source: FormatError,
+    },
+}
+
+fn io_error(path: &Path) -> impl Fn(io::Error) -> KeptError {
+    move |source| KeptError::Io { path: path.to_owned(), source }
+}
+
+/// Lists the files of kept records in a data directory, in the order of their names.
+///
+/// # Errors
+///
+/// [`KeptError::Io`]: it is no data directory, or cannot be listed.
+pub fn kept_files(directory: &Path) -> Result<Vec<KeptFile>, KeptError> {
+    let identity = directory.join(IDENTITY);
+    std::fs::metadata(&identity).map_err(io_error(&identity))?;
+    let aside = directory.join(SET_ASIDE);
+    let entries = match std::fs::read_dir(&aside) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.map_err(io_error(&aside))?,
+    };
+    let mut files = Vec::new();
+    for entry in entries {
+        files.extend(KeptFile::at(&entry.map_err(io_error(&aside))?.path()));
+    }
+    files.sort_by(|one, other| one.path.cmp(&other.path));
+    Ok(files)
+}
+
+impl KeptFile {
+    /// Recognises a file of kept records by its name, wherever it lies; `None` for any other name.
+    #[must_use]
+    pub fn at(path: &Path) -> Option<KeptFile> {
+        let (partition, start) = parse_kept_name(path.file_name()?.to_str()?)?;
+        Some(KeptFile { path: path.to_owned(), partition, start })
+    }
+
+    /// Opens the file to read its batches in order. Records that were already damaged in the log
+    /// are not in it.
+    ///
+    /// # Errors
+    ///
+    /// [`KeptError::Io`]: it cannot be opened.
+    pub fn batches(&self) -> Result<KeptBatches, KeptError> {
+        let file = open_regular(&self.path, OFlags::RDONLY).map_err(io_error(&self.path))?;
+        let length_bytes = file.metadata().map_err(io_error(&self.path))?.len();
+        let (path, file) = (self.path.clone(), BufReader::new(file));
+        Ok(KeptBatches { path, file, position: Position::ZERO, length_bytes })
+    }
+}
+
+/// The batches of a [`KeptFile`], each with its checksums compared. Ends after the first error.
+#[derive(Debug)]
+pub struct KeptBatches {
+    path: PathBuf,
+    file: BufReader<File>,
+    position: Position,
+    length_bytes: u64,
+}
+
+impl KeptBatches {
+    fn read_batch(&mut self) -> Result<Option<StoredBatch>, KeptError> {
+        let (path, position) = (&self.path, self.position);
+        let damaged = |source| KeptError::Damaged { path: path.clone(), position, source };
+        let left_bytes = usize::try_from(self.length_bytes - position.0).unwrap_or(usize::MAX);
+        let mut bytes = BytesMut::zeroed(BATCH_HEADER_BYTES.min(left_bytes));
+        self.file.read_exact(&mut bytes).map_err(io_error(path))?;
+        if left_bytes < BLOCK_BYTES && bytes.iter().all(|byte| *byte == 0) {
+            return Ok(None);
+        }
+        let total_bytes = BatchHeader::decode(&bytes).map_err(damaged)?.total_bytes();
+        bytes.resize(total_bytes.min(left_bytes), 0);
+        self.file.read_exact(&mut bytes[BATCH_HEADER_BYTES..]).map_err(io_error(path))?;
+        StoredBatch::decode(&bytes.freeze()).map(Some).map_err(damaged)
+    }
+}
+
+impl Iterator for KeptBatches {
+    type Item = Result<StoredBatch, KeptError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let batch = self.read_batch().transpose();
+        self.position = match &batch {
+            Some(Ok(batch)) => self.position.plus(batch.bytes().len() as u64),
+            _ => Position(self.length_bytes),
+        };
+        batch
+    }
+}

@@ -1,0 +1,69 @@
+//! `palisade log kept`: the records that replicas kept aside after an accepted loss.
+
+use std::io::Write;
+use std::path::Path;
+
+use anyhow::anyhow;
+use palisade_engine::offline::{self, KeptError, KeptFile};
+use serde_json::json;
+
+use crate::outcome::{Outcome, UsageError};
+use crate::output::record_to_json;
+
+/// Lists the files of a data directory, or prints the records of one file.
+pub(crate) fn run(path: &Path, json: bool) -> anyhow::Result<Outcome> {
+    if path.is_dir() {
+        list(path, json)?;
+    } else {
+        let file = KeptFile::at(path).ok_or_else(|| {
+            let what = "is neither a data directory nor a `.records` file of its `set-aside`";
+            anyhow!(UsageError(format!("{} {what}", path.display())))
+        })?;
+        print_records(&file, json)?;
+    }
+    Ok(Outcome::Done)
+}
+
+fn list(directory: &Path, json: bool) -> anyhow::Result<()> {
+    let files = offline::kept_files(directory)?;
+    super::print(|out| {
+        if json {
+            let describe = |file: &KeptFile| {
+                let (partition, path) = (file.partition.to_string(), file.path.to_string_lossy());
+                json!({"partition": partition, "start": file.start.0, "path": path})
+            };
+            let files: Vec<_> = files.iter().map(describe).collect();
+            return writeln!(out, "{}", json!({ "kept": files }));
+        }
+        if files.is_empty() {
+            writeln!(out, "No records are kept aside.")?;
+        }
+        files.iter().try_for_each(|KeptFile { partition, start, path, .. }| {
+            writeln!(out, "{partition} from offset {start}: {}", path.display())
+        })
+    })?;
+    Ok(())
+}
+
+fn print_records(file: &KeptFile, json: bool) -> anyhow::Result<()> {
+    let batches = file.batches()?;
+    let mut failure: Option<KeptError> = None;
+    super::print(|out| {
+        for batch in batches.map_while(|batch| batch.map_err(|error| failure = Some(error)).ok()) {
+            for (offset, record) in batch.iter() {
+                if json {
+                    let time_us = batch.append_time().0;
+                    let mut line =
+                        record_to_json(file.partition.index.0, offset.0, time_us, record);
+                    line["epoch"] = batch.epoch().to_string().into();
+                    writeln!(out, "{line}")?;
+                } else {
+                    out.write_all(record)?;
+                    out.write_all(b"\n")?;
+                }
+            }
+        }
+        Ok(())
+    })?;
+    failure.map_or(Ok(()), |error| Err(error.into()))
+}
