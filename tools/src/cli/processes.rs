@@ -10,6 +10,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde::{Deserialize, Deserializer};
 
 use super::{Io, parse_address, parse_duration};
+use crate::input::{expand_home, parse_bytes};
 use crate::processes::{Advertised, TimingChanges};
 
 #[derive(Debug, Subcommand)]
@@ -30,6 +31,7 @@ pub(crate) struct SidecarRunArgs {
     pub(crate) name: Option<String>,
     /// Where it keeps its log, vote and snapshots.
     #[arg(long, env = "PALISADE_DATA_DIR", value_name = "D")]
+    #[serde(deserialize_with = "path")]
     pub(crate) data_dir: Option<PathBuf>,
     /// Where it listens for voters and nodes; its address among --peers by default.
     #[arg(long, env = "PALISADE_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
@@ -78,6 +80,7 @@ pub(crate) struct NodeRunArgs {
     pub(crate) name: Option<String>,
     /// Where it keeps its partitions.
     #[arg(long, env = "PALISADE_DATA_DIR", value_name = "D")]
+    #[serde(deserialize_with = "path")]
     pub(crate) data_dir: Option<PathBuf>,
     /// Where it listens for clients and other nodes; 0.0.0.0 needs --advertise [default: 127.0.0.1:7410].
     #[arg(long, env = "PALISADE_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
@@ -121,8 +124,9 @@ pub(crate) struct NodeRunArgs {
     /// Let the system place the shards: for nodes that share a machine, which would all keep to the same cores.
     #[arg(long, env = "PALISADE_UNPINNED")]
     pub(crate) unpinned: bool,
-    /// Bytes a second that each shard reads of closed segments, once a day, to find damage; 0: none [default: 8388608].
-    #[arg(long, env = "PALISADE_SCRUB_BYTES_PER_SECOND", value_name = "N")]
+    /// Bytes a second that each shard reads of closed segments, once a day, to find damage; 0: none [default: 8M].
+    #[arg(long, env = "PALISADE_SCRUB_BYTES_PER_SECOND", value_parser = parse_memory_size, value_name = "SIZE")]
+    #[serde(deserialize_with = "size")]
     pub(crate) scrub_bytes_per_second: Option<usize>,
     /// How to do I/O [default: auto].
     #[arg(long, env = "PALISADE_IO", value_enum)]
@@ -238,6 +242,28 @@ fn parse_listen(text: &str) -> Result<SocketAddr, String> {
             "{error}; write IP:PORT here, and give a host name to --advertise or --advertise-admin"
         )
     })
+}
+
+fn parse_memory_size(text: &str) -> Result<usize, String> {
+    usize::try_from(parse_bytes(text)?).map_err(|error| format!("{text:?}: {error}"))
+}
+
+/// Reads a size from a file, where it may be a number or text.
+fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<usize>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "a size such as 4096 or \"8M\"")]
+    enum Written {
+        Number(usize),
+        Text(String),
+    }
+    match Written::deserialize(deserializer)? {
+        Written::Number(bytes) => Ok(Some(bytes)),
+        Written::Text(text) => parse_memory_size(&text).map(Some).map_err(serde::de::Error::custom),
+    }
+}
+
+fn path<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<PathBuf>, D::Error> {
+    expand_home(PathBuf::deserialize(deserializer)?).map(Some).map_err(serde::de::Error::custom)
 }
 
 fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {

@@ -6,7 +6,7 @@ mod paths;
 mod quantities;
 
 pub(crate) use lines::{RECORD_BYTES_MAX, read_line};
-pub(crate) use paths::expand_path_arguments;
+pub(crate) use paths::{expand_home, expand_path_arguments};
 pub(crate) use quantities::{
     parse_bytes, parse_count, parse_duration, parse_millis, parse_seconds, parse_time_us,
 };

@@ -1,7 +1,7 @@
 //! `palisade log append`: standard input to a partition, in order, synced before the command ends.
 
 use std::collections::VecDeque;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufReader, Read, Write};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
@@ -12,6 +12,7 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
 
 use crate::cli::LogAppendArgs;
+use crate::input::read_line;
 use crate::outcome::{Outcome, Refusal, UnknownOutcome};
 use crate::output::counted;
 use crate::signals::StopSignals;
@@ -79,12 +80,8 @@ fn cut_lines(input: impl Read, batch_records_max: u32, batches: &Sender<Cut>) ->
     let mut batch = RecordBatch::builder();
     let mut line = Vec::new();
     loop {
-        line.clear();
-        let read = input.read_until(b'\n', &mut line).context("reading standard input");
-        let is_more = matches!(read, Ok(1..));
-        if line.last() == Some(&b'\n') {
-            line.pop();
-        }
+        let read = read_line(&mut input, &mut line).context("reading standard input");
+        let is_more = matches!(read, Ok(true));
         if is_more && batch.push(&line).is_err() {
             // It may fit a batch of its own.
             if batch.records() > 0 {
@@ -101,8 +98,8 @@ fn cut_lines(input: impl Read, batch_records_max: u32, batches: &Sender<Cut>) ->
             batches.blocking_send(Ok(std::mem::take(&mut batch).finish())).ok()?;
         }
         match read {
-            Ok(0) => return Some(()),
-            Ok(_) => {}
+            Ok(false) => return Some(()),
+            Ok(true) => {}
             Err(error) => return batches.blocking_send(Err(error)).ok(),
         }
     }

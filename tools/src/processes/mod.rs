@@ -5,6 +5,8 @@ mod node;
 mod sidecar;
 mod timings;
 
+use std::fs::File;
+use std::io::Read;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -24,12 +26,16 @@ const CONFIG_BYTES_MAX: u64 = 1 << 20;
 /// Reads a configuration file; without one nothing is set.
 fn configuration<T: DeserializeOwned + Default>(path: Option<&Path>) -> anyhow::Result<T> {
     let Some(path) = path else { return Ok(T::default()) };
-    let bytes = std::fs::metadata(path).with_context(|| path.display().to_string())?.len();
     let bad = |what: String| UsageError(format!("{}: {what}", path.display()));
-    if bytes > CONFIG_BYTES_MAX {
-        return Err(bad(format!("{bytes} bytes are no configuration file")).into());
+    // A pipe or a device has no length to check beforehand.
+    let mut text = String::new();
+    let read =
+        File::open(path).and_then(|file| file.take(CONFIG_BYTES_MAX + 1).read_to_string(&mut text));
+    if read.with_context(|| path.display().to_string())? as u64 > CONFIG_BYTES_MAX {
+        return Err(
+            bad(format!("more than {CONFIG_BYTES_MAX} bytes are no configuration file")).into()
+        );
     }
-    let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
     toml::from_str(&text).map_err(|error| bad(error.to_string()).into())
 }
 

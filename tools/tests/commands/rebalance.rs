@@ -51,4 +51,6 @@ fn added_node_gets_an_even_share_and_no_record_is_lost() {
         read.sort_unstable();
         assert_eq!(read, lines.lines().collect::<Vec<_>>());
     }
+    assert!(done(&cluster, "node list", "").contains(&cluster.address("n4")));
+    assert!(done(&cluster, "node drain n4 --deadline 20s", "").contains("node show n4"));
 }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 use crate::harness::Cluster;
-use crate::launch::{command, done, output_of};
+use crate::launch::{command, done, listen_flags, output_of};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_palisade");
 
@@ -48,6 +48,20 @@ fn cluster_commands_take_sizes_and_times_with_units() {
 }
 
 #[test]
+fn endless_line_is_refused_before_it_is_buffered() {
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    for arguments in ["log append data s/0", "quickstart --input -", "node run --config /dev/stdin"]
+    {
+        let mut command = Command::new(BINARY);
+        command.args(arguments.split(' ')).current_dir(scratch.path());
+
+        let (is_early, said) = is_refused_early(command);
+
+        assert!(is_early, "{arguments}: {said}");
+    }
+}
+
+#[test]
 fn log_commands_expand_the_home_directory_and_read_from_a_time() {
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let run = |arguments: &str, input| {
@@ -66,4 +80,24 @@ fn log_commands_expand_the_home_directory_and_read_from_a_time() {
     assert_eq!(run("log read ~/data s/0 --from 2999-01-01T00:00:00Z", ""), b"");
     run("log append ./~/data s/0", "literal\n");
     assert_eq!(run("log read ~/data s/0", ""), b"literal\n", "existing data is not left behind");
+}
+
+#[test]
+fn configuration_file_takes_the_home_directory_and_sizes_with_units() {
+    let cluster = Cluster::new(1, 1);
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let text = "name = 'n1'\ndata-dir = '~/data'\nscrub-bytes-per-second = '4 MiB'\nstop-within = '1m 30s'\n";
+    std::fs::write(scratch.path().join("node.toml"), text).unwrap();
+    let flags = format!("--sidecars {} {}", cluster.address("v1"), listen_flags(&cluster, "n1"));
+    let mut command = cluster.network.command_at("n1", BINARY);
+    command.args(["node", "run", "--config", "node.toml"]).args(flags.split(' '));
+    command.current_dir(scratch.path()).env("HOME", scratch.path().join("home"));
+
+    let mut node = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    cluster.until("the node answers", || cluster.get("n1", "/v1/node").status == 200);
+    node.kill().unwrap();
+    node.wait().unwrap();
+
+    assert!(scratch.path().join("home/data").is_dir());
+    assert!(!scratch.path().join("~").exists());
 }
