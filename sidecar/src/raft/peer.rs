@@ -354,8 +354,14 @@ impl Peers {
             Ok(answered)
         };
         let late = CallError::TimedOut { name: member.name.clone(), after: patience };
-        let task =
-            tokio::spawn(async move { timeout(patience, asking).await.unwrap_or(Err(late)) });
+        let (peers, id) = (self.clone(), member.id);
+        let task = tokio::spawn(async move {
+            timeout(patience, asking).await.unwrap_or_else(|_elapsed| {
+                // Whatever silenced this connection may have silenced the idle ones, and each would cost as long again.
+                peers.idle().remove(&id);
+                Err(late)
+            })
+        });
         Call { name: member.name.clone(), task }
     }
 
