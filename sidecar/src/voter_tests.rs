@@ -1,4 +1,4 @@
-//! A voter whose state machine stands still: what must go on meanwhile.
+//! A voter that is the whole group: what goes on while its state machine stands still, and how it starts again.
 
 use std::time::Duration;
 
@@ -37,22 +37,71 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
     assert!(timeout(PATIENCE, met).await.is_ok(), "not within {PATIENCE:?}: {what}");
 }
 
-// M10. One voter is the whole group here: nothing can hide behind another leader.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttled() {
-    let directory =
-        tempfile::tempdir_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../target")).unwrap();
+/// The configuration of a voter that is the whole group.
+fn alone_in(directory: &tempfile::TempDir) -> VoterConfig {
     let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let (listen, timings) = (free(), Timings { lease: Duration::from_secs(2), ..Timings::fast() });
-    let config = VoterConfig {
+    let listen = free();
+    VoterConfig {
         name: "v1".into(),
         data_directory: directory.path().join("v1"),
         listen,
         admin_listen: free(),
         peers: vec![("v1".into(), listen.to_string())],
         failure_domain: String::new(),
-        timings,
-    };
+        timings: Timings { lease: Duration::from_secs(2), ..Timings::fast() },
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_majority_is_not_held_while_a_voter_leads_and_nothing_is_admitted() {
+    let directory =
+        tempfile::tempdir_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../target")).unwrap();
+    let role = MetadataRole::start(alone_in(&directory)).await.unwrap();
+    until("it is held", || role.quorum_status().majority.held).await;
+
+    let machine = role.machine().clone();
+    let (go_on, held) = oneshot::channel::<()>();
+    let stalling = tokio::task::spawn_blocking(move || {
+        let _stalled = machine.stall();
+        held.blocking_recv()
+    });
+
+    until("the status and doctor say so", || {
+        let majority = role.quorum_status().majority;
+        let is_found = role.examine().iter().any(|finding| finding.code == "nothing_admitted");
+        !majority.held && majority.leader.is_some() && is_found
+    })
+    .await;
+    go_on.send(()).unwrap();
+    stalling.await.unwrap().unwrap();
+    until("it is held again", || role.quorum_status().majority.held).await;
+    role.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_starts_again_never_resumes_its_term() {
+    let directory =
+        tempfile::tempdir_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../target")).unwrap();
+    let mut terms = Vec::new();
+
+    for _ in 0..2 {
+        let role = MetadataRole::start(alone_in(&directory)).await.unwrap();
+        until("it leads", || role.quorum_status().majority.held && role.view().cluster.is_some())
+            .await;
+        terms.push(role.confirm_leadership(PATIENCE).await.unwrap().term);
+        role.stop().await;
+    }
+
+    assert!(terms[0] < terms[1], "{terms:?}");
+}
+
+// M10. One voter is the whole group here: nothing can hide behind another leader.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttled() {
+    let directory =
+        tempfile::tempdir_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../target")).unwrap();
+    let config = alone_in(&directory);
+    let (listen, timings) = (config.listen, config.timings);
     let voter = Voter::start(config).await.unwrap();
     let (stop, stopping) = watch::channel(false);
     let (mut nodes, sidecars) = (JoinSet::new(), vec![listen.to_string()]);
