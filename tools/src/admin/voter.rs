@@ -15,6 +15,8 @@ use crate::outcome::{Outcome, Refusal};
 
 /// How often the list is looked at while a change settles.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
+/// How long a replacement waits for a new voter that was started a moment ago to listen.
+const STARTS_WITHIN: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(command: &VoterCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
@@ -185,7 +187,12 @@ async fn plan_replacement(
     let add = VoterChange::Add { name: args.new.clone(), address: args.address.clone() };
     let remove = VoterChange::Remove { name: args.old.clone(), force: false };
     let old = find(&client(&dry_run.admin), &args.old, &dry_run.admin).await?;
-    let added = ask(AdminChange::Voters(add.clone()), dry_run).await?;
+    let until = Instant::now() + STARTS_WITHIN.min(dry_run.admin.deadline);
+    let mut added = ask(AdminChange::Voters(add.clone()), dry_run).await?;
+    while is_refused_as(&added, "voter_unreachable") && Instant::now() < until {
+        sleep(LOOK_AGAIN).await;
+        added = ask(AdminChange::Voters(add.clone()), dry_run).await?;
+    }
     let Some(old) = old else {
         eprintln!("{} is no voter (any more); what is left is to add {}", args.old, args.new);
         return Ok((vec![add], added));
@@ -219,9 +226,12 @@ async fn plan_replacement(
     }
     // One that is down adds nothing: without it the others need no more than before.
     let removed = ask(AdminChange::Voters(remove.clone()), dry_run).await?;
-    let is_under_way = is_admitted(&added)
-        && matches!(&removed, AdminAnswer::Refused { reason, .. } if reason == "voter_change_running");
+    let is_under_way = is_admitted(&added) && is_refused_as(&removed, "voter_change_running");
     Ok(if is_under_way { (vec![add, remove], added) } else { (vec![remove, add], removed) })
+}
+
+fn is_refused_as(answer: &AdminAnswer, code: &str) -> bool {
+    matches!(answer, AdminAnswer::Refused { reason, .. } if reason == code)
 }
 
 fn is_admitted(answer: &AdminAnswer) -> bool {
