@@ -204,7 +204,8 @@ fn a_refused_or_dry_replacement_has_changed_nothing() {
         ("v3", &founder, "voter_not_waiting"),
         ("v/4", &waiting, "bad_name"),
     ] {
-        let (code, answer) = group.ask(1, &format!("voter replace v3 {new} {address}"));
+        let (code, answer) =
+            group.ask(1, &format!("voter replace v3 {new} {address} --deadline 2s"));
 
         assert_eq!((code, &answer["reason"]), (3, &json!(reason)), "{new} at {address}: {answer}");
         assert_eq!(group.voters(1), json!(["v1", "v2", "v3"]));
@@ -283,6 +284,7 @@ fn voters_are_upgraded_one_after_the_other() {
     let links = group.link();
     links.iter().for_each(|link| link.set(Fault::Version6));
     group.start_all();
+    assert!(has_metric(&group, 1, "layout_read_by_all 2"));
 
     for (number, link) in (1..=3).zip(&links) {
         let (other, value) = (number % 3 + 1, format!("6{number}s"));
@@ -295,7 +297,12 @@ fn voters_are_upgraded_one_after_the_other() {
         group.until_held(&[1, 2, 3], 3);
         group.until("it has caught up", || group.has(number, &value));
     }
-    group.persist(1, "doctor");
+    group.until("all read the newer layout", || has_metric(&group, 1, "layout_read_by_all 3"));
+    group.until("the build is known", || {
+        let version = group.status(1)["voters"][2]["version"].to_string();
+        version.contains(concat!(env!("CARGO_PKG_VERSION"), "+"))
+    });
+    assert!(!group.finds(1, "versions_differ"));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use super::members::Members;
 use super::voter::Voter;
 use crate::raft::{Comparison, Digester, HelloRefusal, History, RaftId, TypeConfig};
 
-/// After a digest the task rests so many times as long as it took, which bounds its share of a core.
+/// After a digest the task rests so many times as long as it took, and from one to four pings.
 const REST_FACTOR: u32 = 20;
 
 /// Keeps the digests of the newest indexes, beside everything else: applying entries never waits for it.

@@ -410,7 +410,7 @@ impl Voter {
     /// What this voter knows of its process and machine.
     pub(super) fn facts(&self) -> VoterFacts {
         VoterFacts {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: concat!(env!("CARGO_PKG_VERSION"), "+", env!("PALISADE_BUILD")).to_owned(),
             failure_domain: self.config.failure_domain.clone(),
             clock_ms: facts::wall_clock_ms(),
             file_system: self.file_system.clone(),
@@ -441,7 +441,10 @@ impl Voter {
         }
         let now = Instant::now();
         let mut ages = self.ages();
-        ages.led = Some(now);
+        // The metadata of a voter that has halted only grows older.
+        if self.halt.reason().is_none() {
+            ages.led = Some(now);
+        }
         let age = report.last_admitted_age_ms.map(Duration::from_millis);
         ages.admitted = ages.admitted.max(age.and_then(|age| now.checked_sub(age)));
     }
