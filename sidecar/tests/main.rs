@@ -11,6 +11,7 @@ mod membership;
 mod nodes;
 mod partitions;
 mod push_order;
+mod released_api;
 mod replicas;
 mod sessions;
 mod voters;

@@ -1,0 +1,147 @@
+# Turns the rustdoc JSON of a library into Rust source that compiles only while the library keeps that API.
+# $libraries holds the JSON of both libraries; $name is the crate to describe.
+
+def kind: .inner | keys[0];
+def is_open: any(.attrs[]; . == "non_exhaustive");
+def commas: join(", ");
+def angled: if length == 0 then "" else "<\(commas)>" end;
+
+# Every public path below a module, as {path, id}.
+def exports($crate; $prefix):
+  $crate.index[.inner.module.items[] | tostring] // empty
+  | (if kind == "use" then .inner.use else . end) as {$name, $id, $is_glob}
+  | if $is_glob then error("a glob export in \($prefix)") else . end
+  | select(kind != "impl")
+  | {path: "\($prefix)::\($name)", id: ($id | tostring)},
+    ($crate.index[$id | tostring] // empty | select(kind == "module") | exports($crate; "\($prefix)::\($name)"));
+def crate_name: .index[.root | tostring].name;
+def all_exports: . as $crate | crate_name as $root | .index[.root | tostring] | exports($crate; $root);
+
+($libraries[] | select(crate_name == $name)) as $crate
+| def item: $crate.index[tostring];
+
+  # From where an item is defined, which may be a private module, to a public path of it.
+  ([$libraries[] | . as $library | all_exports | {key: ($library.paths[.id].path // empty | join("::")), value: .path}]
+   | from_entries) as $public
+
+| def short: sub("^palisade_engine::"; "e::") | sub("^palisade_sidecar::"; "s::");
+  def path_of_id:
+    ($crate.paths[tostring].path // error("unnamed")) as $path
+    | $public[$path | join("::")] // (
+        if $path[0] | test("^palisade") then error("unnamed")
+        elif $path[0] | test("^(core|alloc|std)$") then
+          ["std", $path[1], ($path[2] | select(test("^(atomic|mpsc|fd)$"))), $path[-1]] | join("::")
+        elif $path[0] | test("^serde(_core)?$") then "serde::\($path[-1] | sub("DeserializeOwned"; "de::DeserializeOwned"))"
+        elif $path[0] == "tokio" then [$path[0, 1], ($path[2] | select(test("^(watch|mpsc|oneshot)$"))), $path[-1]] | join("::")
+        else "\($path[0] | sub("^http$"; "axum::http"))::\($path[-1])" end)
+    | short | sub("^std::\\w+::(?<name>Option|Result|String|Vec|Box|Send|Sync|Unpin|Clone|Copy|Default|From|Eq|Ord|PartialEq|PartialOrd|Future|Iterator)$";
+        if $path[1] | test("^(io|fmt|thread)$") then "std::\($path[1])::\(.name)" else .name end);
+
+  # A type, a bound or a list of generic arguments as source; $self stands for `Self`.
+  def source($self):
+    def go: source($self);
+    def path: (.id | path_of_id) + (.args | if . then go else "" end);
+    def binder: [.generic_params[].name] | if length == 0 then "" else "for\(angled) " end;
+    def returns: if .output then " -> \(.output | go)" else "" end;
+    if .resolved_path then .resolved_path | path
+    elif .generic then if .generic == "Self" then $self else .generic end
+    elif .primitive then .primitive | sub("never"; "!")
+    elif .tuple then "(\(.tuple | map(go) | commas)\(if .tuple | length == 1 then "," else "" end))"
+    elif .slice then "[\(.slice | go)]"
+    elif .array then "[\(.array.type | go); \(.array.len | if test("^[0-9]+$") then . else error("unnamed") end)]"
+    elif .borrowed_ref then .borrowed_ref
+      | "&\(if .lifetime then "\(.lifetime) " else "" end)\(if .is_mutable then "mut " else "" end)"
+        + (.type | if .dyn_trait or .impl_trait then "(\(go))" else go end)
+    elif .raw_pointer then .raw_pointer | "*\(if .is_mutable then "mut" else "const" end) \(.type | go)"
+    elif .impl_trait then "impl " + (.impl_trait | map(select(.use | not) | go) | join(" + "))
+    elif .dyn_trait then "dyn " + ([(.dyn_trait.traits[] | binder + (.trait | path)), .dyn_trait.lifetime // empty] | join(" + "))
+    elif .function_pointer then .function_pointer.sig | "fn(\(.inputs | map(.[1] | go) | commas))\(returns)"
+    elif .qualified_path then .qualified_path | "<\(.self_type | go) as \(.trait | path)>::\(.name)"
+    elif .trait_bound then .trait_bound | binder + (if .modifier == "maybe" then "?" else "" end) + (.trait | path)
+    elif .angle_bracketed then .angle_bracketed
+      | [(.args[] | go), (.constraints[] | "\(.name) = \(.binding.equality | go)")] | angled
+    elif .parenthesized then .parenthesized | "(\(.inputs | map(go) | commas))\(returns)"
+    elif .type then .type | go
+    else .lifetime // .outlives // .const.expr // error("no source for \(.)") end;
+
+  def written: [.params[] | select(.kind.type.is_synthetic | not)];
+  # The parameters and the `where` clause of a list of generics.
+  def parameters($self):
+    [.[] | written[]] | sort_by(.kind.lifetime == null) | map(
+      if .kind.const then "const \(.name): \(.kind.const.type | source($self))"
+      else [.name, (.kind.type.bounds // [] | map(source($self)) | join(" + ") | select(. != ""))] | join(": ") end);
+  def conditions($self):
+    [.[].where_predicates[].bound_predicate // empty | "\(.type | source($self)): \(.bounds | map(source($self)) | join(" + "))"]
+    | if length == 0 then "" else " where \(commas)" end;
+  def has_impl_trait: any(..; type == "object" and has("impl_trait"));
+  # The output of `impl Future`, or nothing.
+  def awaited: .impl_trait[0].trait_bound.trait // empty | select(.path | test("Future$"))
+    | .args.angle_bracketed.constraints[0].binding.equality.type;
+
+  # A function that calls this one with the same arguments and checks the type of its result.
+  def call($callee; $self; $outer; $more):
+    .inner.function as {$sig, $generics, $header}
+    | (($sig.output | awaited) // null) as $awaited
+    | ($header.is_async or $awaited != null) as $is_async
+    | ($awaited // $sig.output // {tuple: []} | if has_impl_trait or .primitive == "never" then "_" else source($self) end) as $result
+    | [$sig.inputs | to_entries[] | {name: "a\(.key)", type: (.value[1] | source($self))}] as $inputs
+    | ($generics | written | map(select(.kind.lifetime | not) | .name) | angled | sub("^<"; "::<")) as $explicit
+    | ($outer + [$generics]) as $all
+    | "\(if $is_async then "async " elif $header.is_const then "const " else "" end)fn @\(($all | parameters($self)) + $more | angled)"
+      + "(\($inputs | map("\(.name): \(.type)") | commas))\($all | conditions($self))"
+      + " { let _: \($result) = \($callee)\($explicit)(\($inputs | map(.name) | commas))\(if $is_async then ".await" else "" end); }";
+
+  # A match arm that names every field, and lacks `..` if users may leave it out.
+  def arm($path; $self):
+    (.inner[kind].kind | if type == "string" then {} else . end) as $shape
+    | ($shape.plain // $shape.struct // {fields: ($shape.tuple // [])}) as {$fields, $has_stripped_fields}
+    | [$fields[] // empty | item] as $named
+    | [($named[] | "\(.name): f_\(.name)"), (select(is_open or $has_stripped_fields or any($fields[]; . == null)) | "..")] as $pattern
+    | "\($path) { \($pattern | commas) } => { \($named | map("let _: &\(try (.inner.struct_field | source($self)) catch "_") = f_\(.name); ") | add // "")}";
+
+  def shape($path):
+    .inner[kind].generics as $generics
+    | ($path + ($generics | written | map(.name) | angled)) as $self
+    | (if kind == "struct" then [arm($path; $self)]
+       else [(.inner.enum.variants[] | item | arm("\($path)::\(.name)"; $self)), (select(is_open) | "_ => {}")] end) as $arms
+    | "fn @\([$generics] | parameters($self) | angled)(value: &\($self)) { match value {"
+      + (if $arms | length == 1 then " \($arms[0]) } }" else "\n    \($arms | join("\n    "))\n} }" end);
+
+  def implementations:
+    [.inner[kind].impls[] | item | .inner.impl | select(.blanket_impl == null and (.is_negative | not))]
+    | (.[] | select(.trait == null) | . as $impl | (.for | source("Self")) as $self | .items[] | item // empty
+       | "<\($self)>::\(.name)" as $callee
+       | if kind == "function" then try call($callee; $self; [$impl.generics]; []) catch "fn @() { let _ = \($callee); }"
+         else "fn @\([$impl.generics] | parameters($self) | angled)() { let _: \(.inner.assoc_const.type | source($self)) = \($callee); }" end),
+      (map(select(.trait and (.generics.params | map(select(.name != "'de")) == []))
+           | select(.trait.path | test("(Drop|Freeze|StructuralPartialEq|UnwindSafe|UnsafeUnpin|TrivialClone)$") | not)
+           | (.for | source("Self") | select(test("'_") | not)) as $self
+           | try {$self, trait: ({resolved_path: .trait} | source($self) | sub("Deserialize<'de>"; "de::DeserializeOwned")
+               | sub("^From<&(?!')"; "for<'a> From<&'a "))} catch empty)
+       | group_by(.self)[] | "fn @() where \(.[0].self): \(map(.trait) | unique | join(" + ")) {}");
+
+  # Calls every method, and implements the trait with the methods that it requires today.
+  def contract($path):
+    [.inner.trait.items[] | item] as $members
+    | ($members[] | select(kind == "function") | call("<S as \($path)>::\(.name)"; "S"; []; ["S: \($path)"])),
+      "impl<S: \($path)> \($path) for Own<S> {\n" + ([$members[]
+        | if kind == "assoc_type" then "type \(.name) = S::\(.name);"
+          else .name as $name | .inner.function | select(.has_body | not)
+            | "\(if .header.is_async then "async " else "" end)fn \($name)\([.generics] | parameters("Self") | angled)"
+              + "(\(.sig.inputs | map("\(if .[0] == "self" then "self" else "_" end): \(.[1] | source("Self"))") | commas))"
+              + " -> \(.sig.output // {tuple: []} | source("Self"))\([.generics] | conditions("Self"))"
+              + " { \(if [.sig.output | awaited] == [] then "unreachable!()" else "std::future::pending()" end) }" end
+        | "    \(.)\n"] | add) + "}";
+
+  [$crate | all_exports] | sort_by(.path)
+| (.[] | "use \(.path | short) as _;"),
+  (unique_by(.id) | sort_by(.path)[] | (.path | short) as $path | .id | item // empty
+   | [if kind == "struct" or kind == "enum" then shape($path), implementations
+      elif kind == "trait" then contract($path)
+      elif kind == "function" then try call($path; "Self"; []; []) catch empty
+      elif kind == "constant" then "const _: \(.inner.constant.type | source("Self")) = \($path);"
+      elif kind == "type_alias" and .inner.type_alias.generics.params == [] then
+        "fn @(value: \($path)) { let _: \(.inner.type_alias.type | source("Self")) = value; }"
+      else empty end]
+   | select(length > 0) | "",
+     (to_entries[] | .key as $number | .value | sub("fn @"; "fn \($path[3:] | gsub("::"; "_"))_\($number)")))
