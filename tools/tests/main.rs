@@ -22,4 +22,5 @@ mod lost_majority;
 mod majority;
 mod ports;
 mod recovery;
+mod released;
 mod voter_procedures;

@@ -1,0 +1,121 @@
+//! Replays the bytes that the released `produce` and `consume` sent, against today's processes.
+//!
+//! The answers must be of wire version 9, whose layout the golden bytes of the sidecar pin, and say what the
+//! released client needs to go on. A line of `client.txt` holds all that was sent on one connection.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use bytes::Bytes;
+use palisade_sidecar::wire::data::{Request, Response, split};
+use palisade_sidecar::wire::hello::HelloAnswer;
+use palisade_sidecar::wire::records::ReceivedBatch;
+use serde_json::Value;
+
+use super::{fixture, lines, until_read, upgraded_cluster};
+use crate::harness::partitions::{NODES, owned};
+use crate::harness::{Cluster, PATIENCE};
+
+/// The only version that the released client reads.
+const RELEASED_VERSION: u8 = 9;
+/// The admin address that the recorded requests name as their host.
+const RECORDED_HOST: &str = "10.9.0.1:7002";
+
+fn connect(address: &str) -> TcpStream {
+    let socket = TcpStream::connect(address).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket
+}
+
+fn read_frame(from: &mut impl Read) -> Bytes {
+    let mut length = [0; 4];
+    from.read_exact(&mut length).unwrap();
+    let mut frame = vec![0; u32::from_le_bytes(length) as usize];
+    from.read_exact(&mut frame).unwrap();
+    frame.into()
+}
+
+/// The client asks a voter for the nodes, and needs every key that the release answered with.
+fn replay_admin(cluster: &Cluster, sent: &[u8]) {
+    let address = cluster.admin("v1").replace("http://", "");
+    let request = str::from_utf8(sent).unwrap().replace(RECORDED_HOST, &address);
+    let (mut socket, mut answer) = (connect(&address), String::new());
+    socket.write_all(request.as_bytes()).unwrap();
+    socket.read_to_string(&mut answer).unwrap();
+
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let nodes: Vec<Value> = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
+    let released = std::fs::read(fixture("nodes.json")).unwrap();
+    for released in serde_json::from_slice::<Vec<Value>>(&released).unwrap() {
+        let name = released["name"].as_str().unwrap();
+        let node = nodes.iter().find(|node| node["name"] == name).unwrap();
+        for (key, value) in released.as_object().unwrap() {
+            let kind = std::mem::discriminant::<Value>;
+            assert_eq!(kind(&node[key]), kind(value), "{key} of {node}");
+        }
+        assert_eq!(node["duty"], "serving");
+        assert_eq!(node["data_address"], cluster.address(name));
+    }
+}
+
+/// Sends the frames of one connection to the owner, one at a time, and returns the records that it read.
+fn replay_data(owner: &str, mut sent: &[u8]) -> String {
+    let (mut socket, mut read) = (connect(owner), String::new());
+    while !sent.is_empty() {
+        let before = sent;
+        let (asked, request, _) = split::<Request>(read_frame(&mut sent)).unwrap();
+        socket.write_all(&before[..before.len() - sent.len()]).unwrap();
+
+        let frame = read_frame(&mut socket);
+        assert_eq!(frame[0], RELEASED_VERSION, "the answer to {request:?}");
+        let (answered, response, payload) = split::<Response>(frame).unwrap();
+        assert_eq!(answered, asked);
+        match (request, response) {
+            (Request::Hello(_), Response::Hello(HelloAnswer::Welcome(_))) => {}
+            (Request::Owners { .. }, Response::Owners(stream)) => {
+                assert_eq!((stream.partitions, stream.owners[0].address.as_str()), (1, owner));
+            }
+            (Request::Watermarks(_), Response::Watermarks(marks)) => {
+                assert!(marks.log_start == 0 && marks.committed >= 200, "{marks:?}");
+            }
+            (Request::Append(_), Response::Appended(appended)) => {
+                assert_eq!((appended.base_offset, appended.records), (200, 5));
+            }
+            (Request::Read(_), Response::Read(answer)) => {
+                let batches = ReceivedBatch::cut(&answer.batches, payload).unwrap();
+                for (_, record) in batches.iter().flat_map(ReceivedBatch::records) {
+                    read.extend([str::from_utf8(record).unwrap(), "\n"]);
+                }
+            }
+            (request, response) => panic!("{request:?} was answered with {response:?}"),
+        }
+    }
+    read
+}
+
+#[test]
+fn produce_and_consume_of_the_release_are_served() {
+    let cluster = upgraded_cluster();
+    for node in NODES {
+        cluster
+            .until(&format!("{node} is ready"), || cluster.get(node, "/ready/data").status == 200);
+    }
+    until_read(&cluster, "orders", "0", &lines(1..=200));
+    let owner = NODES.into_iter().find(|node| owned(&cluster, node, "orders").is_string());
+    let owner = cluster.address(owner.unwrap());
+
+    let mut read = String::new();
+    for line in std::fs::read_to_string(fixture("client.txt")).unwrap().lines() {
+        let (connection, hex) = line.rsplit_once(' ').unwrap();
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        let sent: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+        match connection.ends_with("admin") {
+            true => replay_admin(&cluster, &sent),
+            false => read += &replay_data(&owner, &sent),
+        }
+    }
+
+    // One read may end at a segment's end; the released client would go on from there.
+    assert!(!read.is_empty() && lines(1..=205).starts_with(&read), "{read}");
+    until_read(&cluster, "orders", "0", &lines(1..=205));
+}

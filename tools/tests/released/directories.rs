@@ -1,0 +1,76 @@
+//! The directories of the release open with every record, and take more.
+
+use serde_json::Value;
+
+use super::{client, lines, unpack, until_read, upgraded_cluster};
+use crate::harness::partitions::{NODES, partition};
+use crate::log_commands::{palisade, scratch};
+
+/// Reads each partition offline, opens the engine to append to it, and reads it again.
+fn assert_opens_whole(archive: &str, partitions: &[&str]) {
+    for io in ["auto", "blocking"] {
+        let scratch = scratch();
+        unpack(archive, scratch.path());
+        let data = scratch.path().join("data");
+        let log = |command: &str, more: &[&str], input: &[u8]| {
+            let output =
+                palisade(&[&["log", command, data.to_str().unwrap()], more].concat(), input);
+            assert!(output.status.success(), "log {command} {more:?}: {output:?}");
+            output.stdout
+        };
+        let expected = |name| std::fs::read(scratch.path().join("expected").join(name)).unwrap();
+
+        log("verify", &[], b"");
+        for name in partitions {
+            assert!(log("read", &[name], b"") == expected(name), "{name} before it is opened");
+        }
+        for name in partitions {
+            log("append", &[name, "--io", io], b"later\n");
+        }
+
+        log("verify", &[], b"");
+        for name in partitions {
+            let expected = [expected(name), b"later\n".to_vec()].concat();
+            assert!(log("read", &[name], b"") == expected, "{name} with --io {io}");
+        }
+    }
+}
+
+#[test]
+fn standalone_directory_that_was_closed_opens_whole() {
+    assert_opens_whole("clean.tar.gz", &["orders/0", "orders/1", "wide/0"]);
+}
+
+#[test]
+fn standalone_directory_with_records_only_in_its_journal_opens_whole() {
+    assert_opens_whole("journaled.tar.gz", &["bench/0", "bench/1", "bench/2", "bench/3"]);
+}
+
+#[test]
+fn voters_and_nodes_that_were_killed_open_whole() {
+    let cluster = upgraded_cluster();
+
+    let partitions =
+        [("orders", "0", 200), ("elects", "0", 50), ("lone", "0", 10), ("lone", "1", 20)];
+    for (stream, index, last) in partitions {
+        until_read(&cluster, stream, index, &lines(1..=last));
+        let more = lines(last + 1..=last + 5);
+        let output = client(&cluster, &["produce", stream, "--partition", index], &more);
+        assert!(output.status.success(), "{output:?}");
+        until_read(&cluster, stream, index, &lines(1..=last + 5));
+    }
+
+    let streams = cluster.get("v1", "/v1/streams").json;
+    let name_of = |stream: &Value| stream["name"].as_str().unwrap().to_owned();
+    let mut names: Vec<String> = streams.as_array().unwrap().iter().map(name_of).collect();
+    names.sort();
+    assert_eq!(names, ["elects", "lone", "orders"]);
+    let setting = cluster.palisade(&["v1"], &["config", "get", "owners.return"]);
+    assert!(setting.json.to_string().contains("\"never\""), "{setting:?}");
+    let history = partition(&cluster, "v1", "orders")["history"].to_string();
+    assert!(history.contains("\"requested\""), "the move before the kill is kept: {history}");
+    for node in NODES {
+        cluster
+            .until(&format!("{node} is ready"), || cluster.get(node, "/ready/data").status == 200);
+    }
+}
