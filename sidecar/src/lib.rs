@@ -10,6 +10,8 @@ pub mod admin;
 pub mod agent;
 pub mod client;
 mod descriptors;
+#[cfg(test)]
+mod golden;
 mod locked_file;
 mod raft;
 mod rare_warning;

@@ -3,6 +3,8 @@
 //! `PROTOCOL.md` is the normative text; each rule names its number. Rules are values and functions: no I/O, no clock, no
 //! randomness. What is done by them on a log lies in `partition/`.
 
+#[cfg(test)]
+mod golden_tests;
 pub(crate) mod link;
 pub(crate) mod message;
 pub(crate) mod outbox;
