@@ -1,7 +1,13 @@
 //! Several readers go through one partition in order, each at a place of its own. None pays for the others.
 
+use std::time::Duration;
+
+use futures_util::future::join;
 use palisade_engine::id::Offset;
-use palisade_engine::partition::{AppendOptions, Read};
+use palisade_engine::io::clock::WallTime;
+use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::simulated::{Fault, FaultKind};
+use palisade_engine::partition::{AppendOptions, Read, ReadError};
 use palisade_engine::{Engine, EngineConfig, Partition};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Workload, World, batch};
@@ -86,4 +92,48 @@ fn eight_scans_do_not_close_each_others_segments() {
 
     let operations = scans.world.storage().operations() - before;
     assert!(operations < 8 * 32 / 4, "{operations}, though a piece holds eight records");
+}
+
+/// Runs `read` on a log of two short closed segments and no active one. While the read waits for the disk, a trim
+/// drops both. A scan of the first segment has begun.
+fn overtaken_by_a_trim<T>(read: impl AsyncFnOnce(&Partition) -> T) -> T {
+    let world = SimulatedWorld::new(1);
+    let open = || {
+        let engine = world.open_as(|config| config.shards = 1).expect("the engine opens");
+        let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+        (engine, partition)
+    };
+    let (engine, partition) = open();
+    for _ in 0..2 {
+        for _ in 0..3 {
+            let append = partition.append(batch(&["record".into()]), AppendOptions::default());
+            world.run(append).expect("it is appended");
+        }
+        world.run(partition.roll()).expect("it rolls");
+    }
+    world.close(engine);
+    let (_engine, partition) = open();
+    world.run(partition.read(Read { bytes_max: 1, ..Read::from(Offset(0)) })).expect("it is there");
+    let slow = FaultKind::Delay(Duration::from_secs(1));
+    world.storage().inject(Fault::new(DiskOperation::Read, slow).for_ever());
+
+    let (answer, trimmed) = world.run(join(read(&partition), partition.trim(Offset(6))));
+
+    assert_eq!(trimmed.expect("it is trimmed"), Offset(6));
+    answer
+}
+
+#[test]
+fn scan_that_a_trim_of_every_segment_overtakes_is_told_the_new_start() {
+    let answer = overtaken_by_a_trim(async |partition| partition.read(Read::from(Offset(1))).await);
+
+    let is_told = matches!(answer, Err(ReadError::BelowLogStart { log_start: Offset(6), .. }));
+    assert!(is_told, "{answer:?}");
+}
+
+#[test]
+fn search_by_time_that_a_trim_of_every_segment_overtakes_finds_the_new_start() {
+    let found = overtaken_by_a_trim(async |partition| partition.offset_at(WallTime(1)).await);
+
+    assert_eq!(found.expect("the search goes on"), Offset(6));
 }

@@ -373,7 +373,7 @@ impl<D: Disk> PartitionLog<D> {
                     offsets: range.offsets.clone(),
                 });
             }
-            self.holder_of(&state, offset, reach)
+            self.holder_of(&state, offset, reach).ok_or_else(|| overtaken_at(&state, offset))?
         };
         match holder {
             Holder::Closed { closed, hold } => {
@@ -401,15 +401,27 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    pub(super) fn holder_of(&self, state: &LogState<D>, offset: Offset, reach: Reach) -> Holder<D> {
+    /// Finds the segment that holds `offset`. `None` if a trim or a cut has dropped it, which may happen
+    /// whenever the caller has waited since it chose the offset.
+    pub(super) fn holder_of(
+        &self,
+        state: &LogState<D>,
+        offset: Offset,
+        reach: Reach,
+    ) -> Option<Holder<D>> {
+        // The log may start inside a batch, and replicas are sent that batch whole: the segment's base decides.
+        let is_dropped = |base_offset: Offset| offset < base_offset.min(state.watermarks.log_start);
         let place = state.closed.partition_point(|closed| closed.end_offset <= offset);
         if let Some(closed) = state.closed.get(place) {
+            if is_dropped(closed.base_offset) {
+                return None;
+            }
             let hold = self.read_segments.hold(closed.segment);
-            return Holder::Closed { closed: *closed, hold };
+            return Some(Holder::Closed { closed: *closed, hold });
         }
         let holds = |written: &&WrittenSegment<D>| written.writer.point().offset > offset;
         let written = state.retiring.as_ref().filter(holds).or(state.active.as_ref());
-        let written = written.expect("what is committed lies in some segment");
+        let written = written.filter(|written| !is_dropped(written.writer.base_offset()))?;
         let segment = written.writer.segment();
         let hold = self.read_segments.hold(segment);
         let source = written.file.clone().map(|file| {
@@ -417,7 +429,7 @@ impl<D: Disk> PartitionLog<D> {
             let end = reach.end_in(&state.watermarks);
             written_source(written, reader, offset, end, hold.clone())
         });
-        Holder::Written { source, segment, hold }
+        Some(Holder::Written { source, segment, hold })
     }
 
     /// Opens a closed segment, to read from `offset` on.
@@ -538,11 +550,15 @@ fn written_source<D: Disk>(
 
 /// The log was trimmed or cut under a read: the caller asks again and meets what is there now.
 fn overtaken<D: Disk>(state: &LogState<D>, read: &Read) -> Result<UncheckedAnswer, ReadError> {
+    Err(overtaken_at(state, read.from))
+}
+
+fn overtaken_at<D: Disk>(state: &LogState<D>, from: Offset) -> ReadError {
     let log_start = state.watermarks.log_start;
-    if read.from < log_start {
-        return Err(ReadError::BelowLogStart { from: read.from, log_start });
+    if from < log_start {
+        return ReadError::BelowLogStart { from, log_start };
     }
-    Err(ReadError::Busy { retry_after: Duration::ZERO })
+    ReadError::Busy { retry_after: Duration::ZERO }
 }
 
 fn disk_error(error: DiskError) -> ReadError {

@@ -120,7 +120,7 @@ impl<D: Disk> PartitionLog<D> {
             if next >= readable_end || is_cached || is_damaged {
                 return None;
             }
-            (self.holder_of(&state, next, reach), readable_end)
+            (self.holder_of(&state, next, reach)?, readable_end)
         };
         match holder {
             Holder::Written { source, .. } => source,
