@@ -419,8 +419,10 @@ async fn exchange(
         SNAPSHOT_PATH => SNAPSHOT_BYTES_MAX,
         _ => ANSWER_BYTES_MAX,
     };
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned it off.
+    let handshake =
+        hyper::client::conn::http1::Builder::new().writev(false).handshake(TokioIo::new(stream));
+    let (mut sender, connection) = handshake.await?;
     let exchanged = async {
         let response = sender.send_request(request).await?;
         let status = response.status();

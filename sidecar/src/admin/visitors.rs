@@ -221,6 +221,8 @@ impl AsyncRead for Visitor {
     }
 }
 
+// No vectored writes: `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned
+// it off. Plain writes are sent with `MSG_NOSIGNAL`.
 impl AsyncWrite for Visitor {
     fn poll_write(
         self: Pin<&mut Self>,
@@ -238,20 +240,6 @@ impl AsyncWrite for Visitor {
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let visitor = self.get_mut();
-        let written = Pin::new(&mut visitor.stream).poll_write_vectored(context, slices);
-        visitor.unless_over(context, written)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
     }
 }
 

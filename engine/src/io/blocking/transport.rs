@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Mutex;
 
@@ -150,7 +152,10 @@ async fn write_all(stream: &TcpStream, mut frame: OutgoingFrame) -> std::io::Res
         stream.writable().await?;
         let slices: Vec<_> =
             frame.parts().take(SLICES_MAX).map(|part| IoSlice::new(part)).collect();
-        match stream.try_write_vectored(&slices) {
+        // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned it off.
+        let control = &mut SendAncillaryBuffer::default();
+        let send = || Ok(sendmsg(stream, &slices, control, SendFlags::NOSIGNAL)?);
+        match stream.try_io(Interest::WRITABLE, send) {
             Ok(written) => frame.advance(written),
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
             Err(error) => return Err(error),

@@ -1,6 +1,9 @@
 //! A frame on its way out of the ring: its bytes, and the list of their addresses that the kernel reads.
 
+use std::ptr;
+
 use io_uring::{opcode, squeue, types};
+use rustix::net::SendFlags;
 
 use crate::io::frame::OutgoingFrame;
 
@@ -11,6 +14,34 @@ const SLICES_MAX: usize = 1024;
 pub(super) struct Outgoing {
     frame: OutgoingFrame,
     slices: Vec<Slice>,
+    /// Boxed: the kernel reads it where it is, while the operation moves.
+    header: Box<Header>,
+}
+
+/// The layout of `struct msghdr` as the kernel reads it. Source: sendmsg(2).
+#[repr(C)]
+struct Header {
+    name: *const u8,
+    name_bytes: u32,
+    slices: *const Slice,
+    slice_count: usize,
+    control: *const u8,
+    control_bytes: usize,
+    flags: u32,
+}
+
+impl Header {
+    fn of(slices: &[Slice]) -> Header {
+        Header {
+            name: ptr::null(),
+            name_bytes: 0,
+            slices: slices.as_ptr(),
+            slice_count: slices.len(),
+            control: ptr::null(),
+            control_bytes: 0,
+            flags: 0,
+        }
+    }
 }
 
 /// The layout of `struct iovec`. Source: readv(2).
@@ -22,7 +53,7 @@ struct Slice {
 
 impl Outgoing {
     pub(super) fn new(frame: OutgoingFrame) -> Outgoing {
-        Outgoing { frame, slices: Vec::new() }
+        Outgoing { frame, slices: Vec::new(), header: Box::new(Header::of(&[])) }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -35,8 +66,10 @@ impl Outgoing {
         self.slices.clear();
         let next = self.frame.parts().take(SLICES_MAX);
         self.slices.extend(next.map(|part| Slice { base: part.as_ptr(), length: part.len() }));
-        let count = u32::try_from(self.slices.len()).expect("at most SLICES_MAX");
-        opcode::Writev::new(fd, self.slices.as_ptr().cast(), count).build()
+        *self.header = Header::of(&self.slices);
+        // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned it off.
+        let send = opcode::SendMsg::new(fd, (&raw const *self.header).cast());
+        send.flags(SendFlags::NOSIGNAL.bits()).build()
     }
 
     /// Leaves the first `written` bytes behind.
