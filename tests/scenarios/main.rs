@@ -17,6 +17,7 @@ mod full_disk;
 mod indexes;
 mod journal;
 mod journal_damage;
+mod kernel_answers;
 mod kills;
 mod late_groups;
 mod leases;

@@ -77,10 +77,11 @@ fn ring_that_is_forbidden_is_named_and_replaced_by_blocking_calls() {
         skipped("io_uring_setup cannot be forbidden here");
         return;
     }
-    for (errno, reason) in [(EPERM, "seccomp"), (ENOSYS, "io_uring_setup")] {
+    for (errno, reason) in [(EPERM, "is forbidden"), (ENOSYS, "is missing")] {
         let (missing, used) = said_under(&["perl", "-e", WITHOUT_RING, errno]);
 
         assert!(missing.contains(reason) && missing.contains("choose blocking I/O"), "{missing}");
+        assert!(missing.contains("seccomp"), "{missing}");
         assert_eq!(used, "1 records, ring: false");
     }
 }

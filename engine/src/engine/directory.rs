@@ -173,8 +173,9 @@ async fn sync_names_above<D: Disk>(disk: &D, directory: &Path) -> Result<(), Dis
         let above = if above.as_os_str().is_empty() { Path::new(".") } else { above };
         match disk.sync_directory(above).await {
             Ok(()) => {}
-            // Who may not read it has made nothing in it; nor, most likely, above it.
-            Err(error) if error.source.kind() == io::ErrorKind::PermissionDenied => {
+            // This process has made nothing in a directory that it may not read or that lies on a read-only file
+            // system; nor, most likely, above it.
+            Err(error) if error.is_declined_sync() => {
                 tracing::debug!(%error, "a directory above the data directory is taken to be there for good");
                 return Ok(());
             }
@@ -257,6 +258,19 @@ mod tests {
         assert!(matches!(change(1, 3), Err(OpenError::OtherStorage { .. })));
         assert!(matches!(open(1), Err(OpenError::OtherStorage { .. })));
         assert_eq!(open(2).unwrap().storage(), StorageId(2));
+    }
+
+    // Like squashfs and erofs, procfs has no sync for its directories.
+    #[test]
+    fn directories_above_that_take_no_sync_are_passed_over() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let arena = crate::io::arena::Arena::map(BLOCK_BYTES).unwrap();
+        let disk = crate::io::blocking::BlockingDisk::new(arena);
+
+        let synced = runtime.block_on(sync_names_above(&disk, Path::new("/proc/self/cwd/data")));
+
+        synced.unwrap();
+        assert_eq!(disk.failed_syncs().count(), 0);
     }
 
     #[test]

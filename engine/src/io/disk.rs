@@ -62,6 +62,31 @@ pub struct DiskSpace {
     pub total_bytes: u64,
 }
 
+impl DiskSpace {
+    /// Asks the file system that holds `path`; the call blocks.
+    ///
+    /// A file system that states no size (ramfs, tmpfs with `size=0`, some FUSE mounts) has no limit that could
+    /// be known in advance, and counts as having 4 EiB free.
+    ///
+    /// # Errors
+    ///
+    /// The path does not exist or cannot be reached.
+    pub fn of(path: &Path) -> std::io::Result<DiskSpace> {
+        const UNLIMITED_BYTES: u64 = 1 << 62;
+        let system = rustix::fs::statvfs(path)?;
+        if system.f_blocks == 0 {
+            return Ok(DiskSpace {
+                available_bytes: UNLIMITED_BYTES,
+                total_bytes: UNLIMITED_BYTES,
+            });
+        }
+        Ok(DiskSpace {
+            available_bytes: system.f_bavail.saturating_mul(system.f_frsize),
+            total_bytes: system.f_blocks.saturating_mul(system.f_frsize),
+        })
+    }
+}
+
 /// Opens files and arranges directories. One per shard; not `Send`.
 ///
 /// Nothing made, renamed or removed is durable before [`sync_directory`](Disk::sync_directory) of the
@@ -174,7 +199,8 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: what is durable is unknown. A sync of each file and directory tells.
+    /// [`DiskError`]: what is durable is unknown. A sync of each file and directory tells. The source is of the kind
+    /// [`Unsupported`](std::io::ErrorKind::Unsupported) where a sync of the file system proves nothing and was not tried.
     fn sync_all(&self, files: Vec<PathBuf>) -> impl Future<Output = Result<(), DiskError>>;
 
     /// Makes durable what was written, before this call, to blocks of `files` that had been durable before: no length and no place
@@ -355,6 +381,20 @@ impl DiskError {
         matches!(
             self.source.kind(),
             std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded
+        )
+    }
+
+    /// Tells whether a sync was declined before it reached a device: the directory may not be read, or its file
+    /// system is read-only or has no such sync (squashfs, erofs, autofs). Source: fsync(2).
+    pub(crate) fn is_declined_sync(&self) -> bool {
+        use std::io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
+        matches!(
+            (self.operation, self.source.kind()),
+            (DiskOperation::SyncAll, Unsupported)
+                | (
+                    DiskOperation::SyncDirectory,
+                    InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported
+                )
         )
     }
 

@@ -2,7 +2,6 @@
 //!
 //! Each call does one thing once: no retry, no fallback that would weaken what it promises.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io;
 use std::io::{IoSlice, Read};
@@ -23,8 +22,10 @@ use super::disk::{
 };
 use super::extents::is_written;
 use super::failed_syncs::FailedSyncs;
+use super::file_system::FileSystem;
 use super::in_flight::InFlight;
 use super::regular::open_regular;
+use super::whole_syncs::WholeSyncs;
 use crate::id::{BLOCK_BYTES, Position};
 
 /// Runs blocking calls on the pool of the tokio runtime this thread is in.
@@ -32,6 +33,7 @@ use crate::id::{BLOCK_BYTES, Position};
 pub(super) struct DiskCalls {
     in_flight: InFlight,
     failed_syncs: Arc<FailedSyncs>,
+    whole_syncs: Arc<WholeSyncs>,
     /// One permit for each call that may run now.
     turns: Arc<Semaphore>,
 }
@@ -43,7 +45,8 @@ impl DiskCalls {
         failed_syncs: Arc<FailedSyncs>,
         calls_max: usize,
     ) -> DiskCalls {
-        DiskCalls { in_flight, failed_syncs, turns: Arc::new(Semaphore::new(calls_max)) }
+        let turns = Arc::new(Semaphore::new(calls_max));
+        DiskCalls { in_flight, failed_syncs, whole_syncs: Arc::default(), turns }
     }
 
     pub(super) fn failed_syncs(&self) -> &FailedSyncs {
@@ -75,6 +78,23 @@ impl DiskCalls {
         };
         let failed = |source| DiskError::new(operation, path, position, source);
         answer.map_err(|source| self.failed_syncs.note(failed(source)))
+    }
+
+    /// Opens a file; with `direct`, around the page cache where the file system can.
+    pub(super) async fn open(
+        &self,
+        path: &Path,
+        mode: OpenMode,
+        direct: bool,
+    ) -> Result<OpenedFile, DiskError> {
+        let whole_syncs = Arc::clone(&self.whole_syncs);
+        let open = move |path: &Path| {
+            if mode != OpenMode::Read {
+                whole_syncs.watch(path)?;
+            }
+            open(path, mode, direct)
+        };
+        self.run(DiskOperation::Open, path, None, open).await
     }
 
     pub(super) async fn create_directory(&self, path: &Path) -> Result<(), DiskError> {
@@ -133,11 +153,13 @@ impl DiskCalls {
 
     pub(super) async fn sync_all(&self, files: Vec<PathBuf>) -> Result<(), DiskError> {
         let first = files.first().cloned().unwrap_or_default();
-        self.run(DiskOperation::SyncAll, &first, None, move |_: &Path| sync_all(&files)).await
+        let whole_syncs = Arc::clone(&self.whole_syncs);
+        self.run(DiskOperation::SyncAll, &first, None, move |_: &Path| whole_syncs.sync(&files))
+            .await
     }
 
     pub(super) async fn space(&self, path: &Path) -> Result<DiskSpace, DiskError> {
-        self.run(DiskOperation::Space, path, None, space).await
+        self.run(DiskOperation::Space, path, None, DiskSpace::of).await
     }
 }
 
@@ -200,8 +222,7 @@ impl Drop for Descriptor {
     }
 }
 
-/// Opens a file; with `direct`, around the page cache where the file system can.
-pub(super) fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<OpenedFile> {
+fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<OpenedFile> {
     let access = match mode {
         OpenMode::Read => OFlags::RDONLY,
         OpenMode::Write => OFlags::RDWR,
@@ -230,15 +251,12 @@ pub(super) fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<Open
     })
 }
 
-/// Source: statfs(2).
-const EXT4: i64 = 0xef53;
-
 /// Whether a direct write to blocks that exist goes to the device's cache and nowhere else, which a sync of any file there empties:
 /// so does ext4. Other file systems may put the bytes elsewhere and have to note that for each file.
 ///
 /// Source: ext4_sync_file and ext4_dio_alignment in linux/fs/ext4; xfs has reflinks, btrfs writes no block twice.
 fn writes_in_place(descriptor: &OwnedFd) -> bool {
-    rustix::fs::fstatfs(descriptor).is_ok_and(|system| system.f_type == EXT4)
+    rustix::fs::fstatfs(descriptor).is_ok_and(|system| FileSystem::of(&system) == FileSystem::Ext4)
 }
 
 /// The device of a file that is known to take direct writes, which Linux tells from 6.1 on. Source: statx(2).
@@ -412,29 +430,6 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     Ok(rustix::fs::fsync(&directory)?)
 }
 
-fn sync_all(files: &[PathBuf]) -> io::Result<()> {
-    let mut synced = BTreeSet::new();
-    for path in files {
-        if !synced.insert(std::fs::metadata(path)?.st_dev()) {
-            continue;
-        }
-        let file = open_regular(path, OFlags::RDONLY)?;
-        rustix::fs::syncfs(&file)?;
-        // Where the file system keeps no journal, or an idle one, the device's cache is left alone, or is told before the last
-        // blocks go there. The sync of a file empties it. Source: linux/fs/sync.c, xfs_file_fsync.
-        rustix::fs::fsync(&file)?;
-    }
-    Ok(())
-}
-
-fn space(path: &Path) -> io::Result<DiskSpace> {
-    let system = rustix::fs::statvfs(path)?;
-    Ok(DiskSpace {
-        available_bytes: system.f_bavail.saturating_mul(system.f_frsize),
-        total_bytes: system.f_blocks.saturating_mul(system.f_frsize),
-    })
-}
-
 /// Checks what [`DiskFile::write`](super::disk::DiskFile::write) asks of its caller.
 pub(super) fn assert_writable(bytes: &SharedExtent, position: Position) {
     assert!(position.is_block_aligned(), "a write starts on a block, not at {position}");
@@ -470,8 +465,8 @@ mod tests {
         let reserved = is_reserved && shares();
 
         assert!(!with_hole && !reserved, "{with_hole} {reserved}");
-        let system = rustix::fs::statfs(directory.path()).unwrap().f_type;
-        assert!(is_shared_here || system != EXT4, "ext4 takes direct writes in place");
+        let system = FileSystem::of(&rustix::fs::statfs(directory.path()).unwrap());
+        assert!(is_shared_here || system != FileSystem::Ext4, "ext4 takes direct writes in place");
     }
 
     #[test]

@@ -39,7 +39,8 @@ impl FailedSyncs {
 
     /// Takes note of the error of a write, and returns it: one that was to be durable ends with a sync of the device's cache.
     pub(super) fn note_write(&self, mode: WriteMode, error: DiskError) -> DiskError {
-        if mode == WriteMode::Durable {
+        // A write that finds no room fails before its sync. A sync that finds none has lost a write-back.
+        if mode == WriteMode::Durable && !error.is_full() {
             self.add(&error);
         }
         error
@@ -47,10 +48,43 @@ impl FailedSyncs {
 
     fn add(&self, error: &DiskError) {
         // Then nothing was asked of the device.
-        if error.is_out_of_files() || error.is_full() || error.is_missing() {
+        if error.is_out_of_files() || error.is_missing() || error.is_declined_sync() {
             return;
         }
         self.first.get_or_init(|| Arc::new(error.duplicate()));
         self.count.fetch_add(1, Ordering::AcqRel);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+
+    fn counts(operation: DiskOperation, errno: Errno) -> bool {
+        let failed = FailedSyncs::default();
+        let error = failed.note(DiskError::new(operation, "f".as_ref(), None, errno.into()));
+        if operation == DiskOperation::Write {
+            failed.note_write(WriteMode::Durable, error);
+        }
+        failed.first().is_some()
+    }
+
+    // A thin device that has run out of room fails write-backs with ENOSPC.
+    #[test]
+    fn sync_without_room_has_failed_but_a_write_without_room_has_not_synced() {
+        assert!(counts(DiskOperation::Sync, Errno::NOSPC));
+        assert!(counts(DiskOperation::SyncAll, Errno::NOSPC));
+        assert!(!counts(DiskOperation::Write, Errno::NOSPC));
+        assert!(counts(DiskOperation::Write, Errno::IO));
+    }
+
+    #[test]
+    fn directory_that_takes_no_sync_casts_no_doubt_on_others() {
+        for errno in [Errno::INVAL, Errno::ROFS, Errno::ACCESS] {
+            assert!(!counts(DiskOperation::SyncDirectory, errno), "{errno}");
+        }
+        assert!(counts(DiskOperation::SyncDirectory, Errno::IO));
     }
 }

@@ -14,6 +14,7 @@ pub mod environment;
 #[expect(unsafe_code, reason = "a question to the file system that has no safe call")]
 mod extents;
 mod failed_syncs;
+mod file_system;
 mod frame;
 mod in_flight;
 mod interrupts;
@@ -31,6 +32,7 @@ mod sockets;
 mod system_clock;
 mod tasks;
 pub mod transport;
+mod whole_syncs;
 pub(crate) mod zeros;
 
 pub use environment::{Environment, ShardMain, StartError, ThreadOptions};

@@ -13,6 +13,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CapabilitySet, capabilities};
 
 use super::disk_calls;
+use super::file_system::{KernelVersion, kernel_release};
+pub use super::file_system::{StorageFinding, probe_storage};
 use crate::id::BLOCK_BYTES;
 
 /// What the ring's disk, sockets and turns are made of.
@@ -26,11 +28,16 @@ const OPERATIONS: [(u8, &str); 10] = [
     (opcode::PollAdd::CODE, "POLL_ADD"),
     (opcode::Connect::CODE, "CONNECT"),
     (opcode::Recv::CODE, "RECV"),
-    (opcode::Writev::CODE, "WRITEV"),
+    (opcode::SendMsg::CODE, "SENDMSG"),
 ];
 
 /// Where the system says who may make rings. Source: kernel sysctl documentation, since Linux 6.6.
 const RING_SYSCTL: &str = "/proc/sys/kernel/io_uring_disabled";
+
+/// The first kernel with io_uring. Source: io_uring_setup(2).
+const RING_SINCE: KernelVersion = KernelVersion(5, 1);
+/// The first kernel that tells whether a file takes direct writes. Source: statx(2), `STATX_DIOALIGN`.
+const DIRECT_KNOWN_SINCE: KernelVersion = KernelVersion(6, 1);
 
 /// One thing the machine lacks.
 #[derive(Debug)]
@@ -84,6 +91,13 @@ pub enum Finding {
         /// What the system said.
         source: io::Error,
     },
+    /// A kernel before 6.1 does not tell whether writes really bypass the page cache, so the engine does without
+    /// shared syncs and writes zeros to every new segment.
+    #[non_exhaustive]
+    DirectUnconfirmed {
+        /// The running kernel.
+        release: String,
+    },
 }
 
 impl Finding {
@@ -98,6 +112,7 @@ impl Finding {
             | Finding::AlignmentTooLarge { .. } => true,
             Finding::MemlockTooLow { .. }
             | Finding::DirectRefused { .. }
+            | Finding::DirectUnconfirmed { .. }
             | Finding::DirectoryUnusable { .. } => false,
         }
     }
@@ -114,6 +129,18 @@ impl fmt::Display for Finding {
                 f,
                 "kernel.io_uring_disabled is {io_uring_disabled}: set it to 0 \
                  (sysctl kernel.io_uring_disabled=0), or choose blocking I/O"
+            ),
+            Finding::RingForbidden { source } if source.kind() == io::ErrorKind::Unsupported => {
+                write!(
+                    f,
+                    "io_uring_setup is missing ({source}): a container's seccomp profile hides it, or the kernel was \
+                 built without it; allow io_uring_setup, io_uring_enter and io_uring_register, or choose blocking I/O"
+                )
+            }
+            Finding::DirectUnconfirmed { release } => write!(
+                f,
+                "kernel {release} does not tell whether writes bypass the page cache, so files share no syncs and \
+                 new segments are filled with zeros first: run Linux 6.1 or later"
             ),
             Finding::RingForbidden { source } => write!(
                 f,
@@ -170,6 +197,7 @@ impl std::error::Error for Finding {
 pub fn probe(data_directory: &Path, arenas_bytes: u64) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend(probe_ring());
+    findings.extend(probe_kernel(kernel_release()));
     findings.extend(probe_memlock(arenas_bytes));
     findings.extend(probe_direct(data_directory));
     findings
@@ -191,11 +219,16 @@ fn probe_ring() -> Option<Finding> {
 /// Why `io_uring_setup` failed. Source: io_uring_setup(2).
 fn ring_refused(refused: io::Error, sysctl: Option<u32>, release: String) -> Finding {
     match (Errno::from_io_error(&refused), sysctl) {
-        (Some(Errno::NOSYS), _) => Finding::KernelTooOld { release, lacks: "io_uring_setup" },
+        (Some(Errno::NOSYS), _) if KernelVersion::of(&release) < RING_SINCE => {
+            Finding::KernelTooOld { release, lacks: "io_uring_setup" }
+        }
         (Some(Errno::PERM), Some(io_uring_disabled @ 1..)) => {
             Finding::RingDisabled { io_uring_disabled }
         }
-        (Some(Errno::PERM | Errno::ACCESS), _) => Finding::RingForbidden { source: refused },
+        // Podman's default profile answers ENOSYS, and Docker's EPERM.
+        (Some(Errno::PERM | Errno::ACCESS | Errno::NOSYS), _) => {
+            Finding::RingForbidden { source: refused }
+        }
         _ => Finding::RingRefused { source: refused },
     }
 }
@@ -204,8 +237,9 @@ fn ring_sysctl() -> Option<u32> {
     std::fs::read_to_string(RING_SYSCTL).ok()?.trim().parse().ok()
 }
 
-fn kernel_release() -> String {
-    rustix::system::uname().release().to_string_lossy().into_owned()
+fn probe_kernel(release: String) -> Option<Finding> {
+    (KernelVersion::of(&release) < DIRECT_KNOWN_SINCE)
+        .then_some(Finding::DirectUnconfirmed { release })
 }
 
 fn probe_memlock(needed_bytes: u64) -> Option<Finding> {
@@ -309,6 +343,23 @@ mod tests {
         let memlock = Finding::MemlockTooLow { limit_bytes: 65_536, needed_bytes: 67_108_864 };
         assert!(!memlock.forbids_ring());
         assert!(memlock.to_string().contains("raise memlock"));
+    }
+
+    #[test]
+    fn missing_call_on_a_recent_kernel_is_blamed_on_seccomp() {
+        let hidden = ring_refused(Errno::NOSYS.into(), None, "6.8.0-31-generic".to_owned());
+
+        assert!(hidden.forbids_ring());
+        let text = hidden.to_string();
+        assert!(text.contains("seccomp") && !text.contains("5.15"), "{text}");
+    }
+
+    #[test]
+    fn kernel_before_6_1_is_named_as_slower() {
+        let old = probe_kernel("5.15.0".to_owned()).unwrap();
+
+        assert!(!old.forbids_ring() && old.to_string().contains("6.1 or later"));
+        assert!(probe_kernel("6.1.0-59-amd64".to_owned()).is_none());
     }
 
     #[test]

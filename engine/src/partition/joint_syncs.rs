@@ -87,7 +87,9 @@ impl<D: Disk> LogContext<D> {
         let files = syncs.waiting.borrow().clone();
         let (count, until) = (files.len(), syncs.joined.get());
         let synced = self.disk.sync_all(files).await;
-        if let Err(error) = &synced {
+        if let Err(error) = &synced
+            && !error.is_declined_sync()
+        {
             tracing::warn!(%error, count, "new files are synced one by one");
         }
         syncs.waiting.borrow_mut().drain(..count);

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use palisade_benches::executor::block_on;
 use palisade_engine::engine::{CreateError, OpenError};
 use palisade_engine::id::{Offset, PartitionId, PartitionIndex, PartitionName, StreamId};
+use palisade_engine::io::disk::DiskSpace;
 use palisade_engine::partition::{AppendOptions, PartitionSettings, PartitionSpec};
 use palisade_engine::{Engine, Partition};
 
@@ -31,8 +32,8 @@ impl Site {
     pub(crate) fn new(common: &CommonArgs, bytes: u64) -> anyhow::Result<Site> {
         let parent = &common.data_dir;
         std::fs::create_dir_all(parent).with_context(|| parent.display().to_string())?;
-        let space = rustix::fs::statvfs(parent).with_context(|| parent.display().to_string())?;
-        let available = space.f_bavail.saturating_mul(space.f_frsize);
+        let space = DiskSpace::of(parent).with_context(|| parent.display().to_string())?;
+        let available = space.available_bytes;
         let needed = bytes.saturating_add(bytes / 4);
         if available < needed {
             return Err(anyhow!(Refusal(format!(

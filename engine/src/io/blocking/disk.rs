@@ -61,8 +61,7 @@ impl Disk for BlockingDisk {
     }
 
     async fn open(&self, path: &Path, mode: OpenMode) -> Result<BlockingFile, DiskError> {
-        let open = move |path: &Path| disk_calls::open(path, mode, false);
-        let file = self.calls.run(DiskOperation::Open, path, None, open).await?;
+        let file = self.calls.open(path, mode, false).await?;
         Ok(BlockingFile { file: Arc::new(file), calls: self.calls.clone() })
     }
 

@@ -328,7 +328,9 @@ async fn names_move_and_go<D: Disk>(disk: &D, directory: &Path) {
     assert_eq!(there.entries.expect("the directory lists").len(), entries.len());
     expect_error(gone.entries, DiskOperation::List, ErrorKind::NotFound);
     expect_error(gone.content, DiskOperation::Read, ErrorKind::NotFound);
-    disk.sync_all(vec![new.clone()]).await.expect("everything is durable");
+    if let Err(error) = disk.sync_all(vec![new.clone()]).await {
+        assert!(error.is_declined_sync(), "everything is durable, or nothing was tried: {error}");
+    }
 
     disk.remove(&new).await.expect("the name goes");
     assert_eq!(read(disk, &moved, 0, BLOCK_BYTES).await.len(), BLOCK_BYTES, "an open file stays");

@@ -14,6 +14,7 @@ use rustix::io::Errno;
 
 use super::operation::submit;
 use super::registration;
+use super::retries::Retries;
 use crate::id::{BLOCK_BYTES, BootId, Position};
 use crate::io::arena::{Arena, Extent, Region, SharedExtent};
 use crate::io::cores::spawn_helper;
@@ -148,8 +149,7 @@ impl Disk for RingDisk {
 
     async fn open(&self, path: &Path, mode: OpenMode) -> Result<RingFile, DiskError> {
         let direct = self.shared.caching == Caching::Around;
-        let open = move |path: &Path| disk_calls::open(path, mode, direct);
-        let file = self.shared.calls.run(DiskOperation::Open, path, None, open).await?;
+        let file = self.shared.calls.open(path, mode, direct).await?;
         if mode != OpenMode::Read && !file.writes_to_device {
             self.shared.boot.set(None);
         }
@@ -241,6 +241,7 @@ impl RingFile {
         flags: types::RwFlags,
     ) -> io::Result<()> {
         let mut at = position;
+        let mut retries = Retries::default();
         while !bytes.is_empty() {
             let entry = self.write_entry(&bytes, at, flags);
             // SAFETY: the entry's address and length are those of `bytes` and its descriptor that of `file`;
@@ -248,7 +249,14 @@ impl RingFile {
             let write =
                 unsafe { submit(&self.shared.in_flight, (bytes, Arc::clone(&self.file)), entry) };
             let (answer, (returned, _)) = write.await;
-            let done = self.whole_blocks(answer?);
+            let done = match answer {
+                Ok(written) => self.whole_blocks(written),
+                Err(error) => {
+                    retries.pause_after(error).await?;
+                    bytes = returned;
+                    continue;
+                }
+            };
             if done == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
@@ -307,13 +315,20 @@ impl RingFile {
 
     async fn read_all(&self, mut buffer: Extent, position: Position) -> io::Result<Extent> {
         let mut filled = 0;
+        let mut retries = Retries::default();
         while filled < buffer.len() {
             // After a short read O_DIRECT goes on from a block it has seen a part of. No progress from there
             // is the end of the file; a short answer alone is not.
             let start = self.whole_blocks(filled);
             let (answer, returned) = self.read_once(buffer, position, start).await;
             buffer = returned;
-            let reached = start + answer?;
+            let reached = match answer {
+                Ok(read) => start + read,
+                Err(error) => {
+                    retries.pause_after(error).await?;
+                    continue;
+                }
+            };
             if reached <= filled {
                 break;
             }
@@ -390,11 +405,15 @@ impl DiskFile for RingFile {
     }
 
     async fn sync(&self) -> Result<(), DiskError> {
-        let entry = opcode::Fsync::new(self.fd()).flags(types::FsyncFlags::DATASYNC).build();
-        // SAFETY: the entry has no address; its descriptor is that of `file`, which the operation owns.
-        let sync = unsafe { submit(&self.shared.in_flight, Arc::clone(&self.file), entry) };
-        let (answer, _) = sync.await;
-        answer.map(|_zero| ()).map_err(|source| self.failed(DiskOperation::Sync, None, source))
+        let mut retries = Retries::default();
+        loop {
+            let entry = opcode::Fsync::new(self.fd()).flags(types::FsyncFlags::DATASYNC).build();
+            // SAFETY: the entry has no address; its descriptor is that of `file`, which the operation owns.
+            let sync = unsafe { submit(&self.shared.in_flight, Arc::clone(&self.file), entry) };
+            let (Err(error), _) = sync.await else { return Ok(()) };
+            let paused = retries.pause_after(error).await;
+            paused.map_err(|source| self.failed(DiskOperation::Sync, None, source))?;
+        }
     }
 
     async fn length(&self) -> Result<u64, DiskError> {

@@ -6,6 +6,7 @@ mod disk;
 mod operation;
 mod outgoing;
 mod registration;
+mod retries;
 mod runtime;
 mod transport;
 

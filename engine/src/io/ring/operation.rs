@@ -36,6 +36,8 @@ impl<B: 'static> OneshotOutputTransform for Answered<B> {
 
     fn transform_oneshot_output(self, lent: Lent<B>, completion: cqueue::Entry) -> Self::Output {
         let result = completion.result();
+        #[cfg(test)]
+        let result = super::retries::tests::unless_refused(result);
         let answer = usize::try_from(result).map_err(|_negative| errno(result));
         (answer, lent.buffers)
     }

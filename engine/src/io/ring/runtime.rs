@@ -13,6 +13,7 @@ use rustix::io::Errno;
 
 use super::disk::{Caching, RingDisk};
 use super::operation::{RingTurn, begin_timer, end_all};
+use super::retries::resubmitter;
 use super::transport::RingTransport;
 use crate::io::arena::Arena;
 use crate::io::environment::{Environment, ShardMain, StartError, ThreadOptions};
@@ -86,6 +87,9 @@ impl RingRuntime {
         let arena = Arena::map(options.arena_bytes)
             .map_err(|source| StartError::Arena { bytes: options.arena_bytes, source })?;
         let ring = start_ring().map_err(|source| StartError::Ring { source })?;
+        // Not one of `tasks`: it also has to run while the ring is drained.
+        ring.block_on(async { resubmitter().map(|task| drop(tokio_uring::spawn(task))) })
+            .map_err(|source| StartError::Runtime { source })?;
         let in_flight = InFlight::default();
         let tasks = Tasks::default();
         let transport: Rc<RefCell<Option<RingTransport>>> = Rc::default();

@@ -1,0 +1,125 @@
+//! Second tries for what the kernel refuses only for the moment: completions with `EAGAIN` or `EINTR`, and
+//! submissions with `EAGAIN`. Neither says anything about the device. Source: io_uring_enter(2).
+
+use std::io;
+use std::time::Duration;
+
+use rustix::io::Errno;
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
+    timerfd_settime,
+};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+/// How often one operation is tried again. The pauses double from a millisecond, to about a second in all.
+pub(super) const RETRIES_MAX: u32 = 10;
+
+/// The longest that a refused submission waits for its next try.
+const RESUBMIT_EVERY: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+
+/// Counts the tries of one operation.
+#[derive(Debug, Default)]
+pub(super) struct Retries(u32);
+
+impl Retries {
+    /// Pauses before the next try, or returns `error` if it is final.
+    #[cold]
+    pub(super) async fn pause_after(&mut self, error: io::Error) -> io::Result<()> {
+        let is_passing = matches!(Errno::from_io_error(&error), Some(Errno::AGAIN | Errno::INTR));
+        if !is_passing || self.0 == RETRIES_MAX {
+            return Err(error);
+        }
+        let pause = Duration::from_millis(1 << self.0);
+        self.0 += 1;
+        // Boxed, so that the timer does not enlarge the future of every write.
+        Box::pin(tokio::time::sleep(pause)).await;
+        Ok(())
+    }
+}
+
+/// Returns a task that wakes the runtime at intervals, for as long as the runtime lives.
+///
+/// tokio-uring submits when its thread parks and ignores a refusal. If the shard's own timer was among the refused
+/// entries, nothing else would wake the thread to submit again. A timer of tokio would add work to every park;
+/// a timer descriptor does not.
+pub(super) fn resubmitter() -> io::Result<impl Future<Output = ()>> {
+    let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
+    let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
+    let every = Itimerspec { it_interval: RESUBMIT_EVERY, it_value: RESUBMIT_EVERY };
+    timerfd_settime(&timer, TimerfdTimerFlags::empty(), &every)?;
+    // SAFETY: `timer` owns its descriptor, which stays open and the same until the `AsyncFd` drops it.
+    let timer = unsafe { AsyncFd::register_with_interest(timer, Interest::READABLE) }?;
+    Ok(async move {
+        loop {
+            let read = |timer: &_| Ok(rustix::io::read(timer, &mut [0_u8; 8])?);
+            if let Err(error) = timer.async_io(Interest::READABLE, read).await {
+                tracing::error!(%error, "a submission that the kernel refuses is no longer repeated");
+                return;
+            }
+        }
+    })
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::id::{BLOCK_BYTES, Position};
+    use crate::io::conformance::{has_ring, scratch_directory};
+    use crate::io::disk::{Disk, DiskFile, OpenMode, WriteMode};
+    use crate::io::environment::{Environment, ShardMain, ThreadOptions};
+    use crate::io::ring::RingRuntime;
+    use crate::io::transport::Transport;
+
+    thread_local! {
+        /// How many of this thread's next completions carry which error.
+        static REFUSALS: Cell<(u32, Errno)> = const { Cell::new((0, Errno::AGAIN)) };
+    }
+
+    /// Returns the result of a completion, or the error that a test has put in its place.
+    pub(in crate::io::ring) fn unless_refused(result: i32) -> i32 {
+        let (left, errno) = REFUSALS.get();
+        REFUSALS.set((left.saturating_sub(1), errno));
+        if left > 0 { -errno.raw_os_error() } else { result }
+    }
+
+    struct Refused;
+
+    impl ShardMain for Refused {
+        async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
+            let (disk, directory) = (environment.disk, scratch_directory());
+            let file = disk.open(&directory.path().join("f"), OpenMode::CreateNew).await.unwrap();
+            let block = || disk.arena().allocate(BLOCK_BYTES).unwrap();
+            let mut bytes = block();
+            bytes.as_mut_slice().fill(7);
+            let bytes = bytes.freeze();
+            let write =
+                async || file.write(bytes.clone(), Position::ZERO, WriteMode::Durable).await;
+
+            for errno in [Errno::AGAIN, Errno::INTR] {
+                REFUSALS.set((3, errno));
+                write().await.unwrap();
+                REFUSALS.set((3, errno));
+                file.sync().await.unwrap();
+                REFUSALS.set((3, errno));
+                let read = file.read(block(), Position::ZERO).await.unwrap();
+                assert_eq!(read.as_slice(), bytes.as_slice());
+            }
+            assert_eq!(disk.failed_syncs().count(), 0);
+
+            REFUSALS.set((1, Errno::IO));
+            assert!(write().await.is_err(), "an error of the device is final");
+            REFUSALS.set((RETRIES_MAX + 1, Errno::AGAIN));
+            assert!(write().await.is_err(), "the tries have a limit");
+        }
+    }
+
+    #[test]
+    fn passing_refusals_are_tried_again_and_fail_no_sync() {
+        if has_ring() {
+            RingRuntime::run(ThreadOptions::new(1 << 20), Refused).unwrap();
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! Rare answers of the kernel and of unusual file systems, on the real machine: a failed write-back, a refused
+//! submission, a peer that has gone, a file system without a size.
+
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use bytes::Bytes;
+use palisade_engine::engine::{Engine, IoChoice};
+use palisade_engine::id::Position;
+use palisade_engine::io::blocking::BlockingRuntime;
+use palisade_engine::io::disk::{Disk, DiskFile, OpenMode, WriteMode};
+use palisade_engine::io::probe::{Finding, StorageFinding, probe, probe_storage};
+use palisade_engine::io::ring::RingRuntime;
+use palisade_engine::io::transport::{Connection, Transport};
+use palisade_engine::io::{Environment, ShardMain, ThreadOptions};
+use palisade_engine::partition::AppendOptions;
+use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
+use palisade_tests::real::run_real;
+use palisade_tests::world::name;
+use palisade_tests::{Child, RealWorld, batch, skipped};
+
+use crate::TARGET;
+
+const ARENA_BYTES: usize = 8 << 20;
+
+fn has_ring() -> bool {
+    let has_ring = !probe(Path::new(TARGET), 0).iter().any(Finding::forbids_ring);
+    if !has_ring {
+        skipped("there is no io_uring here");
+    }
+    has_ring
+}
+
+/// Tells whether a command succeeds here, and says so if it does not.
+fn succeeds(command: &mut Command) -> bool {
+    let is_done = command.output().is_ok_and(|output| output.status.success());
+    if !is_done {
+        skipped(&format!("{command:?} fails here"));
+    }
+    is_done
+}
+
+/// A file system in memory, mounted until dropped.
+struct InMemory(tempfile::TempDir);
+
+impl InMemory {
+    fn mount(kind: &str, options: &str) -> Option<InMemory> {
+        let at = tempfile::tempdir_in(TARGET).expect("the target directory takes files");
+        succeeds(Command::new("mount").args(["-t", kind, "-o", options, kind]).arg(at.path()))
+            .then(|| InMemory(at))
+    }
+}
+
+impl Drop for InMemory {
+    fn drop(&mut self) {
+        succeeds(Command::new("umount").arg("--lazy").arg(self.0.path()));
+    }
+}
+
+fn codes(directory: &Path) -> Vec<&'static str> {
+    probe_storage(directory).expect("it exists").iter().map(StorageFinding::code).collect()
+}
+
+#[test]
+fn memory_file_system_without_a_size_is_a_finding_and_is_not_full() {
+    for (kind, options) in [("tmpfs", "size=0"), ("ramfs", "rw")] {
+        let Some(mounted) = InMemory::mount(kind, options) else { return };
+        let mut config = RealWorld::config(&mounted.0.path().join("data"));
+        config.io = IoChoice::Auto;
+        let engine = Engine::open(config).expect("it opens");
+
+        let partition = run_real(engine.open_partition(&name("s/0"))).expect("it opens");
+        let appended =
+            run_real(partition.append(batch(&["kept".into()]), AppendOptions::default()));
+
+        assert!(appended.is_ok(), "{kind}: {appended:?}");
+        assert_eq!(codes(mounted.0.path()), ["directory_in_memory"]);
+        run_real(engine.close()).expect("it closes");
+    }
+}
+
+#[test]
+fn large_sectors_are_a_finding_and_ordinary_ext4_is_none() {
+    let arguments = &["-q", "-f", "-b", "size=8192", "-s", "size=8192"];
+    let Some(ordinary) = Mounted::make(EXT4, TARGET) else { return };
+    assert_eq!(codes(ordinary.path()), [""; 0]);
+
+    let large = FileSystem { arguments, sector_bytes: 8192, ..XFS };
+    let Some(large) = Mounted::make(large, TARGET) else { return };
+    assert_eq!(codes(large.path()), ["sectors_too_large"]);
+}
+
+/// Writes through the page cache to a thin device that has no room, and lets another program take the error.
+struct LosesWriteBack {
+    directory: PathBuf,
+    /// Fills the file system that holds the device's image.
+    filler: PathBuf,
+}
+
+impl ShardMain for LosesWriteBack {
+    async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
+        let disk = environment.disk;
+        let (sound, lost) = (self.directory.join("sound"), self.directory.join("lost"));
+        disk.open(&sound, OpenMode::CreateNew).await.expect("it is made");
+        let file = disk.open(&lost, OpenMode::CreateNew).await.expect("it is made");
+        disk.sync_all(vec![sound.clone()]).await.expect("nothing is wrong yet");
+        std::fs::write(&self.filler, vec![1; 16 << 20]).expect_err("it fills all room");
+        let mut bytes = disk.arena().allocate(1 << 20).expect("the arena is empty");
+        bytes.as_mut_slice().fill(7);
+        file.write(bytes.freeze(), Position::ZERO, WriteMode::Written).await.expect("it is cached");
+        let other = || rustix::fs::syncfs(std::fs::File::open(&sound).expect("it exists"));
+        other().expect_err("the write-back fails");
+        std::fs::remove_file(&self.filler).expect("it exists");
+        assert!((0..5).any(|_| other().is_ok()), "the other program has taken every error");
+
+        let first = disk.sync_all(vec![sound.clone(), lost.clone()]).await;
+        let later = disk.sync_all(vec![sound, lost]).await;
+
+        first.expect_err("a file of this sync was not written");
+        assert_eq!(later.expect_err("it still is not").source.kind(), ErrorKind::Unsupported);
+        assert_eq!(disk.failed_syncs().count(), 1);
+        file.sync().await.expect_err("the file's own sync tells which one it was");
+    }
+}
+
+#[test]
+fn sync_of_a_file_system_reports_a_failure_that_another_program_has_seen() {
+    let Some(thin) = InMemory::mount("tmpfs", "size=8m") else { return };
+    // Without a journal, the failure does not make the whole file system read-only.
+    let arguments = &["-q", "-F", "-b", "4096", "-O", "^has_journal"];
+    let kind = FileSystem { arguments, options: "errors=continue", ..EXT4 };
+    let below = thin.0.path().to_str().expect("the target directory's name is text");
+    let Some(mounted) = Mounted::make(kind, below) else { return };
+
+    let (directory, filler) = (mounted.path().to_owned(), thin.0.path().join("filler"));
+    BlockingRuntime::run(ThreadOptions::new(ARENA_BYTES), LosesWriteBack { directory, filler })
+        .expect("it starts");
+}
+
+struct TakesOneTurn;
+
+impl ShardMain for TakesOneTurn {
+    async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
+        environment.runtime.busy_turn().await;
+    }
+}
+
+/// The child's part: sends one operation through a ring that has nothing else to wake it.
+#[test]
+fn child_takes_one_turn() {
+    if Child::directory().is_some() {
+        RingRuntime::run(ThreadOptions::new(ARENA_BYTES), TakesOneTurn).expect("it starts");
+        Child::say("done");
+    }
+}
+
+#[test]
+fn submission_that_the_kernel_refuses_is_repeated() {
+    let inject = "--inject=io_uring_enter:error=EAGAIN:when=1..8";
+    // With `-D` the traced program is the child itself, so that it ends with the test.
+    let strace = ["strace", "-D", "-f", "-o", "/dev/null", "--trace=io_uring_enter", inject];
+    if !has_ring() || !succeeds(Command::new("strace").args(&strace[1..]).arg("true")) {
+        return;
+    }
+
+    let child = Child::start_under(&strace, "kernel_answers::child_takes_one_turn", TARGET);
+
+    assert_eq!(child.next(), "done");
+}
+
+struct SendsToClosedPeer;
+
+impl ShardMain for SendsToClosedPeer {
+    async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("loopback has a port");
+        let address = listener.local_addr().expect("it is bound");
+        let connection = environment.transport.connect(address).await.expect("it listens");
+        drop(listener.accept().expect("it was dialled"));
+
+        let mut failures = 0;
+        for _ in 0..100 {
+            let sent = connection.send(vec![Bytes::from_static(b"frame")]).await;
+            failures += u32::from(sent.is_err());
+        }
+
+        let status = std::fs::read_to_string("/proc/thread-self/status").expect("/proc is there");
+        let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
+        let pending = u64::from_str_radix(pending.expect("it is listed").trim(), 16);
+        Child::say(&format!("failed: {}, signals: {pending:?}", failures > 1));
+    }
+}
+
+/// The child's part: sends to a closed connection over the transport that its "directory" names.
+#[test]
+fn child_sends_to_a_closed_peer() {
+    let options = ThreadOptions::new(ARENA_BYTES);
+    match Child::directory() {
+        Some(way) if way == Path::new("ring") => RingRuntime::run(options, SendsToClosedPeer),
+        Some(_) => BlockingRuntime::run(options, SendsToClosedPeer),
+        None => return,
+    }
+    .expect("it starts");
+}
+
+// SIGPIPE ends a host program that has not turned it off. Rust programs ignore it, but a blocked signal stays
+// pending all the same, which shows that it was raised.
+#[test]
+fn send_to_a_closed_peer_raises_no_signal() {
+    let blocked = ["env", "--block-signal=PIPE"];
+    for way in ["blocking", "ring"].into_iter().filter(|way| *way != "ring" || has_ring()) {
+        let child =
+            Child::start_under(&blocked, "kernel_answers::child_sends_to_a_closed_peer", way);
+
+        assert_eq!(child.next(), "failed: true, signals: Ok(0)", "{way}");
+    }
+}
