@@ -162,6 +162,8 @@ impl<D: Disk> PartitionLog<D> {
             {
                 let state = self.state.borrow();
                 let committed = state.watermarks.committed;
+                // A trim may have passed the search while it waited for the disk.
+                offset = offset.max(state.watermarks.log_start);
                 if offset >= committed {
                     return Ok(committed);
                 }
@@ -177,13 +179,14 @@ impl<D: Disk> PartitionLog<D> {
                     offset = offsets.end;
                     continue;
                 }
+                Err(_) if offset < self.state.borrow().watermarks.log_start => continue,
                 Err(error) => return Err(error),
             };
             match self.find_time(&source, time).await? {
                 // The walk may have begun at a group in front of the log start.
                 Some(found) => {
-                    let committed = self.state.borrow().watermarks.committed;
-                    return Ok(found.max(offset).min(committed));
+                    let marks = self.state.borrow().watermarks;
+                    return Ok(found.max(offset).max(marks.log_start).min(marks.committed));
                 }
                 None => offset = source.end.offset.max(Offset(offset.0 + 1)),
             }
