@@ -240,3 +240,18 @@ fn nothing_that_anybody_sends_harms_the_role() {
     let created = cluster.post("v3", "/v1/streams?deadline_ms=10000", &json!({"name": "later"}));
     assert_eq!(created.json["outcome"], "admitted", "{created:?}");
 }
+
+#[test]
+fn data_directory_in_memory_is_used_with_a_warning() {
+    let memory = tempfile::tempdir_in("/dev/shm").unwrap();
+    let directory = memory.path().to_str().unwrap();
+
+    for io in ["auto", "blocking"] {
+        let arguments = ["log", "append", directory, "s/0", "--io", io];
+        let output = crate::log_commands::palisade(&arguments, b"record\n");
+
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{output:?}");
+        assert!(said.contains("the data directory is on tmpfs, in memory"), "{said}");
+    }
+}

@@ -20,7 +20,7 @@ use crate::io::blocking::BlockingRuntime;
 use crate::io::clock::Clock;
 use crate::io::cores::pin_to_core;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
-use crate::io::probe::{Finding, probe, raise_open_files};
+use crate::io::probe::{Finding, probe, probe_storage, raise_open_files};
 use crate::io::ring::RingRuntime;
 use crate::io::transport::Transport;
 use crate::io::{Environment, FailedSyncs, ShardMain, SystemClock, ThreadOptions};
@@ -202,6 +202,7 @@ fn bounded(mut config: EngineConfig) -> EngineConfig {
 
 /// Decides between the ring and blocking calls, and says loudly what will make either slow.
 fn choose(config: &EngineConfig) -> Result<bool, OpenError> {
+    report_storage(&config.data_directory);
     if config.io == IoChoice::Blocking {
         return Ok(false);
     }
@@ -220,6 +221,20 @@ fn choose(config: &EngineConfig) -> Result<bool, OpenError> {
         return Ok(false);
     }
     Err(OpenError::ProbeFailed { missing })
+}
+
+/// Logs how the storage below the data directory weakens durability, whichever kind of I/O is used.
+fn report_storage(directory: &std::path::Path) {
+    let path = directory.display();
+    match probe_storage(directory) {
+        Ok(findings) => {
+            for finding in findings {
+                let (code, advice) = (finding.code(), finding.advice());
+                tracing::warn!(%path, code, "the data directory {finding}; {advice}");
+            }
+        }
+        Err(error) => tracing::warn!(%path, %error, "the data directory's file system is unknown"),
+    }
 }
 
 /// Everything that exists before the shards do.

@@ -216,7 +216,9 @@ async fn sync_together<D: Disk>(context: &LogContext<D>, found: &mut [FoundParti
         file_systems.entry(checkpoint.map(|entry| entry.file_system)).or_insert_with(path);
     }
     if let Err(error) = context.disk.sync_all(file_systems.into_values().collect()).await {
-        tracing::warn!(%error, "partitions are synced one by one");
+        if !error.is_declined_sync() {
+            tracing::warn!(%error, "partitions are synced one by one");
+        }
         return;
     }
     found.iter_mut().for_each(|found| found.directory.is_synced = true);
