@@ -40,6 +40,9 @@ pub(super) fn appended(appended: Appended) -> Response {
     })
 }
 
+/// How long a client waits after the node had no file descriptor for its append. The engine has waited already.
+const TOO_FEW_FILES_RETRY_AFTER_MS: u64 = 200;
+
 /// A refused append. What the engine does not promise to be unwritten is reported as unknown.
 pub(super) fn append_failed(error: AppendError) -> Response {
     Response::Failed(match error {
@@ -62,6 +65,12 @@ pub(super) fn append_failed(error: AppendError) -> Response {
         AppendError::ProducerForgotten { below } => DataError::ProducerForgotten { below: below.0 },
         AppendError::DiskFull { available_bytes, .. } => DataError::DiskFull { available_bytes },
         AppendError::Stopped { error } => DataError::Stopped { reason: error.to_string() },
+        AppendError::TooFewFiles { .. } => {
+            DataError::Busy { retry_after_ms: TOO_FEW_FILES_RETRY_AFTER_MS }
+        }
+        error @ AppendError::SequenceReused { .. } => {
+            DataError::Malformed { reason: error.to_string() }
+        }
         AppendError::Closed => DataError::Stopping,
         _ => DataError::Unknown,
     })
