@@ -156,6 +156,7 @@ impl Catalog {
         }
         let is_used = self.by_id.range(all_of(id.stream)).next().is_some()
             || self.creating.range(all_of(id.stream)).next().is_some()
+            || self.missing.range(all_of(id.stream)).next().is_some()
             || self.refused.iter().any(|(refused, _)| refused.stream == id.stream);
         if !is_used {
             self.deleted.retain(|deleted| deleted.stream != id.stream);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::id::{PartitionId, PartitionIndex, StreamId};
 use crate::io::disk::{Disk, DiskError, DiskOperation};
+use crate::shard::{CopyListError, listed_copies};
 
 /// The directory of all streams in the data directory.
 pub(crate) const STREAMS: &str = "streams";
@@ -190,7 +191,7 @@ pub(super) async fn empty_tombstone<D: Disk>(disk: &D, path: &Path) -> Result<()
     }
 }
 
-/// Removes the directory of a stream id with its tombstones, unless it holds a partition. The caller makes sure that
+/// Removes the directory of a stream id with its tombstones, unless it holds or misses a partition. The caller makes sure that
 /// the engine never chooses this stream id again.
 pub(crate) async fn remove_stream<D: Disk>(
     disk: &D,
@@ -202,7 +203,10 @@ pub(crate) async fn remove_stream<D: Disk>(
         Err(error) if error.is_missing() => return Ok(()),
         found => found?,
     };
-    if !found.partitions.is_empty() {
+    // Without a tombstone it was emptied by an earlier release's deletion, or its partitions were lost.
+    if !found.partitions.is_empty()
+        || found.tombstones.is_empty() && may_miss_copy(disk, data_directory, stream).await?
+    {
         return Ok(());
     }
     for tombstone in &found.tombstones {
@@ -223,6 +227,20 @@ pub(crate) async fn remove_stream<D: Disk>(
         // It holds files that are not ours, or a partition that has just been created.
         Err(error) if error.source.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
         removed => unless_missing(removed),
+    }
+}
+
+/// Tells whether a node's lists of copies may name a partition of `stream`. An operator brings a missing copy back into
+/// the directory of its stream, so that directory stays.
+async fn may_miss_copy<D: Disk>(
+    disk: &D,
+    data_directory: &Path,
+    stream: StreamId,
+) -> Result<bool, DiskError> {
+    match listed_copies(disk, data_directory).await {
+        Ok(copies) => Ok(copies.keys().any(|id| id.stream == stream)),
+        Err(CopyListError::Unreadable { .. }) => Ok(true),
+        Err(CopyListError::Disk(error)) => Err(error),
     }
 }
 

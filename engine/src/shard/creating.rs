@@ -210,14 +210,14 @@ impl<D: Disk> Shard<D> {
             self.copies.forget(&id);
         }
         let is_stream_unused = forget();
+        drop(claim);
+        if let Err(error) = self.list(&[id]).await {
+            tracing::warn!(partition = %id, %error, "the next open will miss a copy that was deleted");
+        }
         let (disk, directory) = (&self.context.disk, &self.context.directory);
         let remove = async || remove_stream(disk, directory, id.stream).await;
         if is_stream_unused && let Err(error) = self.context.with_descriptor(remove).await {
             tracing::warn!(%error, "the directory of a deleted stream is left to the next open");
-        }
-        drop(claim);
-        if let Err(error) = self.list(&[id]).await {
-            tracing::warn!(partition = %id, %error, "the next open will miss a copy that was deleted");
         }
         Ok(())
     }
