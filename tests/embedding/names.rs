@@ -82,7 +82,8 @@ fn repeated_deletion_spares_the_next_partition_of_the_name() {
 #[test]
 fn crash_in_a_deletion_does_not_free_the_id() {
     crash_everywhere(|world, operation, crash| {
-        let engine = world.open();
+        let engine = world.open_as(|config| config.limits.journal_bytes = 256 << 10);
+        let engine = engine.expect("the engine opens");
         let old = put(world, &engine, "s/0", "old").id();
         put(world, &engine, "s/1", "sibling");
         world.runtime().run_for(Duration::from_secs(5));

@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
-use palisade_engine::engine::{CreateError, Engine, IoChoice, Partition};
+use palisade_engine::engine::{Coordinator, CreateError, Engine, IoChoice, Partition};
+use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
+use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions};
-use palisade_tests::world::name;
+use palisade_engine::partition::{AppendError, AppendOptions, Grant, GrantError, PartitionSpec};
+use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
     Crash, RealWorld, RunName, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in,
     read_log,
@@ -43,6 +45,10 @@ fn closed_partition_is_opened_again_in_a_new_epoch() {
     for io in [IoChoice::Auto, IoChoice::Blocking] {
         closed_and_opened_again(&RealWorld::with_io(TARGET, io));
     }
+}
+
+fn open_with_short_journal(world: &SimulatedWorld) -> Engine {
+    world.open_as(|config| config.limits.journal_bytes = 256 << 10).expect("the engine opens")
 }
 
 /// Several partitions with small appends, so that the journal is used, and what each has acknowledged.
@@ -130,8 +136,7 @@ fn stopped_partition_is_opened_again_with_what_only_the_journal_holds() {
 #[test]
 fn crash_in_a_reopening_loses_nothing() {
     crash_everywhere(|world, operation, crash| {
-        let engine = world.open_as(|config| config.limits.journal_bytes = 256 << 10);
-        let engine = engine.expect("the engine opens");
+        let engine = open_with_short_journal(world);
         let mut served = Served::with_journal(world, &engine);
         served.fail(world, "journal", FaultKind::Io);
         crash_in(world, operation);
@@ -165,4 +170,45 @@ fn partition_that_cannot_be_reopened_yet_still_serves_reads() {
     let found = records(&world, &engine, "s/0");
     assert_eq!([&found[0], &found[found.len() - 1]], ["before", "after"]);
     world.close(engine);
+}
+
+fn sole_grant(engine: &Engine, node: NodeId, partition: PartitionId, term: u32) -> Grant {
+    let policy = Policy::ServeSettled;
+    let members = vec![Member { node, storage: engine.storage() }];
+    let descriptor = Descriptor {
+        term,
+        set: ReplicaSet { members, ack_quorum: 1 },
+        seal_sets: Vec::new(),
+        policy,
+        loss_generation: 0,
+        successors: Vec::new(),
+    };
+    let (epoch, index) = (Epoch::named(term, node), u64::from(term));
+    Grant { partition, epoch, descriptor, policy, lineage: 1, index, start: None }
+}
+
+#[test]
+fn reopened_replica_keeps_its_promise_and_needs_a_new_grant() {
+    let world = SimulatedWorld::new(3);
+    let node = NodeId::new(3).expect("it is in range");
+    let engine =
+        world.open_as(|config| config.coordinator = Some(Coordinator { node, cluster: 1 }));
+    let engine = engine.expect("the engine opens");
+    let id = PartitionId { stream: StreamId(9), index: PartitionIndex(0) };
+    let spec = PartitionSpec { id, name: name("s/0"), settings: small_segments() };
+    let grant = |term| world.run(engine.gate().grant(sole_grant(&engine, node, id, term)));
+    let append =
+        |log: &Partition| world.run(log.append(batch(&["x".into()]), AppendOptions::default()));
+    let old = world.run(engine.create_partition(spec)).expect("it is new");
+    grant(1).expect("nobody else owns it");
+    append(&old).expect("nothing is wrong");
+    world.storage().inject(Fault::new(DiskOperation::Write, FaultKind::Io));
+    append(&old).expect_err("the device fails");
+
+    let log = world.run(engine.reopen_partition(id)).expect("the device works again");
+
+    assert!(matches!(append(&log), Err(AppendError::NotOwner)));
+    assert!(matches!(grant(1), Err(GrantError::Fenced { .. })));
+    grant(2).expect("it is a new term");
+    assert!(append(&log).expect("it is granted").base_offset.0 >= 1);
 }
