@@ -48,6 +48,9 @@ pub(super) async fn list_config(State(source): State<Source>) -> Response {
 }
 
 pub(super) async fn list_nodes(State(source): State<Source>) -> Response {
+    if source.role().is_some_and(|role| role.halted().is_some()) {
+        return no_metadata();
+    }
     Json(source.status().nodes).into_response()
 }
 

@@ -27,6 +27,7 @@ mod proposer;
 mod quorum_status;
 mod rails;
 mod rehearsal;
+mod replaced_directories;
 mod sightings;
 mod start;
 mod troubles;

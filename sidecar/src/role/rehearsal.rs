@@ -34,6 +34,7 @@ impl MetadataRole {
         let serving = view.nodes().filter(|node| !node.gone && node.duty == Duty::Serving).count();
         findings.extend(check_copies_kept(alone, serving));
         findings.extend(check_copies(&view.name_failed_copies()));
+        findings.extend(super::replaced_directories::check(&view));
         findings.extend(self.examine_health());
         findings.extend(check_served(&self.quorum_status().policies));
         findings

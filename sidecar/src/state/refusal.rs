@@ -13,7 +13,9 @@ pub enum Refusal {
     #[error("no majority of the voters is reachable")]
     NoMajority,
     /// A majority is live and has no leader yet; try again.
-    #[error("the voters have no leader yet; an election is under way")]
+    #[error(
+        "the voters have no leader; if that lasts, `palisade status` tells what each of them sees"
+    )]
     NoLeader,
     /// As many proposals wait as may wait; try again.
     #[error("too many changes are waiting; try again")]
