@@ -143,6 +143,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A partition has gone on without records that may have been acknowledged. `palisade partition list` shows the losses."
+      - alert: PalisadeRecordsKeptAside
+        expr: palisade_kept_record_files > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "This node has set aside records that were dropped after an accepted loss."
+          action: "`palisade log kept DATA_DIR` lists them. Remove the files once they are saved."
   - name: palisade-processes
     rules:
       - alert: PalisadeClockOff

@@ -251,3 +251,16 @@ tests:
         exp_samples:
           - labels: '{alertname="PalisadeMetricsAbsent"}'
             value: 1
+  - name: a node keeps dropped records aside
+    interval: 1m
+    input_series:
+      - series: 'palisade_majority_held{job="a", instance="v1"}'
+        values: "1x30"
+      - series: 'palisade_kept_record_files{job="a", instance="n1"}'
+        values: "1x30"
+    promql_expr_test:
+      - expr: count by (alertname, job, cluster, node) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="PalisadeRecordsKeptAside", job="a"}'
+            value: 1

@@ -236,3 +236,18 @@ fn without_a_majority_a_node_is_shown_where_it_listens_or_as_silent() {
     cluster.until("at its new address", || shown(&cluster)["data_address"] == address.as_str());
     until_found(&cluster, "node_address_unregistered", &format!("n1 listens at {address}"));
 }
+
+#[test]
+fn node_that_keeps_its_records_in_memory_is_a_finding() {
+    let Ok(memory) = tempfile::tempdir_in("/dev/shm") else {
+        return palisade_tests::skipped("a node on tmpfs: there is no /dev/shm");
+    };
+    let mut cluster = Cluster::new(1, 1);
+    symlink(memory.path(), cluster.directory("n1")).unwrap();
+
+    cluster.start_all();
+    cluster.until_held();
+    cluster.until_serving();
+
+    until_found(&cluster, "directory_in_memory", "node n1");
+}

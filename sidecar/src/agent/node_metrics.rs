@@ -63,6 +63,8 @@ fn of_health(state: &NodeState, text: &mut MetricsText) {
     text.gauge("clock_confirmed", help, u8::from(state.health.clock().is_wall_trusted()));
     let stalled = seconds(report.disk_stalled_ms.unwrap_or(0));
     text.gauge("disk_stalled_seconds", "For how long the disk has not answered", stalled);
+    let help = "Files with records that were dropped after an accepted loss";
+    text.gauge("kept_record_files", help, state.health.kept_files());
     let by_peer = |of: fn(&PeerLag) -> String| {
         report.lagging.iter().map(move |peer| (peer_name(state, peer.node), of(peer)))
     };

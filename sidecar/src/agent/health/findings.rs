@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use palisade_engine::io::clock::Clock;
+use palisade_engine::io::probe::probe_storage;
 use palisade_engine::partition::LeaseState;
 
-use super::millis;
+use super::{blocking, millis};
 use crate::agent::node_state::NodeState;
 use crate::role::Finding;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
@@ -41,10 +42,13 @@ impl Findings {
         let mut found = Vec::from_iter(self.check_wall_clock(state, now));
         found.extend(self.check_lease_clocks(state, now));
         found.extend(check_disk(state, stalled));
+        found.extend(check_kept_records(&state.config.name, state.health.kept_files()));
         for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
             tracing::warn!(code = finding.code, "{}; {}", finding.what, finding.advice);
         }
         self.logged = found.iter().map(|finding| finding.code.clone()).collect();
+        // The engine has logged these when it opened.
+        found.extend(state.health.storage_findings.get().into_iter().flatten().cloned());
         found
     }
 
@@ -95,4 +99,30 @@ fn check_disk(state: &NodeState, stalled: Option<Duration>) -> Option<Finding> {
     let error = state.health.disk.error()?;
     let what = format!("the data directory of node {name} takes no write: {error}");
     Some(Finding::new("disk_failing", what, advice))
+}
+
+/// Looks at the file system of the data directory.
+pub(super) async fn check_storage(state: &NodeState) -> Vec<Finding> {
+    let directory = state.config.data_directory.clone();
+    let found = blocking(move || probe_storage(&directory)).await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "the file system of the data directory was not examined");
+        Vec::new()
+    });
+    let found = found.iter().filter(|found| found.endangers_records()).map(|found| {
+        let what = format!("the data directory of node {} {found}", state.config.name);
+        Finding::new(found.code(), what, found.advice())
+    });
+    found.collect()
+}
+
+fn check_kept_records(name: &str, files: usize) -> Option<Finding> {
+    (files > 0).then(|| {
+        let what = format!(
+            "node {name} has set aside records that may have been acknowledged and were dropped \
+             after an accepted loss; files: {files}"
+        );
+        let advice =
+            "`palisade log kept DATA_DIR` lists them; remove the files once they are saved";
+        Finding::new("records_kept_aside", what, advice)
+    })
 }

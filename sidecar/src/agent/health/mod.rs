@@ -10,11 +10,13 @@ mod voter_lanes;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use palisade_engine::engine::Engine;
 use palisade_engine::io::clock::Clock;
+use palisade_engine::offline::kept_files;
 use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -24,6 +26,7 @@ use self::disk_watch::DiskWatch;
 use self::findings::Findings;
 use self::voter_lanes::VoterLanes;
 use super::node_state::NodeState;
+use crate::role::Finding;
 use crate::stop_flag::raised;
 use crate::wire::session::health::HealthReport;
 
@@ -37,6 +40,10 @@ const PROBE_EVERY: Duration = Duration::from_secs(2);
 pub(super) struct Health {
     clock: Arc<ClusterClock>,
     disk: DiskWatch,
+    /// Files with records that a replica dropped after an accepted loss.
+    kept_files: AtomicUsize,
+    /// What endangers records on the file system of the data directory.
+    storage_findings: OnceLock<Vec<Finding>>,
     report: watch::Sender<Arc<HealthReport>>,
     /// Asks for a report before the next one is due.
     report_now: Notify,
@@ -54,6 +61,11 @@ impl Health {
     /// How far the machine's clock is ahead of the cluster's time, if that is known.
     pub(super) fn clock_ahead_ms(&self) -> Option<i64> {
         self.clock.machine_ahead_ms()
+    }
+
+    /// How many files hold records that were dropped after an accepted loss.
+    pub(super) fn kept_files(&self) -> usize {
+        self.kept_files.load(Ordering::Relaxed)
     }
 
     /// The latest report.
@@ -131,9 +143,23 @@ fn measure(state: &NodeState, findings: &mut Findings) -> HealthReport {
 }
 
 async fn keep_probing(state: &NodeState) {
+    let found = findings::check_storage(state).await;
+    state.health.storage_findings.get_or_init(|| found);
     loop {
         sleep(PROBE_EVERY).await;
         state.health.disk.probe(&state.config.data_directory, state.clock.now().boottime).await;
+        if state.engine().is_some() {
+            count_kept_files(state).await;
+        }
+    }
+}
+
+async fn count_kept_files(state: &NodeState) {
+    let directory = state.config.data_directory.clone();
+    match blocking(move || kept_files(&directory).map_err(io::Error::other)).await {
+        Ok(files) => state.health.kept_files.store(files.len(), Ordering::Relaxed),
+        // The probe reports a disk that fails, and the last count stands.
+        Err(error) => tracing::debug!(%error, "the files of kept records were not counted"),
     }
 }
 
