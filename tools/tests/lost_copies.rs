@@ -1,5 +1,7 @@
 //! Copies that are damaged, given up or taken out of the cluster, with real nodes and three real voters.
 
+mod restored_nodes;
+
 use std::path::Path;
 
 use palisade_engine::id::BLOCK_BYTES;

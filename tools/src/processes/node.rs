@@ -45,8 +45,11 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
         }
         None => None,
     };
-    let agent = NodeAgent::start_with(config, options).await.map_err(of_start);
-    let agent = agent.with_context(|| format!("starting node {name}"))?;
+    let start = async || {
+        let agent = NodeAgent::start_with(config.clone(), options.clone()).await.map_err(of_start);
+        agent.with_context(|| format!("starting node {name}"))
+    };
+    let mut agent = start().await?;
     let admin = agent.admin_address();
     let listen = agent.data_address().unwrap_or(listen);
     if json {
@@ -62,7 +65,16 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
             println!("node {name} advertises {advertise}");
         }
     }
-    let failed = until_over(&name, &agent, voter.as_ref(), &mut signals).await;
+    let failed = loop {
+        match until_over(&name, &agent, voter.as_ref(), &mut signals).await {
+            Over::Ended(failed) => break failed,
+            Over::DirectoryBehind => {
+                agent.stop().await.with_context(|| format!("stopping node {name}"))?;
+                drop(agent);
+                agent = start().await?;
+            }
+        }
+    };
     let stop = async {
         // The node first: it tells the voters what others are to own now.
         let stopped = agent.stop().await.with_context(|| format!("stopping node {name}"));
@@ -86,6 +98,14 @@ fn of_start(error: NodeError) -> anyhow::Error {
     if is_refusal { Refusal(error.to_string()).into() } else { error.into() }
 }
 
+/// Why a node does not go on as it is.
+enum Over {
+    /// The process is to end; with an error if nobody asked for that.
+    Ended(Option<anyhow::Error>),
+    /// The node has stopped because its directory is an old copy. Its next start deals with that.
+    DirectoryBehind,
+}
+
 /// Waits until the process is to end, and returns why if nobody asked for it. One half that has failed does not take the other
 /// one with it: a node serves records without its voter, and a vote counts without its node.
 async fn until_over(
@@ -93,7 +113,7 @@ async fn until_over(
     agent: &NodeAgent,
     voter: Option<&Voter>,
     signals: &mut StopSignals,
-) -> Option<anyhow::Error> {
+) -> Over {
     let of_voter = async {
         match voter {
             Some(voter) => match voter.role().ended().await {
@@ -104,8 +124,11 @@ async fn until_over(
         }
     };
     let failed = tokio::select! {
-        () = signals.next() => return None,
+        () = signals.next() => return Over::Ended(None),
         error = agent.failed() => {
+            if matches!(error, NodeError::DirectoryBehind { .. }) {
+                return Over::DirectoryBehind;
+            }
             anyhow::Error::new(error).context(format!("node {name} gave up"))
         }
         error = of_voter => error,
@@ -116,7 +139,7 @@ async fn until_over(
         );
         signals.next().await;
     }
-    Some(failed)
+    Over::Ended(Some(failed))
 }
 
 /// The voter of this node, if it is among those that have a vote.
