@@ -318,27 +318,26 @@ async fn a_node_needs_its_own_directory_and_waits_for_voters_that_are_not_there(
     cluster.stop().await;
 }
 
-/// Somebody starts a copy of a running node's directory: only one of the two may be the node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_run_that_another_has_followed_gives_everything_back_and_says_why() {
+async fn a_clone_of_a_running_node_gives_up_and_says_why() {
     let mut cluster = Cluster::formed(1).await;
     cluster.create("orders", 1, Policy::ServeSettled).await;
     append_soon(&cluster.client(), "orders", 0, "one").await;
-    let old = cluster.nodes.remove(0);
     let (original, copy) = (cluster.node_directory(0), cluster.node_directory(8));
     let copied = std::process::Command::new("cp").arg("-r").arg(&original).arg(&copy).status();
     assert!(copied.unwrap().success());
 
     let config = NodeConfig { data_directory: copy, ..cluster.node_config(0) };
-    cluster.nodes.push(NodeAgent::start(config).await.unwrap());
-    let reason = timeout(PATIENCE, old.failed()).await.unwrap();
+    let clone = NodeAgent::start(config).await.unwrap();
+    let reason = timeout(PATIENCE, clone.failed()).await.unwrap();
 
     assert!(matches!(reason, NodeError::Refused { .. }), "{reason}");
-    let partitions = old.engine().unwrap().partitions();
+    assert!(reason.to_string().contains("another process with this name"), "{reason}");
+    let partitions = clone.engine().unwrap().partitions();
     assert!(partitions.iter().all(|partition| partition.owned.is_none()), "{partitions:?}");
     append_soon(&cluster.client(), "orders", 0, "two").await;
     assert_eq!(read_all(&cluster.client(), "orders", 0).await, ["one", "two"]);
-    old.stop().await.unwrap();
+    clone.stop().await.unwrap();
     cluster.stop().await;
 }
 
