@@ -320,7 +320,7 @@ async fn a_node_needs_its_own_directory_and_waits_for_voters_that_are_not_there(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clone_of_a_running_node_gives_up_and_says_why() {
-    let mut cluster = Cluster::formed(1).await;
+    let cluster = Cluster::formed(1).await;
     cluster.create("orders", 1, Policy::ServeSettled).await;
     append_soon(&cluster.client(), "orders", 0, "one").await;
     let (original, copy) = (cluster.node_directory(0), cluster.node_directory(8));

@@ -23,7 +23,7 @@ use super::record::PartitionRecord;
 use super::report::{PartitionOpened, ShardReport};
 use super::request::{Change, Reply, Request, Slot};
 use crate::format::Identity;
-use crate::id::{JournalId, PartitionId};
+use crate::id::{JournalId, Offset, PartitionId};
 use crate::io::Environment;
 use crate::io::disk::{Disk, DiskError};
 use crate::io::transport::Transport;
@@ -456,16 +456,7 @@ impl<D: Disk> Shard<D> {
     fn change(self: Rc<Self>, request: Request) {
         match request {
             Request::Change { slot, change, reply } => {
-                self.start(reply, ChangeError::Closed, slot, move |log| async move {
-                    match change {
-                        Change::Trim(to) => log.trim(to).await,
-                        Change::Truncate(to) => log.truncate(to).await,
-                        Change::Roll => log.roll().await,
-                        Change::ApplyRetention => log.apply_retention().await,
-                        Change::Alter(settings) => log.alter(settings).await,
-                        Change::Close => log.close().await,
-                    }
-                });
+                self.start(reply, ChangeError::Closed, slot, move |log| apply_change(log, change));
             }
             Request::Grant { slot, grant, reply } => {
                 let shard = self.clone();
@@ -550,6 +541,20 @@ impl<D: Disk> Shard<D> {
             return;
         };
         self.answer(reply, task(log));
+    }
+}
+
+async fn apply_change<D: Disk>(
+    log: Rc<PartitionLog<D>>,
+    change: Change,
+) -> Result<Offset, ChangeError> {
+    match change {
+        Change::Trim(to) => log.trim(to).await,
+        Change::Truncate(to) => log.truncate(to).await,
+        Change::Roll => log.roll().await,
+        Change::ApplyRetention => log.apply_retention().await,
+        Change::Alter(settings) => log.alter(settings).await,
+        Change::Close => log.close().await,
     }
 }
 

@@ -52,7 +52,6 @@ struct Queues {
     confirmations: mpsc::Receiver<confirmer::Waiter>,
 }
 
-#[expect(clippy::too_many_lines, reason = "half of it lists the fields of the voter")]
 pub(super) async fn start(
     config: VoterConfig,
     options: VoterOptions,
