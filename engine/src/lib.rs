@@ -41,9 +41,10 @@
 //! # }
 //! ```
 //!
-//! A program that embeds the log needs what is exported here, and for the rest [`engine`], [`partition`] and [`id`].
-//! [`offline`] reads a directory that no engine has open. The other modules serve coordinators, tools and simulations.
-//! The futures run on any executor; this example also uses the crates `tokio` and `tempfile`.
+//! A program that embeds the log needs what is exported here, and for the rest [`engine`],
+//! [`partition`] and [`id`]. [`offline`] reads a directory that no engine has open. The other
+//! modules serve coordinators, tools and simulations. The futures run on any executor; this example
+//! also uses the crates `tokio` and `tempfile`.
 //!
 //! Imports point down: `engine > shard > partition > replica, segment > format, io`. All `unsafe` lives in `io`.
 #![deny(unsafe_code)]

@@ -1,4 +1,5 @@
-//! Paths as operators arrange them: symbolic links, directories that are not ours, and a working directory that changes.
+//! Paths as operators arrange them: symbolic links, directories that are not ours, and a working
+//! directory that changes.
 
 use std::fs;
 use std::ops::ControlFlow;
@@ -13,8 +14,8 @@ use palisade_tests::{Child, RealWorld, World};
 use crate::TARGET;
 use crate::names::{put, records, streams_left};
 
-/// Writes one record, then moves a directory away and leaves a link: that of the partition for `levels_up` 0, of its
-/// stream for 1, and `streams` itself for 2. Returns the target.
+/// Writes one record, then moves a directory away and leaves a link: that of the partition for
+/// `levels_up` 0, of its stream for 1, and `streams` itself for 2. Returns the target.
 fn move_away(world: &RealWorld, levels_up: usize) -> PathBuf {
     let id = put(world, &world.open(), "s/0", "before").id();
     let partition = world.directory().join(format!("streams/{id}"));

@@ -1,4 +1,5 @@
-//! What a program that embeds the engine meets: names, paths, limits, and partitions that end and begin again.
+//! What a program that embeds the engine meets: names, paths, limits, and partitions that end and
+//! begin again.
 
 mod custom_disk;
 mod links;

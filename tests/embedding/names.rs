@@ -1,4 +1,5 @@
-//! Ids and names: an id is never used again, a name means one partition, and a deleted stream leaves nothing.
+//! Ids and names: an id is never used again, a name means one partition, and a deleted stream
+//! leaves nothing.
 
 use std::fs;
 use std::path::Path;

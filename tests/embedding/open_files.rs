@@ -1,4 +1,5 @@
-//! At the limit on open files every call is answered, nothing stops, and everything goes on once there are files again.
+//! At the limit on open files every call is answered, nothing stops, and everything goes on once
+//! there are files again.
 
 use std::time::Duration;
 
@@ -25,7 +26,8 @@ fn exhaust(world: &SimulatedWorld, spared: u64) {
     world.storage().inject(fault);
 }
 
-/// The descriptors run out at each open in turn: in the start of the log, and at every step of its rolls.
+/// The descriptors run out at each open in turn: in the start of the log, and at every step of its
+/// rolls.
 #[test]
 fn append_without_descriptors_is_answered_and_the_log_goes_on_later() {
     for spared in 0..16 {

@@ -1,4 +1,5 @@
-//! A partition that was closed or has stopped is opened again while the engine runs, with every acknowledged record.
+//! A partition that was closed or has stopped is opened again while the engine runs, with every
+//! acknowledged record.
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
@@ -51,7 +52,8 @@ fn open_with_short_journal(world: &SimulatedWorld) -> Engine {
     world.open_as(|config| config.limits.journal_bytes = 256 << 10).expect("the engine opens")
 }
 
-/// Several partitions with small appends, so that the journal is used, and what each has acknowledged.
+/// Several partitions with small appends, so that the journal is used, and what each has
+/// acknowledged.
 struct Served {
     partitions: Vec<Partition>,
     acknowledged: Vec<Vec<(u64, Bytes)>>,

@@ -1,4 +1,5 @@
-//! What readers and producers see of a standalone log that is truncated, closed or deleted under them.
+//! What readers and producers see of a standalone log that is truncated, closed or deleted under
+//! them.
 
 use futures_util::future::join;
 use palisade_engine::engine::{IoChoice, Partition, Reader};
@@ -127,7 +128,8 @@ fn cut_inside_a_batch_names_the_batch() {
     assert!(refused.to_string().contains("inside the batch from 0 to 5"), "{refused}");
 }
 
-/// Producer 1 writes offsets 0 to 3 and from 30 on, producer 2 what lies between, and producer 3 only behind the cut.
+/// Producer 1 writes offsets 0 to 3 and from 30 on, producer 2 what lies between, and producer 3
+/// only behind the cut.
 #[test]
 fn cut_of_many_batches_leaves_producers_where_the_log_ends() {
     for is_killed in [false, true] {

@@ -40,8 +40,8 @@ impl EngineBuilder {
         self
     }
 
-    /// Sets the memory of one shard, 64 MiB by default. On the ring all of it is resident from the start, and by default
-    /// there is one shard for each core.
+    /// Sets the memory of one shard, 64 MiB by default. On the ring all of it is resident from the
+    /// start, and by default there is one shard for each core.
     #[must_use]
     pub fn arena_bytes(mut self, arena_bytes: usize) -> EngineBuilder {
         self.config.arena_bytes = arena_bytes;
@@ -64,7 +64,8 @@ impl EngineBuilder {
 
     /// Sets how partitions that are created without settings of their own are stored.
     ///
-    /// Partitions that exist keep the settings they have; change those with [`Partition::alter`](super::Partition::alter).
+    /// Partitions that exist keep the settings they have; change those with
+    /// [`Partition::alter`](super::Partition::alter).
     #[must_use]
     pub fn settings(mut self, settings: PartitionSettings) -> EngineBuilder {
         self.config.settings = settings;

@@ -1,6 +1,8 @@
-//! Which partitions are open, by id and by name, and which id a new one gets. Appends never change it.
+//! Which partitions are open, by id and by name, and which id a new one gets. Appends never change
+//! it.
 //!
-//! An id that the catalog chooses was never used before: a repeated deletion must not hit a newer partition.
+//! An id that the catalog chooses was never used before: a repeated deletion must not hit a newer
+//! partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -13,14 +15,15 @@ use crate::shard::{CreateError, PartitionRecord};
 /// The open partitions of one engine.
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
-    /// True without a coordinator. Under one, ids tell partitions apart and names only describe them: a stream may be
-    /// deleted and created again before its old files are gone.
+    /// True without a coordinator. Under one, ids tell partitions apart and names only describe
+    /// them: a stream may be deleted and created again before its old files are gone.
     are_names_unique: bool,
     by_id: BTreeMap<PartitionId, Arc<PartitionRecord>>,
     creating: BTreeMap<PartitionId, Creation>,
     /// The partitions that have each name or are being created with it, oldest first.
     names: BTreeMap<PartitionName, Vec<PartitionId>>,
-    /// The ids of each stream, oldest first. A stream gets another id when a deleted partition of it is created again.
+    /// The ids of each stream, oldest first. A stream gets another id when a deleted partition of
+    /// it is created again.
     streams: BTreeMap<StreamName, Vec<StreamId>>,
     /// Deleted partitions whose stream id is still in use.
     deleted: BTreeSet<PartitionId>,
@@ -53,7 +56,8 @@ impl Catalog {
         Catalog { are_names_unique, ..Catalog::default() }
     }
 
-    /// Notes an open partition, unless it has been deleted or opened again since the record was made.
+    /// Notes an open partition, unless it has been deleted or opened again since the record was
+    /// made.
     pub(super) fn insert(&mut self, record: Arc<PartitionRecord>) {
         let has_newer = self.by_id.get(&record.id).is_some_and(|it| it.slot.0 > record.slot.0);
         if has_newer || record.status.is_deleted() {
@@ -86,7 +90,8 @@ impl Catalog {
         &self.missing
     }
 
-    /// Finds the partition of a name, or reserves an unused id for it. `fresh` is taken if no id of its stream will do.
+    /// Finds the partition of a name, or reserves an unused id for it. `fresh` is taken if no id of
+    /// its stream will do.
     pub(super) fn find_or_reserve_name(
         &mut self,
         name: &PartitionName,
@@ -107,7 +112,8 @@ impl Catalog {
         Ok(self.reserve(name, id))
     }
 
-    /// Finds the partition of an id that the caller chose, or reserves the id, if it agrees with the name.
+    /// Finds the partition of an id that the caller chose, or reserves the id, if it agrees with
+    /// the name.
     pub(super) fn find_or_reserve_id(
         &mut self,
         name: &PartitionName,
@@ -146,8 +152,8 @@ impl Catalog {
         }
     }
 
-    /// Takes out a partition that was deleted. Returns whether its stream id is unused now; the catalog never chooses
-    /// that stream id again.
+    /// Takes out a partition that was deleted. Returns whether its stream id is unused now; the
+    /// catalog never chooses that stream id again.
     pub(super) fn remove(&mut self, id: &PartitionId) -> bool {
         self.missing.remove(id);
         if let Some(record) = self.by_id.remove(id) {
@@ -172,7 +178,8 @@ impl Catalog {
         self.by_id.get(id).filter(|record| !record.status.is_deleted())
     }
 
-    /// The open partition of a name. Of several, the last one counts under a coordinator, and none without.
+    /// The open partition of a name. Of several, the last one counts under a coordinator, and none
+    /// without.
     pub(super) fn find(
         &self,
         name: &PartitionName,
@@ -210,7 +217,8 @@ impl Catalog {
         Entry::Reserved(id)
     }
 
-    /// The stream id stays noted if the creation fails: the next attempt then meets whatever files this one left.
+    /// The stream id stays noted if the creation fails: the next attempt then meets whatever files
+    /// this one left.
     fn note_name(&mut self, name: &PartitionName, id: PartitionId) {
         push_new(self.streams.entry(name.stream.clone()).or_default(), id.stream);
         push_new(self.names.entry(name.clone()).or_default(), id);
@@ -266,9 +274,9 @@ impl Catalog {
         names.all(|known| known.stream != name.stream).then_some(first)
     }
 
-    /// Refuses a name that a partition set aside has, or may have. One that has lost its checkpoint has lost its name
-    /// too, and only its stream's other partitions tell. If there are none, it may be any partition that would need a
-    /// fresh stream id.
+    /// Refuses a name that a partition set aside has, or may have. One that has lost its checkpoint
+    /// has lost its name too, and only its stream's other partitions tell. If there are none, it
+    /// may be any partition that would need a fresh stream id.
     fn check_set_aside(&self, name: &PartitionName, is_fresh: bool) -> Result<(), CreateError> {
         let may_have_it = |(id, set_aside): &&(PartitionId, SetAside)| match &set_aside.partition {
             Some(known) => known == name,

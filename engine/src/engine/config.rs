@@ -36,7 +36,8 @@ pub struct Coordinator {
 /// Everything an engine is told when it is opened.
 #[derive(Clone, Debug)]
 pub struct EngineConfig {
-    /// Where everything is stored; made if missing. A relative path is resolved when the engine opens.
+    /// Where everything is stored; made if missing. A relative path is resolved when the engine
+    /// opens.
     pub data_directory: PathBuf,
     /// How many pinned threads, at most [`SHARDS_MAX`].
     pub shards: usize,
@@ -52,7 +53,8 @@ pub struct EngineConfig {
     /// Whether reads from disk that do not say otherwise compare the checksums of payloads. Those of headers are
     /// compared always; see [`Verification`](crate::partition::Verification) for what is given up.
     pub verify_payloads: bool,
-    /// The settings of partitions that are created without their own. Partitions that exist keep theirs.
+    /// The settings of partitions that are created without their own. Partitions that exist keep
+    /// theirs.
     pub settings: PartitionSettings,
     /// The cluster; `None` for a standalone engine that grants itself every partition.
     pub coordinator: Option<Coordinator>,

@@ -1,5 +1,5 @@
-//! Creates, reopens and deletes partitions. The shard updates the catalog when it is done, so a caller that drops its
-//! future never leaves the catalog behind the disk.
+//! Creates, reopens and deletes partitions. The shard updates the catalog when it is done, so a
+//! caller that drops its future never leaves the catalog behind the disk.
 
 use std::sync::Arc;
 
@@ -15,15 +15,18 @@ use crate::shard::{CreateError, OnOpened, PartitionRecord, Request, Sent};
 type Opened = Result<Arc<PartitionRecord>, CreateError>;
 
 impl Engine {
-    /// Creates a partition with settings of its own, durably, or returns the one that has this id and name.
+    /// Creates a partition with settings of its own, durably, or returns the one that has this id
+    /// and name.
     ///
-    /// The id must agree with the name: both have the same index, and one stream id serves one stream name. The caller
-    /// must not use the id of a deleted partition again. An existing partition keeps its settings, and is
-    /// [reopened](Self::reopen_partition) if it was closed or has stopped.
+    /// The id must agree with the name: both have the same index, and one stream id serves one
+    /// stream name. The caller must not use the id of a deleted partition again. An existing
+    /// partition keeps its settings, and is [reopened](Self::reopen_partition) if it was closed or
+    /// has stopped.
     ///
     /// # Errors
     ///
-    /// - [`CreateError::IndexMismatch`], [`CreateError::IdTaken`], [`CreateError::NameTaken`]: correct the `spec`.
+    /// - [`CreateError::IndexMismatch`], [`CreateError::IdTaken`], [`CreateError::NameTaken`]:
+    ///   correct the `spec`.
     /// - Every other [`CreateError`] as for [`open_partition`](Self::open_partition).
     pub async fn create_partition(&self, spec: PartitionSpec) -> Result<Partition, CreateError> {
         let reserve = |catalog: &mut Catalog| catalog.find_or_reserve_id(&spec.name, spec.id);
@@ -33,11 +36,12 @@ impl Engine {
         }
     }
 
-    /// Returns the partition of that name, [reopened](Self::reopen_partition) if it was closed or has stopped.
+    /// Returns the partition of that name, [reopened](Self::reopen_partition) if it was closed or
+    /// has stopped.
     ///
-    /// A standalone engine creates the partition if there is none, with the engine's settings and an id that was never
-    /// used before. Partitions of one stream share a stream id, except that a partition which is created again after
-    /// its deletion gets a new one.
+    /// A standalone engine creates the partition if there is none, with the engine's settings and
+    /// an id that was never used before. Partitions of one stream share a stream id, except that a
+    /// partition which is created again after its deletion gets a new one.
     ///
     /// # Errors
     ///
@@ -68,24 +72,28 @@ impl Engine {
         }
     }
 
-    /// Opens a partition again that was [closed](Partition::close_partition) or has [stopped](Partition::stopped), and
-    /// returns a new handle. A partition that is in service is returned as it is.
+    /// Opens a partition again that was [closed](Partition::close_partition) or has
+    /// [stopped](Partition::stopped), and returns a new handle. A partition that is in service is
+    /// returned as it is.
     ///
-    /// A stopped partition is recovered as after a crash: it keeps every record that was acknowledged as durable. Its
-    /// epoch ends, so under a coordinator it needs a new grant. Earlier handles and their readers answer `Closed`.
+    /// A stopped partition is recovered as after a crash: it keeps every record that was
+    /// acknowledged as durable. Its epoch ends, so under a coordinator it needs a new grant.
+    /// Earlier handles and their readers answer `Closed`.
     ///
     /// # Errors
     ///
     /// - [`CreateError::UnknownId`]: there is no such partition.
-    /// - [`CreateError::Disk`], [`CreateError::TooFewFiles`], [`CreateError::NotReopened`]: the partition stays as it
-    ///   was, and a stopped one still serves reads. Remove the cause and call again.
+    /// - [`CreateError::Disk`], [`CreateError::TooFewFiles`], [`CreateError::NotReopened`]: the
+    ///   partition stays as it was, and a stopped one still serves reads. Remove the cause and call
+    ///   again.
     pub async fn reopen_partition(&self, id: PartitionId) -> Result<Partition, CreateError> {
         let record = self.shared.catalog(|catalog| catalog.get(&id).cloned());
         self.reopen_if_ended(record.ok_or(CreateError::UnknownId { id })?).await
     }
 
-    /// Deletes a partition and its files; one that is not there is deleted already. Only ever on an explicit order: nothing
-    /// else deletes data. The directory of a stream goes with its last partition.
+    /// Deletes a partition and its files; one that is not there is deleted already. Only ever on an
+    /// explicit order: nothing else deletes data. The directory of a stream goes with its last
+    /// partition.
     ///
     /// # Errors
     ///

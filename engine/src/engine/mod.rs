@@ -161,8 +161,8 @@ impl Engine {
     }
 
     /// Returns an open partition by name. Under a coordinator several may have one, if a stream was deleted and created
-    /// again: then the one that came last, or after a restart the one with the highest promise. A standalone engine
-    /// returns none of several ([`CreateError::NameAmbiguous`]).
+    /// again: then the one that came last, or after a restart the one with the highest promise. A
+    /// standalone engine returns none of several ([`CreateError::NameAmbiguous`]).
     #[must_use]
     pub fn find(&self, name: &PartitionName) -> Option<Partition> {
         let record = self.shared.catalog(|catalog| catalog.find(name).ok().flatten().cloned())?;
@@ -249,8 +249,9 @@ impl Engine {
     /// Runs a task on a shard's thread. Calls it makes to partitions of that shard need no hop.
     ///
     /// The task must park to let others run: on a shard nothing is preempted. It is dropped when the engine closes. Its panic
-    /// ends nothing but itself. A handle that the task holds keeps the engine open and its directory locked, so call
-    /// [`close`](Self::close) to end such an engine. Threads that the task starts inherit the shard's core.
+    /// ends nothing but itself. A handle that the task holds keeps the engine open and its
+    /// directory locked, so call [`close`](Self::close) to end such an engine. Threads that the
+    /// task starts inherit the shard's core.
     ///
     /// On the ring it may use sockets and files of tokio-uring: what they have in flight is cancelled when the engine closes,
     /// before their buffers go. Tasks that it starts by `tokio_uring::spawn` itself are dropped after that, and should end
@@ -274,8 +275,8 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// [`SpawnError`]: it was not started. [`SpawnError::OtherEnvironment`]: the engine was opened on a disk or
-    /// transport of the caller's own; use [`spawn_main_as`](Self::spawn_main_as).
+    /// [`SpawnError`]: it was not started. [`SpawnError::OtherEnvironment`]: the engine was opened
+    /// on a disk or transport of the caller's own; use [`spawn_main_as`](Self::spawn_main_as).
     pub fn spawn_main<M>(&self, shard: ShardIndex, main: M) -> Result<(), SpawnError>
     where
         M: ShardMain + Send + 'static,
@@ -284,12 +285,13 @@ impl Engine {
         self.spawn(shard, task(main))
     }
 
-    /// As [`spawn_main`](Self::spawn_main), for an engine that was [opened on](Self::open_on) a disk `D` and a
-    /// transport `T` of any type.
+    /// As [`spawn_main`](Self::spawn_main), for an engine that was [opened on](Self::open_on) a
+    /// disk `D` and a transport `T` of any type.
     ///
     /// # Errors
     ///
-    /// [`SpawnError`]: it was not started. [`SpawnError::OtherEnvironment`]: `D` and `T` are not the engine's.
+    /// [`SpawnError`]: it was not started. [`SpawnError::OtherEnvironment`]: `D` and `T` are not
+    /// the engine's.
     pub fn spawn_main_as<D: Disk, T: Transport>(
         &self,
         shard: ShardIndex,

@@ -68,8 +68,9 @@ impl Engine {
     /// partition, and starts one pinned thread a shard. Blocks until all that is done, also inside an
     /// asynchronous runtime.
     ///
-    /// A relative path is resolved now, so the process may change its working directory later. The engine raises the
-    /// soft limit on open files of the whole process to the hard limit: each partition in use takes up to two.
+    /// A relative path is resolved now, so the process may change its working directory later. The
+    /// engine raises the soft limit on open files of the whole process to the hard limit: each
+    /// partition in use takes up to two.
     ///
     /// # Errors
     ///
@@ -126,8 +127,8 @@ impl Engine {
 
     /// Opens the engine on environments that exist already, one shard on each, all on this thread.
     ///
-    /// This is how a simulation runs a whole engine in virtual time. The directory is not locked, and its path is
-    /// passed to the disks as it is.
+    /// This is how a simulation runs a whole engine in virtual time. The directory is not locked,
+    /// and its path is passed to the disks as it is.
     ///
     /// # Errors
     ///
@@ -288,8 +289,8 @@ impl Plan {
         self.config.storage.unwrap_or(drawn)
     }
 
-    /// The source of new stream ids. Once the directory has had streams the time is mixed in, so that a run with a fixed
-    /// seed does not draw the ids of an earlier run.
+    /// The source of new stream ids. Once the directory has had streams the time is mixed in, so
+    /// that a run with a fixed seed does not draw the ids of an earlier run.
     fn stream_ids(&self, had_streams: bool) -> fastrand::Rng {
         let time = if had_streams { self.clock.wall().0 } else { 0 };
         fastrand::Rng::with_seed(self.seed ^ 0x4e41_4d45 ^ time.wrapping_mul(0x9e37_79b9_7f4a_7c15))

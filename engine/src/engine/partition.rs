@@ -196,7 +196,8 @@ impl Partition {
 
     /// Returns the offset of the first record appended at or after `time`; the committed end if there is none.
     ///
-    /// Damaged records have no known time and are passed over, so the answer may be the end of a damaged range.
+    /// Damaged records have no known time and are passed over, so the answer may be the end of a
+    /// damaged range.
     ///
     /// # Errors
     ///
@@ -237,9 +238,9 @@ impl Partition {
 
     /// Drops the records from `to` on, durably. Returns the new log end.
     ///
-    /// In a standalone engine the next append takes a new epoch, and a [`Reader`] that has passed `to` gets
-    /// [`ReadError::Truncated`]. Producers go on from their last batch below `to`; to find it the log is read
-    /// backwards, at worst all of it, while appends wait.
+    /// In a standalone engine the next append takes a new epoch, and a [`Reader`] that has passed
+    /// `to` gets [`ReadError::Truncated`]. Producers go on from their last batch below `to`; to
+    /// find it the log is read backwards, at worst all of it, while appends wait.
     ///
     /// # Errors
     ///
@@ -267,12 +268,14 @@ impl Partition {
         self.change(Change::ApplyRetention).await
     }
 
-    /// Drains the partition and marks it clean on disk; this handle and its clones take nothing more.
-    /// [`Engine::open_partition`](super::Engine::open_partition) opens it again. Returns the log end.
+    /// Drains the partition and marks it clean on disk; this handle and its clones take nothing
+    /// more. [`Engine::open_partition`](super::Engine::open_partition) opens it again. Returns the
+    /// log end.
     ///
     /// # Errors
     ///
-    /// [`ChangeError::Stopped`]: the device failed; the partition is closed, and its next open walks the log.
+    /// [`ChangeError::Stopped`]: the device failed; the partition is closed, and its next open
+    /// walks the log.
     pub async fn close_partition(&self) -> Result<Offset, ChangeError> {
         self.change(Change::Close).await
     }

@@ -32,7 +32,8 @@ enum Progress {
     Ended,
 }
 
-/// Hands out the batches of a partition in order, each once, and never one that a finished truncation has dropped.
+/// Hands out the batches of a partition in order, each once, and never one that a finished
+/// truncation has dropped.
 ///
 /// While more is known to be there, the next read is under way when the batches of one are handed out.
 #[derive(Debug)]
@@ -96,7 +97,8 @@ impl Reader {
         self.ready.front().map_or(self.next_offset, StoredBatch::base_offset)
     }
 
-    /// Moves to `offset`, for example behind a damaged range. Truncations before this call no longer concern the reader.
+    /// Moves to `offset`, for example behind a damaged range. Truncations before this call no
+    /// longer concern the reader.
     pub fn seek(&mut self, offset: Offset) {
         self.cuts.take();
         self.progress = Progress::Reading;
@@ -117,7 +119,8 @@ impl Reader {
     /// [`tailing`](Reader::tailing). The first one may start below the offset asked for.
     ///
     /// After an error the reader stands where it stood; [`seek`](Reader::seek) to go elsewhere.
-    /// [`ReadError::Truncated`] is repeated until then. [`ReadError::Closed`] is returned once, and `None` after it.
+    /// [`ReadError::Truncated`] is repeated until then. [`ReadError::Closed`] is returned once, and
+    /// `None` after it.
     pub async fn next(&mut self) -> Option<Result<StoredBatch, ReadError>> {
         self.follow_cuts();
         loop {

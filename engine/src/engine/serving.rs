@@ -1,6 +1,7 @@
 //! Starts a [`ShardMain`] on a shard that runs already, with the shard's own seams.
 //!
-//! The shard keeps its environment without its type, so the task must be made for that type before it is sent.
+//! The shard keeps its environment without its type, so the task must be made for that type before
+//! it is sent.
 
 use std::any::{Any, TypeId};
 use std::rc::Rc;
@@ -23,7 +24,8 @@ type MakeTask<M> = fn(M) -> Task;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EnvironmentType {
     id: TypeId,
-    /// Made while the type is known, so that the engine's own server runs on every disk and transport.
+    /// Made while the type is known, so that the engine's own server runs on every disk and
+    /// transport.
     listen: MakeTask<Listening>,
 }
 

@@ -103,8 +103,8 @@ pub(super) async fn contents_of<D: Disk>(
 }
 
 /// Finds one partition by name, or by its id written as a name, with its checkpoint. Of several with one name, which a
-/// cluster's directory may hold after a stream was deleted and created again, it is the one with the highest promise. In
-/// a standalone directory such a name is refused.
+/// cluster's directory may hold after a stream was deleted and created again, it is the one with
+/// the highest promise. In a standalone directory such a name is refused.
 pub(super) fn find<'a>(
     contents: &'a DirectoryContents,
     directory: &Path,
@@ -127,7 +127,8 @@ pub(super) fn find<'a>(
     })
 }
 
-/// The directories of the partitions that share `name` in a standalone directory; empty if at most one has it.
+/// The directories of the partitions that share `name` in a standalone directory; empty if at most
+/// one has it.
 pub(super) fn namesakes(contents: &DirectoryContents, name: &PartitionName) -> Vec<PathBuf> {
     let partitions = &contents.partitions;
     let first = partitions.partition_point(|it| it.name().is_some_and(|other| other < *name));

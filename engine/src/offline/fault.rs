@@ -82,7 +82,8 @@ pub enum FaultKind {
     Footer,
     /// A file that no checkpoint names.
     UnknownFile,
-    /// Another partition of a standalone directory has the same name, so the engine opens neither by that name.
+    /// Another partition of a standalone directory has the same name, so the engine opens neither
+    /// by that name.
     DuplicateName {
         /// The directory of the other partition.
         other: PathBuf,

@@ -128,7 +128,8 @@ pub enum AppendError {
         /// What was sent.
         got: u64,
     },
-    /// The producer has used the sequence before, for a batch with another number of records. This batch is not in the log.
+    /// The producer has used the sequence before, for a batch with another number of records. This
+    /// batch is not in the log.
     #[error("sequence {sequence} was used before, for a batch of {records} records")]
     SequenceReused {
         /// The sequence.
@@ -165,7 +166,8 @@ pub enum AppendError {
         /// What the next segment takes.
         needed_bytes: u64,
     },
-    /// The process has too few file descriptors left to open a segment. Appends work again once it has more.
+    /// The process has too few file descriptors left to open a segment. Appends work again once it
+    /// has more.
     #[error("{error}; raise the limit on open files, or close partitions that are not in use")]
     TooFewFiles {
         /// The file that could not be opened.
@@ -206,7 +208,8 @@ pub enum UnknownReason {
     /// A write or sync failed.
     #[error("the device failed: {0}")]
     Device(Arc<DiskError>),
-    /// The next segment could not be opened in time. The batch is written once the process has file descriptors again.
+    /// The next segment could not be opened in time. The batch is written once the process has file
+    /// descriptors again.
     #[error("{0}; raise the limit on open files")]
     TooFewFiles(Arc<DiskError>),
     /// The partition was closed before enough replicas had confirmed it.

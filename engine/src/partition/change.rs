@@ -11,8 +11,8 @@ use crate::io::disk::DiskError;
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChangeError {
-    /// The offset is outside what this change may reach. If it lies between `start` and `end`, those are the ends of
-    /// the batch that a truncation would split.
+    /// The offset is outside what this change may reach. If it lies between `start` and `end`,
+    /// those are the ends of the batch that a truncation would split.
     #[error(
         "offset {offset} is {} {start} to {end}",
         if start < offset && offset < end { "inside the batch from" } else { "outside" }

@@ -46,8 +46,9 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Waits until everything admitted is durable and no segment is being made or closed.
     ///
-    /// A standalone log gives up when that finds no file descriptors. Under a coordinator an election may depend on the
-    /// drain and has its own deadlines, and an engine that closes gets descriptors back from its other partitions.
+    /// A standalone log gives up when that finds no file descriptors. Under a coordinator an
+    /// election may depend on the drain and has its own deadlines, and an engine that closes gets
+    /// descriptors back from its other partitions.
     pub(super) async fn drain(self: &Rc<Self>) -> Result<(), ChangeError> {
         self.open_files.take_shortage();
         loop {

@@ -50,7 +50,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// Writes a checkpoint for a change that a caller asked for; an error other than a lack of room or descriptors stops the log.
+    /// Writes a checkpoint for a change that a caller asked for; an error other than a lack of room
+    /// or descriptors stops the log.
     pub(super) async fn checkpoint_change(&self, intent: Intent) -> Result<(), ChangeError> {
         match self.write_checkpoint(intent).await {
             Ok(()) => Ok(()),
@@ -60,7 +61,8 @@ impl<D: Disk> PartitionLog<D> {
 
     /// What a failed disk operation means for whoever asked for a change.
     pub(super) async fn failed(&self, error: DiskError) -> ChangeError {
-        // A new name that could not be synced may count or not, so the log must not go on as if nothing had changed.
+        // A new name that could not be synced may count or not, so the log must not go on as if
+        // nothing had changed.
         if error.is_out_of_files() && error.operation != DiskOperation::SyncDirectory {
             return ChangeError::TooFewFiles { error: std::sync::Arc::new(error) };
         }

@@ -1,4 +1,5 @@
-//! Tells readers on any thread that committed records were truncated, also while they have no read under way.
+//! Tells readers on any thread that committed records were truncated, also while they have no read
+//! under way.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -35,7 +36,8 @@ impl CutWatches {
         }
     }
 
-    /// Takes over the watches of the log that this one replaces: its readers may still hold batches.
+    /// Takes over the watches of the log that this one replaces: its readers may still hold
+    /// batches.
     pub(crate) fn adopt(&self, earlier: &CutWatches) {
         self.lock().append(&mut earlier.lock());
     }

@@ -295,7 +295,8 @@ impl<D: Disk> PartitionLog<D> {
         }
         state.producers.truncate(to);
         if self.context.is_standalone() {
-            // The next append takes a new epoch, so that an epoch and an offset never name two records.
+            // The next append takes a new epoch, so that an epoch and an offset never name two
+            // records.
             state.owned = None;
         }
         cut_epochs(state);

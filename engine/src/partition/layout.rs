@@ -1,5 +1,6 @@
-//! The directories under `streams/`: which of them are partitions, and how they are made and removed. The engine and
-//! the offline tools both list them here, so they agree. Symbolic links are followed, and never skipped in silence.
+//! The directories under `streams/`: which of them are partitions, and how they are made and
+//! removed. The engine and the offline tools both list them here, so they agree. Symbolic links are
+//! followed, and never skipped in silence.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,8 +12,9 @@ use crate::shard::{CopyListError, listed_copies};
 /// The directory of all streams in the data directory.
 pub(crate) const STREAMS: &str = "streams";
 
-/// What the name of a partition's directory ends in once the partition is deleted. The emptied directory is a
-/// tombstone: it stays while the stream has other partitions, so that no later run uses the id again.
+/// What the name of a partition's directory ends in once the partition is deleted. The emptied
+/// directory is a tombstone: it stays while the stream has other partitions, so that no later run
+/// uses the id again.
 const DELETED: &str = ".deleted";
 
 /// How often a stream's directory is made if other shards keep removing it.
@@ -22,7 +24,8 @@ const MAKING_ATTEMPTS_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub(crate) struct Layout {
     pub(crate) streams: Vec<StreamDirectory>,
-    /// Symbolic links in the place of a stream that lead to no partition, for example to a disk that is not mounted.
+    /// Symbolic links in the place of a stream that lead to no partition, for example to a disk
+    /// that is not mounted.
     pub(crate) broken_links: Vec<DiskError>,
 }
 
@@ -41,11 +44,13 @@ pub(crate) struct StreamDirectory {
 pub(crate) struct PartitionDirectory {
     pub(crate) id: PartitionId,
     pub(crate) path: PathBuf,
-    /// Whether the name is not a directory itself: a symbolic link, or a file that will fail to be listed.
+    /// Whether the name is not a directory itself: a symbolic link, or a file that will fail to be
+    /// listed.
     pub(crate) is_link: bool,
 }
 
-/// Lists the streams of a data directory; `None` if it never had one. Names that are not ours are ignored.
+/// Lists the streams of a data directory; `None` if it never had one. Names that are not ours are
+/// ignored.
 pub(crate) async fn list_streams<D: Disk>(
     disk: &D,
     data_directory: &Path,
@@ -105,7 +110,8 @@ fn stream_of(name: &str) -> Option<StreamId> {
     (name.len() == 32).then(|| u128::from_str_radix(name, 16).ok().map(StreamId)).flatten()
 }
 
-/// The error for a symbolic link to a directory that has none of our files: most likely a bare mount point.
+/// The error for a symbolic link to a directory that has none of our files: most likely a bare
+/// mount point.
 pub(super) fn empty_link(path: &Path) -> DiskError {
     broken_link(path, &"its target holds no partition")
 }
@@ -145,8 +151,8 @@ pub(super) async fn make_partition_directory<D: Disk>(
     }
 }
 
-/// Turns the directory of a partition into its tombstone. The partition is gone once the new name is durable. This
-/// needs no room on the disk, and may be called again after an error.
+/// Turns the directory of a partition into its tombstone. The partition is gone once the new name
+/// is durable. This needs no room on the disk, and may be called again after an error.
 pub(super) async fn delete_partition_directory<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -167,8 +173,8 @@ pub(super) async fn delete_partition_directory<D: Disk>(
     empty_tombstone(disk, &tombstone).await
 }
 
-/// Removes the files that a deleted partition has left. A symbolic link is replaced by a directory: its target may be
-/// used for something else later.
+/// Removes the files that a deleted partition has left. A symbolic link is replaced by a directory:
+/// its target may be used for something else later.
 pub(super) async fn empty_tombstone<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
     let entries = match disk.list(path).await {
         Err(error) if error.is_missing() => Vec::new(),
@@ -191,8 +197,8 @@ pub(super) async fn empty_tombstone<D: Disk>(disk: &D, path: &Path) -> Result<()
     }
 }
 
-/// Removes the directory of a stream id with its tombstones, unless it holds or misses a partition. The caller makes sure that
-/// the engine never chooses this stream id again.
+/// Removes the directory of a stream id with its tombstones, unless it holds or misses a partition.
+/// The caller makes sure that the engine never chooses this stream id again.
 pub(crate) async fn remove_stream<D: Disk>(
     disk: &D,
     data_directory: &Path,
@@ -203,7 +209,8 @@ pub(crate) async fn remove_stream<D: Disk>(
         Err(error) if error.is_missing() => return Ok(()),
         found => found?,
     };
-    // Without a tombstone it was emptied by an earlier release's deletion, or its partitions were lost.
+    // Without a tombstone it was emptied by an earlier release's deletion, or its partitions were
+    // lost.
     if !found.partitions.is_empty()
         || found.tombstones.is_empty() && may_miss_copy(disk, data_directory, stream).await?
     {
@@ -213,7 +220,8 @@ pub(crate) async fn remove_stream<D: Disk>(
         empty_tombstone(disk, &tombstone.path).await?;
     }
     match disk.remove_directory(&path).await {
-        // Only the link goes. Were its target emptied first, a crash would leave a link that looks broken.
+        // Only the link goes. Were its target emptied first, a crash would leave a link that looks
+        // broken.
         Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => {
             return unless_missing(disk.remove(&path).await);
         }
@@ -230,8 +238,8 @@ pub(crate) async fn remove_stream<D: Disk>(
     }
 }
 
-/// Tells whether a node's lists of copies may name a partition of `stream`. An operator brings a missing copy back into
-/// the directory of its stream, so that directory stays.
+/// Tells whether a node's lists of copies may name a partition of `stream`. An operator brings a
+/// missing copy back into the directory of its stream, so that directory stays.
 async fn may_miss_copy<D: Disk>(
     disk: &D,
     data_directory: &Path,

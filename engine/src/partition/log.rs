@@ -535,7 +535,8 @@ impl<D: Disk> LogState<D> {
         is_used && self.phase == Phase::Running && self.stopped.is_none()
     }
 
-    /// Tells whether appends wait for a next segment that has been made, and that no checkpoint is about to name.
+    /// Tells whether appends wait for a next segment that has been made, and that no checkpoint is
+    /// about to name.
     pub(super) fn awaits_naming(&self) -> bool {
         self.has_waiting()
             && self.retiring.is_none()

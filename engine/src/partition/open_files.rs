@@ -1,5 +1,6 @@
-//! What a partition does when the process runs short of file descriptors: it answers its callers with an error and goes
-//! on later. A shortage never stops a log, because nothing was asked of the device.
+//! What a partition does when the process runs short of file descriptors: it answers its callers
+//! with an error and goes on later. A shortage never stops a log, because nothing was asked of the
+//! device.
 
 use std::cell::RefCell;
 use std::io;
@@ -12,7 +13,8 @@ use super::append::{AppendError, Durability, UnknownReason};
 use super::log::PartitionLog;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 
-/// Descriptors of the process that started partitions leave to rolls, checkpoints, reads and the host program.
+/// Descriptors of the process that started partitions leave to rolls, checkpoints, reads and the
+/// host program.
 const RESERVED_FILES: u64 = 24;
 
 /// The same for each shard, which also has a ring, a journal and the files of its runtime.
@@ -21,7 +23,8 @@ const RESERVED_FILES_PER_SHARD: u64 = 8;
 /// The partitions of all engines of this process that keep a segment open for appends.
 static STARTED: AtomicU64 = AtomicU64::new(0);
 
-/// How many partitions may keep a segment open. Were they to take every descriptor, none of them could roll.
+/// How many partitions may keep a segment open. Were they to take every descriptor, none of them
+/// could roll.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FileBudget {
     reserved_files: u64,
@@ -68,8 +71,8 @@ impl OpenFiles {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Takes a place in the budget before the first segment is opened. Without one the error is the system's own for
-    /// a process at its limit.
+    /// Takes a place in the budget before the first segment is opened. Without one the error is the
+    /// system's own for a process at its limit.
     pub(super) fn take_file_place(&self) -> Result<(), DiskError> {
         let Some(budget) = self.context.patience.file_budget() else { return Ok(()) };
         let mut place = self.open_files.place.borrow_mut();
@@ -91,7 +94,8 @@ impl<D: Disk> PartitionLog<D> {
         self.open_files.place.take();
     }
 
-    /// Answers every caller that waits for work which has found no descriptor in time. The work is tried again.
+    /// Answers every caller that waits for work which has found no descriptor in time. The work is
+    /// tried again.
     pub(super) fn answer_shortage(&self, error: DiskError) {
         let error = Arc::new(error);
         self.refuse_waiting(&AppendError::TooFewFiles { error: error.clone() });

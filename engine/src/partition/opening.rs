@@ -83,8 +83,8 @@ struct FoundDirectory {
 ///
 /// # Errors
 ///
-/// What a newer release wrote is refused here, before the first partition is changed. So is a broken symbolic link in
-/// the place of a standalone stream: nobody knows which names it hides.
+/// What a newer release wrote is refused here, before the first partition is changed. So is a
+/// broken symbolic link in the place of a standalone stream: nobody knows which names it hides.
 pub(crate) async fn find_partitions<D: Disk>(
     context: &LogContext<D>,
     is_ours: impl Fn(&PartitionId) -> bool,

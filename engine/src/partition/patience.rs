@@ -17,8 +17,8 @@ const CLOSING_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long an engine that opens waits while no file can be opened at all: then other parts of the process keep the descriptors.
 const OPENING_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// How long a running engine waits for a file descriptor before it answers the caller with an error. Partitions that roll
-/// together give theirs back within a few syncs.
+/// How long a running engine waits for a file descriptor before it answers the caller with an
+/// error. Partitions that roll together give theirs back within a few syncs.
 const RUNNING_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// How often at most the log says that file descriptors are wanting.
@@ -47,8 +47,8 @@ impl Patience {
 pub(super) struct DescriptorWait(Option<Duration>);
 
 impl<D: Disk> LogContext<D> {
-    /// Runs an operation that needs a file descriptor, again for a while if the process has none left: nothing was done
-    /// then. For work in the background only.
+    /// Runs an operation that needs a file descriptor, again for a while if the process has none
+    /// left: nothing was done then. For work in the background only.
     pub(crate) async fn with_descriptor<T>(
         &self,
         operation: impl AsyncFn() -> Result<T, DiskError>,
@@ -69,8 +69,9 @@ impl<D: Disk> LogContext<D> {
         }
     }
 
-    /// Waits until there may be file descriptors again. Returns `false` once the operation, or its whole shard, has done
-    /// without for too long. A running engine always waits once, so a task that tries again does not spin.
+    /// Waits until there may be file descriptors again. Returns `false` once the operation, or its
+    /// whole shard, has done without for too long. A running engine always waits once, so a task
+    /// that tries again does not spin.
     pub(super) async fn wait_for_descriptors(
         &self,
         error: &DiskError,

@@ -1,5 +1,6 @@
-//! Rebuilds the table of producers for a log that is truncated below `committed`. The table remembers only the last few
-//! batches of each producer, so the batches before the cut are searched in the log, from its end backwards.
+//! Rebuilds the table of producers for a log that is truncated below `committed`. The table
+//! remembers only the last few batches of each producer, so the batches before the cut are searched
+//! in the log, from its end backwards.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -38,7 +39,8 @@ struct Wanted {
 }
 
 impl Wanted {
-    /// Tells whether older segments can add nothing that matters: batches of earlier runs are refused anyway.
+    /// Tells whether older segments can add nothing that matters: batches of earlier runs are
+    /// refused anyway.
     fn is_complete(&self) -> bool {
         self.found.len() >= BATCHES_KEPT
             || self.found.iter().any(|entry| entry.producer.sequence == 0)
@@ -86,8 +88,9 @@ impl ProducerSearch {
         }
     }
 
-    /// Adds what was found to the entries that the cut leaves in the table. A producer whose earlier batches are trimmed
-    /// or damaged counts as forgotten, so that its first batch is not appended a second time.
+    /// Adds what was found to the entries that the cut leaves in the table. A producer whose
+    /// earlier batches are trimmed or damaged counts as forgotten, so that its first batch is not
+    /// appended a second time.
     fn finish(self, mut entries: Vec<ProducerEntry>) -> Vec<ProducerEntry> {
         let is_left = |id: &u64| entries.iter().any(|entry| entry.producer.id == *id);
         let is_any_lost = self.wanted.iter().any(|(id, wanted)| wanted.is_lost() && !is_left(id));
@@ -107,7 +110,8 @@ impl ProducerSearch {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// The table of producers of this log once it ends at `to`. The log is drained, and all of it lies in closed segments.
+    /// The table of producers of this log once it ends at `to`. The log is drained, and all of it
+    /// lies in closed segments.
     pub(super) async fn producers_below(
         self: &Rc<Self>,
         to: Offset,

@@ -138,8 +138,9 @@ pub enum ReadError {
         /// The end of what may be read.
         committed: Offset,
     },
-    /// A [`Reader`](crate::engine::Reader) had come past the offset that the log was truncated to. Undo what was done
-    /// with the records from `to` on, and [`seek`](crate::engine::Reader::seek) there.
+    /// A [`Reader`](crate::engine::Reader) had come past the offset that the log was truncated to.
+    /// Undo what was done with the records from `to` on, and [`seek`](crate::engine::Reader::seek)
+    /// there.
     #[error("the log was truncated to offset {to}, and the reader had come to {from}")]
     Truncated {
         /// Where the reader stands.

@@ -1,5 +1,6 @@
-//! Opens a closed or stopped partition again while its shard runs. The old log is treated like a killed process: the
-//! new one is recovered from the files, and never appends to a segment whose write may have failed.
+//! Opens a closed or stopped partition again while its shard runs. The old log is treated like a
+//! killed process: the new one is recovered from the files, and never appends to a segment whose
+//! write may have failed.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,8 +22,8 @@ impl<D: Disk> PartitionLog<D> {
         state.phase == Phase::Closed || state.stopped.is_some()
     }
 
-    /// Returns a new log on the files of this one, which has ended. After an error this one is as usable as it was;
-    /// after a success it never touches the files again.
+    /// Returns a new log on the files of this one, which has ended. After an error this one is as
+    /// usable as it was; after a success it never touches the files again.
     pub(crate) async fn reopen(self: &Rc<Self>) -> Result<Rc<PartitionLog<D>>, OpenLogError> {
         assert!(self.has_ended(), "only a log that has ended is reopened");
         // A task that makes a file notices that the log has ended, and removes the file.
@@ -44,7 +45,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(log)
     }
 
-    /// Waits until the journal no longer changes, if recovery has to read it. The stop of this log has frozen it then.
+    /// Waits until the journal no longer changes, if recovery has to read it. The stop of this log
+    /// has frozen it then.
     async fn wait_for_frames(&self) {
         while !self.state.borrow().journaled.is_empty()
             && self.context.journal.borrow().oldest_submitted().is_some()
@@ -64,8 +66,9 @@ impl<D: Disk> PartitionLog<D> {
             self.is_clean.get() && state.stopped.is_none() && !state.has_shared_promise()
         };
         if !is_on_disk {
-            // A recovery goes on without its checkpoint if the disk is full, and the next open repeats it. This one
-            // cannot: the running shard removes the journal and the shared promises that the old checkpoint needs.
+            // A recovery goes on without its checkpoint if the disk is full, and the next open
+            // repeats it. This one cannot: the running shard removes the journal and the shared
+            // promises that the old checkpoint needs.
             log.write_checkpoint(Intent::default()).await?;
         }
         let log_end = log.state.borrow().watermarks.log_end;
@@ -103,7 +106,8 @@ impl<D: Disk> LogState<D> {
         // A write that is not whole is the one that failed, not damage that came later.
         checkpoint.boot = None;
         if self.journaled.is_empty() {
-            // The segments hold everything, and other partitions may still be writing to the journal.
+            // The segments hold everything, and other partitions may still be writing to the
+            // journal.
             checkpoint.journal = None;
         }
         if self.promised > checkpoint.promise {

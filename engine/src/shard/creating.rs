@@ -1,5 +1,5 @@
-//! Creates, reopens and deletes partitions, and keeps the list of those that are here. A copy whose files are gone is missed: nothing
-//! takes its place that could be mistaken for it.
+//! Creates, reopens and deletes partitions, and keeps the list of those that are here. A copy whose
+//! files are gone is missed: nothing takes its place that could be mistaken for it.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -80,7 +80,8 @@ impl<D: Disk> Shard<D> {
         self.slots.borrow().contains_key(id) || self.refused.borrow().contains(id)
     }
 
-    /// Runs the creation or reopening of a partition on a task of its own, and tells `done` how it ended.
+    /// Runs the creation or reopening of a partition on a task of its own, and tells `done` how it
+    /// ended.
     pub(super) fn open_one(
         self: Rc<Self>,
         done: OnOpened,

@@ -40,8 +40,8 @@ pub enum CreateError {
         /// Who has it.
         id: PartitionId,
     },
-    /// Several partitions of a standalone directory have the name, for example after a stream was restored from a backup.
-    /// Each can still be read and deleted by its id.
+    /// Several partitions of a standalone directory have the name, for example after a stream was
+    /// restored from a backup. Each can still be read and deleted by its id.
     #[error(
         "{} partitions are named {name}: {}; delete all but one, or move their directories out of streams/",
         ids.len(), ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
@@ -74,7 +74,8 @@ pub enum CreateError {
         /// The id.
         id: PartitionId,
     },
-    /// The files of a closed or stopped partition cannot be understood. They were left where they are.
+    /// The files of a closed or stopped partition cannot be understood. They were left where they
+    /// are.
     #[error("partition {id} cannot be opened again: {reason}")]
     NotReopened {
         /// The partition.

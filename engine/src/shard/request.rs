@@ -50,10 +50,12 @@ pub(crate) enum Change {
 /// Makes a task on the shard's thread, from the shard's `Environment` as [`Any`].
 pub(crate) type Task = Box<dyn FnOnce(&dyn Any) -> LocalFuture<()> + Send>;
 
-/// Called on the shard's thread with a partition that was created or reopened, or with the reason why not.
+/// Called on the shard's thread with a partition that was created or reopened, or with the reason
+/// why not.
 pub(crate) type OnOpened = Box<dyn FnOnce(Result<Arc<PartitionRecord>, CreateError>) + Send>;
 
-/// Called on the shard's thread once a partition is deleted. Returns whether its stream id is unused from now on.
+/// Called on the shard's thread once a partition is deleted. Returns whether its stream id is
+/// unused from now on.
 pub(crate) type OnDeleted = Box<dyn FnOnce() -> bool + Send>;
 
 /// The answer to a request for a promise.

@@ -392,7 +392,8 @@ impl<D: Disk> Shard<D> {
         self.partitions.borrow()[slot.0].as_ref().map(|open| open.record.clone())
     }
 
-    /// Takes out a partition that was deleted or reopened. Its number is never used again: whoever still has it finds nothing.
+    /// Takes out a partition that was deleted or reopened. Its number is never used again: whoever
+    /// still has it finds nothing.
     pub(super) fn take_out(&self, id: PartitionId) {
         let slot = self.slots.borrow_mut().remove(&id);
         let deleted = slot.and_then(|slot| self.partitions.borrow_mut()[slot.0].take());

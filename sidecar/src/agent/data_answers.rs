@@ -40,7 +40,8 @@ pub(super) fn appended(appended: Appended) -> Response {
     })
 }
 
-/// How long a client waits after the node had no file descriptor for its append. The engine has waited already.
+/// How long a client waits after the node had no file descriptor for its append. The engine has
+/// waited already.
 const TOO_FEW_FILES_RETRY_AFTER_MS: u64 = 200;
 
 /// A refused append. What the engine does not promise to be unwritten is reported as unknown.

@@ -40,8 +40,8 @@ pub(crate) fn partitions(count: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Refuses more partitions than the process can keep files open for. The engine would refuse, too, but only after all of
-/// them have been created.
+/// Refuses more partitions than the process can keep files open for. The engine would refuse, too,
+/// but only after all of them have been created.
 pub(crate) fn open_files(partitions: u64) -> anyhow::Result<()> {
     match rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum {
         Some(limit) if partitions >= limit => bail!(Refusal(format!(
