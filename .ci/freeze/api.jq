@@ -1,5 +1,5 @@
-# Turns the rustdoc JSON of a library into Rust source that compiles only while the library keeps that API.
-# $libraries holds the JSON of both libraries; $name is the crate to describe.
+# Turns the rustdoc JSON of a library into Rust source that compiles only while the library keeps
+# that API. $libraries holds the JSON of both libraries; $name is the crate to describe.
 
 def kind: .inner | keys[0];
 def is_open: any(.attrs[]; . == "non_exhaustive");

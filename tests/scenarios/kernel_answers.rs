@@ -1,5 +1,5 @@
-//! Rare answers of the kernel and of unusual file systems, on the real machine: a failed write-back, a refused
-//! submission, a peer that has gone, a file system without a size.
+//! Rare answers of the kernel and of unusual file systems, on the real machine: a failed
+//! write-back, a refused submission, a peer that has gone, a file system without a size.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener};
@@ -92,7 +92,8 @@ fn large_sectors_are_a_finding_and_ordinary_ext4_is_none() {
     assert_eq!(codes(large.path()), ["sectors_too_large"]);
 }
 
-/// Writes through the page cache to a thin device that has no room, and lets another program take the error.
+/// Writes through the page cache to a thin device that has no room, and lets another program take
+/// the error.
 struct LosesWriteBack {
     directory: PathBuf,
     /// Fills the file system that holds the device's image.
@@ -204,8 +205,8 @@ fn child_sends_to_a_closed_peer() {
     .expect("it starts");
 }
 
-// SIGPIPE ends a host program that has not turned it off. Rust programs ignore it, but a blocked signal stays
-// pending all the same, which shows that it was raised.
+// SIGPIPE ends a host program that has not turned it off. Rust programs ignore it, but a blocked
+// signal stays pending all the same, which shows that it was raised.
 #[test]
 fn send_to_a_closed_peer_raises_no_signal() {
     let blocked = ["env", "--block-signal=PIPE"];

@@ -94,8 +94,8 @@ fn eight_scans_do_not_close_each_others_segments() {
     assert!(operations < 8 * 32 / 4, "{operations}, though a piece holds eight records");
 }
 
-/// Runs `read` on a log of two short closed segments and no active one. While the read waits for the disk, a trim
-/// drops both. A scan of the first segment has begun.
+/// Runs `read` on a log of two short closed segments and no active one. While the read waits for
+/// the disk, a trim drops both. A scan of the first segment has begun.
 fn overtaken_by_a_trim<T>(read: impl AsyncFnOnce(&Partition) -> T) -> T {
     let world = SimulatedWorld::new(1);
     let open = || {

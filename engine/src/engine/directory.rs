@@ -173,8 +173,8 @@ async fn sync_names_above<D: Disk>(disk: &D, directory: &Path) -> Result<(), Dis
         let above = if above.as_os_str().is_empty() { Path::new(".") } else { above };
         match disk.sync_directory(above).await {
             Ok(()) => {}
-            // This process has made nothing in a directory that it may not read or that lies on a read-only file
-            // system; nor, most likely, above it.
+            // This process has made nothing in a directory that it may not read or that lies on a
+            // read-only file system; nor, most likely, above it.
             Err(error) if error.is_declined_sync() => {
                 tracing::debug!(%error, "a directory above the data directory is taken to be there for good");
                 return Ok(());

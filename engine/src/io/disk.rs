@@ -65,8 +65,8 @@ pub struct DiskSpace {
 impl DiskSpace {
     /// Asks the file system that holds `path`; the call blocks.
     ///
-    /// A file system that states no size (ramfs, tmpfs with `size=0`, some FUSE mounts) has no limit that could
-    /// be known in advance, and counts as having 4 EiB free.
+    /// A file system that states no size (ramfs, tmpfs with `size=0`, some FUSE mounts) has no
+    /// limit that could be known in advance, and counts as having 4 EiB free.
     ///
     /// # Errors
     ///
@@ -199,8 +199,9 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: what is durable is unknown. A sync of each file and directory tells. The source is of the kind
-    /// [`Unsupported`](std::io::ErrorKind::Unsupported) where a sync of the file system proves nothing and was not tried.
+    /// [`DiskError`]: what is durable is unknown. A sync of each file and directory tells. The
+    /// source is of the kind [`Unsupported`](std::io::ErrorKind::Unsupported) where a sync of the
+    /// file system proves nothing and was not tried.
     fn sync_all(&self, files: Vec<PathBuf>) -> impl Future<Output = Result<(), DiskError>>;
 
     /// Makes durable what was written, before this call, to blocks of `files` that had been durable before: no length and no place
@@ -384,8 +385,9 @@ impl DiskError {
         )
     }
 
-    /// Tells whether a sync was declined before it reached a device: the directory may not be read, or its file
-    /// system is read-only or has no such sync (squashfs, erofs, autofs). Source: fsync(2).
+    /// Tells whether a sync was declined before it reached a device: the directory may not be read,
+    /// or its file system is read-only or has no such sync (squashfs, erofs, autofs). Source:
+    /// fsync(2).
     pub(crate) fn is_declined_sync(&self) -> bool {
         use std::io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
         matches!(

@@ -39,7 +39,8 @@ impl FailedSyncs {
 
     /// Takes note of the error of a write, and returns it: one that was to be durable ends with a sync of the device's cache.
     pub(super) fn note_write(&self, mode: WriteMode, error: DiskError) -> DiskError {
-        // A write that finds no room fails before its sync. A sync that finds none has lost a write-back.
+        // A write that finds no room fails before its sync. A sync that finds none has lost a
+        // write-back.
         if mode == WriteMode::Durable && !error.is_full() {
             self.add(&error);
         }

@@ -1,6 +1,7 @@
 //! The file system and the device below a directory, and the ways in which they weaken durability.
 //!
-//! This module only reports. `Storage::under` asks the machine, and `Storage::findings` judges the answers.
+//! This module only reports. `Storage::under` asks the machine, and `Storage::findings` judges the
+//! answers.
 
 use std::os::linux::fs::MetadataExt as _;
 use std::path::Path;
@@ -15,7 +16,8 @@ pub(super) struct KernelVersion(pub(super) u32, pub(super) u32);
 impl KernelVersion {
     /// `syncfs` reports failed write-backs. Source: syncfs(2).
     const SYNCFS_REPORTS: KernelVersion = KernelVersion(5, 8);
-    /// ext4 without a journal flushes the device's cache in every `fsync`. Source: Linux commit 5b5b4ff8f92d.
+    /// ext4 without a journal flushes the device's cache in every `fsync`. Source: Linux commit
+    /// 5b5b4ff8f92d.
     const EXT4_ALWAYS_FLUSHES: KernelVersion = KernelVersion(6, 5);
 
     pub(super) fn running() -> KernelVersion {
@@ -48,7 +50,8 @@ pub(super) enum FileSystem {
 
 impl FileSystem {
     pub(super) fn of(status: &rustix::fs::StatFs) -> FileSystem {
-        // The field is signed on most machines, and the numbers have 32 bits. Source: statfs(2), linux/magic.h.
+        // The field is signed on most machines, and the numbers have 32 bits. Source: statfs(2),
+        // linux/magic.h.
         match i128::from(status.f_type) & 0xffff_ffff {
             0xef53 => FileSystem::Ext4,
             0x5846_5342 => FileSystem::Xfs,
@@ -66,8 +69,8 @@ impl FileSystem {
         }
     }
 
-    /// Tells whether `syncfs` is known to reach the medium and to report failures. On FUSE it succeeds without
-    /// a call to the file system.
+    /// Tells whether `syncfs` is known to reach the medium and to report failures. On FUSE it
+    /// succeeds without a call to the file system.
     pub(super) fn has_reliable_syncfs(self, kernel: KernelVersion) -> bool {
         use FileSystem::{Btrfs, Ext4, Memory, Xfs};
         matches!(self, Ext4 | Xfs | Btrfs | Memory(_)) && kernel >= KernelVersion::SYNCFS_REPORTS
@@ -92,10 +95,11 @@ pub enum StorageFinding {
         /// The name of the file system.
         file_system: &'static str,
     },
-    /// ext4 without a journal, on a kernel before 6.5, does not flush the device's volatile cache after a
-    /// write to existing blocks, and nearly all of the engine's writes are such.
+    /// ext4 without a journal, on a kernel before 6.5, does not flush the device's volatile cache
+    /// after a write to existing blocks, and nearly all of the engine's writes are such.
     CacheNotFlushed,
-    /// One sector of the device holds several blocks of the log, so a write rewrites acknowledged neighbours.
+    /// One sector of the device holds several blocks of the log, so a write rewrites acknowledged
+    /// neighbours.
     #[non_exhaustive]
     SectorsTooLarge {
         /// The logical sector size of the device.
@@ -177,11 +181,11 @@ impl fmt::Display for StorageFinding {
     }
 }
 
-/// Examines the file system and the device below `directory`. No finding means that nothing is known
-/// against them.
+/// Examines the file system and the device below `directory`. No finding means that nothing is
+/// known against them.
 ///
-/// It blocks for a few system calls and writes nothing. [`Engine::open`](crate::Engine::open) logs these
-/// findings, and opens in spite of them.
+/// It blocks for a few system calls and writes nothing. [`Engine::open`](crate::Engine::open) logs
+/// these findings, and opens in spite of them.
 ///
 /// ```
 /// for finding in palisade_engine::io::probe::probe_storage(".".as_ref())? {
@@ -213,7 +217,8 @@ impl Storage {
         let (major, minor) = (rustix::fs::major(number), rustix::fs::minor(number));
         let device = fs::canonicalize(format!("/sys/dev/block/{major}:{minor}")).ok();
         let read = |path: &Path| fs::read_to_string(path).ok().map(|text| text.trim().to_owned());
-        // A partition has no queue; its disk, one directory up, has. Source: the kernel's sysfs-block ABI.
+        // A partition has no queue; its disk, one directory up, has. Source: the kernel's
+        // sysfs-block ABI.
         let queue = |name: &str| {
             let mut disks = device.as_ref()?.ancestors().take(2);
             disks.find_map(|disk| read(&disk.join("queue").join(name)))

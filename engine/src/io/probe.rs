@@ -36,7 +36,8 @@ const RING_SYSCTL: &str = "/proc/sys/kernel/io_uring_disabled";
 
 /// The first kernel with io_uring. Source: io_uring_setup(2).
 const RING_SINCE: KernelVersion = KernelVersion(5, 1);
-/// The first kernel that tells whether a file takes direct writes. Source: statx(2), `STATX_DIOALIGN`.
+/// The first kernel that tells whether a file takes direct writes. Source: statx(2),
+/// `STATX_DIOALIGN`.
 const DIRECT_KNOWN_SINCE: KernelVersion = KernelVersion(6, 1);
 
 /// One thing the machine lacks.
@@ -91,8 +92,8 @@ pub enum Finding {
         /// What the system said.
         source: io::Error,
     },
-    /// A kernel before 6.1 does not tell whether writes really bypass the page cache, so the engine does without
-    /// shared syncs and writes zeros to every new segment.
+    /// A kernel before 6.1 does not tell whether writes really bypass the page cache, so the engine
+    /// does without shared syncs and writes zeros to every new segment.
     #[non_exhaustive]
     DirectUnconfirmed {
         /// The running kernel.

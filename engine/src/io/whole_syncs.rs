@@ -1,7 +1,8 @@
 //! Syncs of whole file systems that miss no failed write-back.
 //!
-//! `syncfs` reports a failure once to each descriptor that was open when it happened. A descriptor opened later
-//! learns nothing if another program has been told, so one is kept from before the first write. Source: syncfs(2).
+//! `syncfs` reports a failure once to each descriptor that was open when it happened. A descriptor
+//! opened later learns nothing if another program has been told, so one is kept from before the
+//! first write. Source: syncfs(2).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -15,8 +16,8 @@ use rustix::fs::OFlags;
 use super::file_system::{FileSystem, KernelVersion};
 use super::regular::open_regular;
 
-/// The directory through which a file system is synced, or `None` if its `syncfs` proves nothing. It is locked
-/// during a sync, because only one of two concurrent calls would be told of a failure.
+/// The directory through which a file system is synced, or `None` if its `syncfs` proves nothing.
+/// It is locked during a sync, because only one of two concurrent calls would be told of a failure.
 type Witness = Arc<Mutex<Option<File>>>;
 
 /// The file systems that one disk writes to, by device number. Every call blocks.
@@ -26,7 +27,8 @@ pub(super) struct WholeSyncs {
 }
 
 impl WholeSyncs {
-    /// Starts to watch the file system on which `file` lies or will lie. Call it before writing to the file.
+    /// Starts to watch the file system on which `file` lies or will lie. Call it before writing to
+    /// the file.
     pub(super) fn watch(&self, file: &Path) -> io::Result<()> {
         self.witness_above(file).map(drop)
     }
@@ -48,12 +50,12 @@ impl WholeSyncs {
                 let reason = "a sync of this file system would prove nothing";
                 return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
             };
-            // After a failure the witness is gone for good: the next `syncfs` would succeed, although the file
-            // whose write-back failed may be among those of a later call.
+            // After a failure the witness is gone for good: the next `syncfs` would succeed,
+            // although the file whose write-back failed may be among those of a later call.
             rustix::fs::syncfs(&directory)?;
-            // Where the file system keeps no journal, or an idle one, the device's cache is left alone, or is
-            // flushed before the last blocks reach it. The sync of a file flushes it. Source: linux/fs/sync.c,
-            // xfs_file_fsync.
+            // Where the file system keeps no journal, or an idle one, the device's cache is left
+            // alone, or is flushed before the last blocks reach it. The sync of a file flushes it.
+            // Source: linux/fs/sync.c, xfs_file_fsync.
             rustix::fs::fsync(&file)?;
             *witness = Some(directory);
         }

@@ -401,15 +401,16 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Finds the segment that holds `offset`. `None` if a trim or a cut has dropped it, which may happen
-    /// whenever the caller has waited since it chose the offset.
+    /// Finds the segment that holds `offset`. `None` if a trim or a cut has dropped it, which may
+    /// happen whenever the caller has waited since it chose the offset.
     pub(super) fn holder_of(
         &self,
         state: &LogState<D>,
         offset: Offset,
         reach: Reach,
     ) -> Option<Holder<D>> {
-        // The log may start inside a batch, and replicas are sent that batch whole: the segment's base decides.
+        // The log may start inside a batch, and replicas are sent that batch whole: the segment's
+        // base decides.
         let is_dropped = |base_offset: Offset| offset < base_offset.min(state.watermarks.log_start);
         let place = state.closed.partition_point(|closed| closed.end_offset <= offset);
         if let Some(closed) = state.closed.get(place) {

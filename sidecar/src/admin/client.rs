@@ -419,7 +419,8 @@ async fn exchange(
         SNAPSHOT_PATH => SNAPSHOT_BYTES_MAX,
         _ => ANSWER_BYTES_MAX,
     };
-    // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned it off.
+    // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned
+    // it off.
     let handshake =
         hyper::client::conn::http1::Builder::new().writev(false).handshake(TokioIo::new(stream));
     let (mut sender, connection) = handshake.await?;

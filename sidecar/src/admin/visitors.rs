@@ -221,8 +221,8 @@ impl AsyncRead for Visitor {
     }
 }
 
-// No vectored writes: `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned
-// it off. Plain writes are sent with `MSG_NOSIGNAL`.
+// No vectored writes: `writev` to a closed connection raises SIGPIPE, which ends a host program
+// that has not turned it off. Plain writes are sent with `MSG_NOSIGNAL`.
 impl AsyncWrite for Visitor {
     fn poll_write(
         self: Pin<&mut Self>,

@@ -1,7 +1,9 @@
-//! Golden bytes of the released layouts: every message and every stored value keeps its bytes and its meaning.
+//! Golden bytes of the released layouts: every message and every stored value keeps its bytes and
+//! its meaning.
 //!
-//! A line of a `.txt` file holds a type, its bytes in hexadecimal and its value as JSON. Together the lines
-//! reach every enum variant of the release. Add lines for new messages; never change the bytes of a line.
+//! A line of a `.txt` file holds a type, its bytes in hexadecimal and its value as JSON. Together
+//! the lines reach every enum variant of the release. Add lines for new messages; never change the
+//! bytes of a line.
 
 use std::path::Path;
 
@@ -138,8 +140,8 @@ fn stored_values_of_version_2_keep_their_meaning() {
     }
 }
 
-// One voter starts from the later snapshot and another applies the log again: they must agree. The log has
-// every command, and the earlier snapshot is that of a recovered cluster.
+// One voter starts from the later snapshot and another applies the log again: they must agree. The
+// log has every command, and the earlier snapshot is that of a recovered cluster.
 #[test]
 fn a_log_of_version_2_leads_from_one_snapshot_to_the_next() {
     let (_, mut view) = raft::decode_snapshot(&golden("state2-before.snapshot")).unwrap();

@@ -1,7 +1,8 @@
 //! Replays the bytes that the released `produce` and `consume` sent, against today's processes.
 //!
-//! The answers must be of wire version 9, whose layout the golden bytes of the sidecar pin, and say what the
-//! released client needs to go on. A line of `client.txt` holds all that was sent on one connection.
+//! The answers must be of wire version 9, whose layout the golden bytes of the sidecar pin, and say
+//! what the released client needs to go on. A line of `client.txt` holds all that was sent on one
+//! connection.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -58,7 +59,8 @@ fn replay_admin(cluster: &Cluster, sent: &[u8]) {
     }
 }
 
-/// Sends the frames of one connection to the owner, one at a time, and returns the records that it read.
+/// Sends the frames of one connection to the owner, one at a time, and returns the records that it
+/// read.
 fn replay_data(owner: &str, mut sent: &[u8]) -> String {
     let (mut socket, mut read) = (connect(owner), String::new());
     while !sent.is_empty() {

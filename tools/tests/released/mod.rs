@@ -1,6 +1,8 @@
-//! Every build opens the directories that the release wrote, and serves the release's `produce` and `consume`.
+//! Every build opens the directories that the release wrote, and serves the release's `produce` and
+//! `consume`.
 //!
-//! `.ci/freeze/directories` made the files beside this one with the released binary. They never change.
+//! `.ci/freeze/directories` made the files beside this one with the released binary. They never
+//! change.
 
 mod client;
 mod directories;

@@ -152,7 +152,8 @@ async fn write_all(stream: &TcpStream, mut frame: OutgoingFrame) -> std::io::Res
         stream.writable().await?;
         let slices: Vec<_> =
             frame.parts().take(SLICES_MAX).map(|part| IoSlice::new(part)).collect();
-        // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned it off.
+        // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not
+        // turned it off.
         let control = &mut SendAncillaryBuffer::default();
         let send = || Ok(sendmsg(stream, &slices, control, SendFlags::NOSIGNAL)?);
         match stream.try_io(Interest::WRITABLE, send) {

@@ -408,7 +408,8 @@ impl DiskFile for RingFile {
         let mut retries = Retries::default();
         loop {
             let entry = opcode::Fsync::new(self.fd()).flags(types::FsyncFlags::DATASYNC).build();
-            // SAFETY: the entry has no address; its descriptor is that of `file`, which the operation owns.
+            // SAFETY: the entry has no address; its descriptor is that of `file`, which the
+            // operation owns.
             let sync = unsafe { submit(&self.shared.in_flight, Arc::clone(&self.file), entry) };
             let (Err(error), _) = sync.await else { return Ok(()) };
             let paused = retries.pause_after(error).await;

@@ -67,7 +67,8 @@ impl Outgoing {
         let next = self.frame.parts().take(SLICES_MAX);
         self.slices.extend(next.map(|part| Slice { base: part.as_ptr(), length: part.len() }));
         *self.header = Header::of(&self.slices);
-        // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned it off.
+        // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not
+        // turned it off.
         let send = opcode::SendMsg::new(fd, (&raw const *self.header).cast());
         send.flags(SendFlags::NOSIGNAL.bits()).build()
     }

@@ -1,5 +1,6 @@
-//! Second tries for what the kernel refuses only for the moment: completions with `EAGAIN` or `EINTR`, and
-//! submissions with `EAGAIN`. Neither says anything about the device. Source: io_uring_enter(2).
+//! Second tries for what the kernel refuses only for the moment: completions with `EAGAIN` or
+//! `EINTR`, and submissions with `EAGAIN`. Neither says anything about the device. Source:
+//! io_uring_enter(2).
 
 use std::io;
 use std::time::Duration;
@@ -12,7 +13,8 @@ use rustix::time::{
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// How often one operation is tried again. The pauses double from a millisecond, to about a second in all.
+/// How often one operation is tried again. The pauses double from a millisecond, to about a second
+/// in all.
 pub(super) const RETRIES_MAX: u32 = 10;
 
 /// The longest that a refused submission waits for its next try.
@@ -40,15 +42,16 @@ impl Retries {
 
 /// Returns a task that wakes the runtime at intervals, for as long as the runtime lives.
 ///
-/// tokio-uring submits when its thread parks and ignores a refusal. If the shard's own timer was among the refused
-/// entries, nothing else would wake the thread to submit again. A timer of tokio would add work to every park;
-/// a timer descriptor does not.
+/// tokio-uring submits when its thread parks and ignores a refusal. If the shard's own timer was
+/// among the refused entries, nothing else would wake the thread to submit again. A timer of tokio
+/// would add work to every park; a timer descriptor does not.
 pub(super) fn resubmitter() -> io::Result<impl Future<Output = ()>> {
     let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
     let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
     let every = Itimerspec { it_interval: RESUBMIT_EVERY, it_value: RESUBMIT_EVERY };
     timerfd_settime(&timer, TimerfdTimerFlags::empty(), &every)?;
-    // SAFETY: `timer` owns its descriptor, which stays open and the same until the `AsyncFd` drops it.
+    // SAFETY: `timer` owns its descriptor, which stays open and the same until the `AsyncFd` drops
+    // it.
     let timer = unsafe { AsyncFd::register_with_interest(timer, Interest::READABLE) }?;
     Ok(async move {
         loop {
