@@ -1,5 +1,5 @@
-//! The ports of nodes and voters: advertised addresses, and idle connections under a low limit on open
-//! files.
+//! The ports of nodes and voters: advertised addresses, and idle connections under a low limit on
+//! open files.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

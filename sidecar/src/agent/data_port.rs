@@ -131,8 +131,8 @@ async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn R
     let mut stopping = served.state.stopping.subscribe();
     let not_accepted = RareWarning::default();
     for attempt in 1usize.. {
-        // A full queue is accepted without a turn of the ring. Until that turn no hello is read, and
-        // connections that gave way keep their descriptors.
+        // A full queue is accepted without a turn of the ring. Until that turn no hello is read,
+        // and connections that gave way keep their descriptors.
         if attempt.is_multiple_of(greetings_max / 2) {
             runtime.sleep(RING_TURN).await;
         }
@@ -146,7 +146,8 @@ async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn R
                 if not_accepted.is_due() {
                     tracing::warn!(%error, "the data port cannot accept connections");
                 }
-                // The usual cause is that something else in the process has used up the descriptors.
+                // The usual cause is that something else in the process has used up the
+                // descriptors.
                 count_given_way(&served.state, rooms.clients.dismiss(1));
                 runtime.sleep(ACCEPT_PAUSE).await;
                 continue;

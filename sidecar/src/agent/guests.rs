@@ -62,7 +62,8 @@ impl Guests {
         }
     }
 
-    /// Changes how many places may be taken, and returns how many idle guests have to leave for that.
+    /// Changes how many places may be taken, and returns how many idle guests have to leave for
+    /// that.
     pub(super) fn limit_to(&self, places_max: usize) -> usize {
         self.places_max.set(places_max);
         self.dismiss(self.taken().saturating_sub(places_max))

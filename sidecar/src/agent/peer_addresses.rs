@@ -1,6 +1,7 @@
 //! Turns the addresses that other nodes advertise into the socket addresses that replication uses.
 //!
-//! A name that stops resolving keeps its last address: a failed name server must not stop replication.
+//! A name that stops resolving keeps its last address: a failed name server must not stop
+//! replication.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,7 +17,8 @@ use super::peers::Peers;
 use crate::rare_warning::RareWarning;
 use crate::wire::resolver::Resolver;
 
-/// How long a name server may take. The default timeout of one query is 5 s. Source: resolv.conf(5).
+/// How long a name server may take. The default timeout of one query is 5 s. Source:
+/// resolv.conf(5).
 const RESOLVE_WITHIN: Duration = Duration::from_secs(6);
 /// How long one of several addresses of a name may take to accept a connection.
 const PROBE_WITHIN: Duration = Duration::from_millis(500);
@@ -52,7 +54,10 @@ impl PeerAddresses {
                 Err(error) => {
                     is_complete = false;
                     if self.unresolved.is_due() {
-                        tracing::warn!(address = name, %error, "a node's address does not resolve; trying again");
+                        tracing::warn!(
+                            address = name, %error,
+                            "a node's address does not resolve; trying again"
+                        );
                     }
                 }
             }
@@ -66,8 +71,8 @@ impl PeerAddresses {
     }
 }
 
-/// Picks the first address that accepts a connection, or else the first one. A name often has an IPv6
-/// and an IPv4 address while the node listens on only one of them.
+/// Picks the first address that accepts a connection, or else the first one. A name often has an
+/// IPv6 and an IPv4 address while the node listens on only one of them.
 async fn choose(addresses: &[SocketAddr]) -> Option<SocketAddr> {
     if addresses.len() > 1 {
         for address in addresses {

@@ -23,8 +23,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const TAKE_UP_PAUSE: Duration = Duration::from_millis(20);
 /// After so many others are asked, too, who the owner is.
 const REFUSALS_MAX: u32 = 16;
-/// An attempt needs this much of the deadline, or a tenth of a short deadline. One that is cut off would
-/// turn a clear refusal into an unknown outcome.
+/// An attempt needs this much of the deadline, or a tenth of a short deadline. One that is cut off
+/// would turn a clear refusal into an unknown outcome.
 const LAST_ATTEMPT: Duration = Duration::from_millis(250);
 
 /// One call, from its first attempt on.

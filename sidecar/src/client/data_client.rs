@@ -103,17 +103,18 @@ impl DataClient {
         DataClient { nodes: Arc::new(Nodes::new(config)) }
     }
 
-    /// Lets this client and its clones ask `admin` where the nodes are whenever no known address leads
-    /// to one. They then find the cluster again after all nodes have moved to new addresses.
+    /// Lets this client and its clones ask `admin` where the nodes are whenever no known address
+    /// leads to one. They then find the cluster again after all nodes have moved to new addresses.
     pub fn find_nodes_through(&self, admin: AdminClient) {
         self.nodes.listed.set_admin(admin);
     }
 
     /// Appends one batch and waits until it is acknowledged.
     ///
-    /// Repeats, until the deadline, what was refused before anything was written: another owner, a lease
-    /// that has run out, a full queue, a connection that was never made. What may have been written is sent again only under a [`Producer`]: then it is in the log
-    /// once, and the answer is that of the first try.
+    /// Repeats, until the deadline, what was refused before anything was written: another owner, a
+    /// lease that has run out, a full queue, a connection that was never made. What may have been
+    /// written is sent again only under a [`Producer`]: then it is in the log once, and the answer
+    /// is that of the first try.
     ///
     /// # Errors
     ///

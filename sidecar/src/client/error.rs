@@ -57,7 +57,8 @@ pub enum ClientError {
     },
     /// No answer came, or none that tells: an append may or may not be in the log. Read to find out.
     #[error(
-        "unknown outcome: no answer from {address}, which is down, cut off or waiting for its replicas"
+        "unknown outcome: no answer from {address}, which is down, cut off or waiting for \
+         its replicas"
     )]
     Unknown {
         /// The node.

@@ -53,7 +53,8 @@ impl NodeList {
     }
 
     /// Asks for the list again, unless a question is under way or has just ended. It runs in the
-    /// background: unreachable voters must not delay the search for an owner that has elected itself.
+    /// background: unreachable voters must not delay the search for an owner that has elected
+    /// itself.
     pub(super) fn refresh(&self, deadline: Duration) {
         let (mut listed, now) = (self.lock(), Instant::now());
         let is_due = listed.busy_until.is_none_or(|until| until <= now);

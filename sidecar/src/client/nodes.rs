@@ -152,7 +152,8 @@ impl Nodes {
                 bytes_max: config.in_flight_bytes_max,
             };
             let hello = Hello::of_client(&config.name, config.cluster);
-            // A client that only follows partitions may have no connection but its first for waiting.
+            // A client that only follows partitions may have no connection but its first for
+            // waiting.
             let listed = (lane <= 1).then(|| self.listed.clone());
             Connection::open(address, hello, limits, config.connect_wait, listed)
                 .await
@@ -279,7 +280,8 @@ impl Nodes {
         is_enough(known)
     }
 
-    /// The addresses that the admin API listed last, then the configured ones, then those of owners and those that nodes told.
+    /// The addresses that the admin API listed last, then the configured ones, then those of owners
+    /// and those that nodes told.
     fn addresses(&self) -> Vec<String> {
         let (listed, told) = (self.listed.addresses(), self.listed.told());
         let known = lock(&self.known);

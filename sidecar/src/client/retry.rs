@@ -22,8 +22,8 @@ pub(super) enum Next {
     Again,
     /// Ask who owns the partition, then try again.
     FindOwner,
-    /// This owner or another will do it once the metadata majority allows: look for the owner and ask
-    /// until the deadline, then tell the caller this very refusal.
+    /// This owner or another will do it once the metadata majority allows: look for the owner and
+    /// ask until the deadline, then tell the caller this very refusal.
     Outlast,
     /// This owner will not do it, and another may be named: look for it until the call has taken so long, then tell the
     /// caller.

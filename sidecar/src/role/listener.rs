@@ -58,7 +58,8 @@ pub(super) async fn run_listener(voter: Arc<Voter>, listener: TcpListener) {
                 tracing::debug!(%from, %error, "a connection ended");
             }
         });
-        // Lets the caller speak, and a stranger that gave way close, before the next one is accepted.
+        // Lets the caller speak, and a stranger that gave way close, before the next one is
+        // accepted.
         tokio::task::yield_now().await;
     }
 }

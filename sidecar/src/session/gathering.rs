@@ -65,8 +65,8 @@ impl Gathering {
         is_planned && is_there && is_in_time
     }
 
-    /// A first term waits a moment for its preferred owner, which may have just registered and still be
-    /// opening its engine. Faster members would otherwise own the whole of a new stream.
+    /// A first term waits a moment for its preferred owner, which may have just registered and
+    /// still be opening its engine. Faster members would otherwise own the whole of a new stream.
     pub(super) fn waits_for_first_owner(
         &self,
         partition: &Partition,

@@ -118,7 +118,10 @@ async fn serve(
     let _unknown = (hello.lane == Lane::Lookup && hello.node.is_none()).then_some(unknown);
     let Ok(_place) = shared.places.of(hello.lane).try_acquire() else {
         if shared.places.full.is_due() {
-            tracing::warn!(name = ?hello.name, lane = ?hello.lane, "refused a session: too many; a higher limit on open files may allow more");
+            tracing::warn!(
+                name = ?hello.name, lane = ?hello.lane,
+                "refused a session: too many; a higher limit on open files may allow more"
+            );
         }
         let refusal = HelloRefusal::TooMany { connections: shared.places.count(hello.lane) };
         return send(&mut stream, &HelloAnswer::Refused(refusal)).await;

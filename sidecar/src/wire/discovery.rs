@@ -1,5 +1,5 @@
-//! Messages of version 10 on a client's data connection: a node tells the client where the other nodes
-//! are, so that the client keeps its way into the cluster while they move to new addresses.
+//! Messages of version 10 on a client's data connection: a node tells the client where the other
+//! nodes are, so that the client keeps its way into the cluster while they move to new addresses.
 //!
 //! Each is a frame of its own, without a request number: the version byte, then the postcard form.
 
@@ -18,7 +18,8 @@ pub(crate) enum FromClient {
 /// What a node sends, only to a client that has asked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ToClient {
-    /// The data addresses of other nodes. A node knows them only in a cluster with replicated streams.
+    /// The data addresses of other nodes. A node knows them only in a cluster with replicated
+    /// streams.
     Nodes(Vec<String>),
 }
 

@@ -58,8 +58,8 @@ async fn set(args: &ConfigSetArgs, json: bool) -> anyhow::Result<Outcome> {
     make(change, &args.change, json).await
 }
 
-/// Rewrites a time into whole seconds or milliseconds. The voters accept nothing else, and what they
-/// accept must not differ between builds. Any other value is left for them to judge.
+/// Rewrites a time into whole seconds or milliseconds. The voters accept nothing else, and what
+/// they accept must not differ between builds. Any other value is left for them to judge.
 fn normalised(key: &str, value: &str) -> String {
     let is_time =
         SETTINGS.iter().any(|setting| setting.key == key && setting.rule.starts_with("a time"));

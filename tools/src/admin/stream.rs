@@ -149,9 +149,10 @@ async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
             writeln!(stdout(), "  {} {has} {}", args.name, counted(args.partitions, "partition"))?;
         }
         eprintln!(
-            "warning: with more partitions most keys go to another one. A key's new records are not \
-             ordered after its old ones, and input that is sent again under the same --producer is \
-             appended twice. `palisade produce --partitions {before}` keeps the former mapping."
+            "warning: with more partitions most keys go to another one. A key's new records are \
+             not ordered after its old ones, and input that is sent again under the same \
+             --producer is appended twice. `palisade produce --partitions {before}` keeps the \
+             former mapping."
         );
     }
     Ok(outcome)

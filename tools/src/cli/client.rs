@@ -20,7 +20,8 @@ pub(crate) struct ClientArgs {
         required_unless_present = "admin"
     )]
     pub(crate) nodes: Vec<String>,
-    /// Admin addresses to ask for the nodes: at the start unless --nodes is given, and whenever the nodes have moved.
+    /// Admin addresses to ask for the nodes: at the start unless --nodes is given, and whenever the
+    /// nodes have moved.
     #[arg(long, env = "PALISADE_ADMIN", value_delimiter = ',', value_name = "URL")]
     pub(crate) admin: Vec<String>,
     /// How long to go on trying for one batch or read.
@@ -38,9 +39,10 @@ pub(crate) struct ProduceArgs {
     /// Append everything to this partition.
     #[arg(long, value_name = "N")]
     pub(crate) partition: Option<u32>,
-    /// Act as if the stream had only its first N partitions. After `stream grow`, the former number keeps a --key on
-    /// its partition and lets a --producer repeat its input safely.
-    #[arg(long, value_name = "N", conflicts_with = "partition", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    /// Act as if the stream had only its first N partitions. After `stream grow`, the former number
+    /// keeps a --key on its partition and lets a --producer repeat its input safely.
+    #[arg(long, value_name = "N", conflicts_with = "partition",
+        value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(crate) partitions: Option<u32>,
     /// Send as this producer: the same input sent again as the same producer, with the same --batch, is appended
     /// once. Other input needs another ID, or a higher RUN.
@@ -63,7 +65,8 @@ pub(crate) struct ProduceArgs {
 pub(crate) struct ConsumeArgs {
     /// The stream.
     pub(crate) stream: String,
-    /// Where to begin: an offset, `start`, `end`, or a time: `1h30m` ago, `2026-01-31T10:00:00Z`, or `@` and seconds since 1970.
+    /// Where to begin: an offset, `start`, `end`, or a time: `1h30m` ago, `2026-01-31T10:00:00Z`,
+    /// or `@` and seconds since 1970.
     #[arg(long, default_value = "start", value_name = "OFFSET|start|end|TIME")]
     pub(crate) from: Start,
     /// Go on when the end is reached, and wait for more.

@@ -51,7 +51,8 @@ pub(crate) struct LogReadArgs {
     pub(crate) directory: PathBuf,
     /// The partition, for example `orders/3`.
     pub(crate) partition: String,
-    /// Where to begin: an offset, `start`, or a time: `1h30m` ago, `2026-01-31T10:00:00Z`, or `@` and seconds since 1970.
+    /// Where to begin: an offset, `start`, or a time: `1h30m` ago, `2026-01-31T10:00:00Z`, or `@`
+    /// and seconds since 1970.
     #[arg(long, default_value = "start", value_name = "OFFSET|start|TIME")]
     pub(crate) from: Start,
     /// How many records to print, at most.

@@ -82,7 +82,8 @@ pub(crate) struct NodeRunArgs {
     #[arg(long, env = "PALISADE_DATA_DIR", value_name = "D")]
     #[serde(deserialize_with = "path")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Where it listens for clients and other nodes; 0.0.0.0 needs --advertise [default: 127.0.0.1:7410].
+    /// Where it listens for clients and other nodes; 0.0.0.0 needs --advertise [default:
+    /// 127.0.0.1:7410].
     #[arg(long, env = "PALISADE_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
     pub(crate) listen: Option<SocketAddr>,
     /// The name or address at which clients and other nodes reach it [default: as --listen].
@@ -124,8 +125,10 @@ pub(crate) struct NodeRunArgs {
     /// Let the system place the shards: for nodes that share a machine, which would all keep to the same cores.
     #[arg(long, env = "PALISADE_UNPINNED")]
     pub(crate) unpinned: bool,
-    /// Bytes a second that each shard reads of closed segments, once a day, to find damage; 0: none [default: 8M].
-    #[arg(long, env = "PALISADE_SCRUB_BYTES_PER_SECOND", value_parser = parse_memory_size, value_name = "SIZE")]
+    /// Bytes a second that each shard reads of closed segments, once a day, to find damage; 0: none
+    /// [default: 8M].
+    #[arg(long, env = "PALISADE_SCRUB_BYTES_PER_SECOND", value_parser = parse_memory_size,
+        value_name = "SIZE")]
     #[serde(deserialize_with = "size")]
     pub(crate) scrub_bytes_per_second: Option<usize>,
     /// How to do I/O [default: auto].

@@ -12,7 +12,8 @@ pub(crate) struct RebalanceArgs {
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// How many partitions are moved at a time.
-    #[arg(long, default_value_t = 4, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64))]
+    #[arg(long, default_value_t = 4, value_name = "N",
+        value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) parallel: u16,
     /// How long to pause after a partition has moved, before the next one takes its turn.
     #[arg(long, default_value = "0s", value_parser = parse_duration, value_name = "TIME")]

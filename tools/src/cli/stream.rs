@@ -15,7 +15,8 @@ pub(crate) enum StreamCommand {
     Show(StreamShowArgs),
     /// Change the policy, the sizes or the retention of a stream.
     Set(StreamSetArgs),
-    /// Give a stream more partitions; they are never taken away. Most keys then go to another partition.
+    /// Give a stream more partitions; they are never taken away. Most keys then go to another
+    /// partition.
     Grow(StreamGrowArgs),
     /// Delete a stream.
     Delete(StreamDeleteArgs),
@@ -43,7 +44,8 @@ pub(crate) struct StreamCreateArgs {
     /// Bytes each partition keeps, such as `10G`; everything by default.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(crate) retention_bytes: Option<u64>,
-    /// How long each record is kept at least after its append: `7d`, or milliseconds; for ever by default.
+    /// How long each record is kept at least after its append: `7d`, or milliseconds; for ever by
+    /// default.
     #[arg(long, value_name = "TIME", value_parser = parse_millis)]
     pub(crate) retention_ms: Option<u64>,
     /// The largest segment; the engine's default if left out.

@@ -79,8 +79,8 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     Ok(if is_whole { Outcome::Done } else { Outcome::Unknown })
 }
 
-/// Refuses an offset that lies beyond the end of every partition: it is probably a mistyped time. One
-/// that only some partitions have not reached is named on standard error.
+/// Refuses an offset that lies beyond the end of every partition: it is probably a mistyped time.
+/// One that only some partitions have not reached is named on standard error.
 async fn check_offset(
     client: &DataClient,
     stream: &str,

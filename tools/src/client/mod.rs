@@ -25,7 +25,8 @@ use crate::output::counted;
 
 /// How long to pause before nodes that could not be reached are tried again.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(100);
-/// How long one round over the admin addresses may take, so that a silent one does not use up the deadline.
+/// How long one round over the admin addresses may take, so that a silent one does not use up the
+/// deadline.
 const LISTED_WITHIN: Duration = Duration::from_secs(5);
 /// How often a running command looks whether its stream has grown.
 const GROWTH_PAUSE: Duration = Duration::from_secs(2);
@@ -56,7 +57,8 @@ async fn connect(args: &ClientArgs, stream: &str) -> anyhow::Result<DataClient> 
     Ok(client)
 }
 
-/// Asks the admin API for the data addresses of the nodes. Waits for voters and nodes that are starting.
+/// Asks the admin API for the data addresses of the nodes. Waits for voters and nodes that are
+/// starting.
 async fn listed_nodes(admin: &AdminClient, deadline: Duration) -> anyhow::Result<Vec<String>> {
     let give_up_at = Instant::now() + deadline;
     loop {

@@ -141,7 +141,8 @@ struct Lanes<'a> {
     args: &'a ProduceArgs,
     tasks: JoinSet<Result<(), ClientError>>,
     counts: Vec<Counts>,
-    /// Tells the thread that reads the input of each new lane. There is one for each partition at most.
+    /// Tells the thread that reads the input of each new lane. There is one for each partition at
+    /// most.
     opened: std::sync::mpsc::Sender<Entrance>,
     stop: watch::Sender<bool>,
 }
@@ -174,8 +175,8 @@ impl<'a> Lanes<'a> {
         self.counts.push(sent);
     }
 
-    /// Waits for all lanes, and opens one for each partition that is `grown` meanwhile. After the first
-    /// error or a signal each lane finishes the batch it is at, within the deadline.
+    /// Waits for all lanes, and opens one for each partition that is `grown` meanwhile. After the
+    /// first error or a signal each lane finishes the batch it is at, within the deadline.
     async fn finish(
         &mut self,
         mut interrupted: oneshot::Receiver<()>,
@@ -223,15 +224,16 @@ impl<'a> Lanes<'a> {
     }
 }
 
-/// Says so if the owner that gave no answer is up and holds records that its replicas have not confirmed.
+/// Says so if the owner that gave no answer is up and holds records that its replicas have not
+/// confirmed.
 async fn waiting_owner(client: &DataClient, stream: &str, sent: &[Sent]) -> Option<String> {
     let partition = sent.iter().find(|sent| sent.is_unanswered)?.partition;
     let marks =
         timeout(OWNER_ANSWERS_WITHIN, client.watermarks(stream, partition)).await.ok()?.ok()?;
     (marks.log_end > marks.committed).then(|| {
         format!(
-            "unknown outcome: the owner of {stream}/{partition} is up, but too few of its replicas have \
-             confirmed the batch; see `palisade partition show {stream}/{partition}`"
+            "unknown outcome: the owner of {stream}/{partition} is up, but too few of its replicas \
+             have confirmed the batch; see `palisade partition show {stream}/{partition}`"
         )
     })
 }

@@ -40,7 +40,10 @@ impl FromStr for Start {
             return Ok(Start::Offset(offset));
         }
         parse_duration(text).map(Start::Ago).map_err(|error| {
-            format!("{error}; or an offset, `start`, `end`, a time such as 2026-01-31T10:00:00Z, or `@` and seconds since 1970")
+            format!(
+                "{error}; or an offset, `start`, `end`, a time such as \
+                 2026-01-31T10:00:00Z, or `@` and seconds since 1970"
+            )
         })
     }
 }
@@ -64,7 +67,8 @@ impl Start {
         if ahead_us >= 1_000_000 {
             let ahead = humantime::format_duration(Duration::from_secs(ahead_us / 1_000_000));
             eprintln!(
-                "--from is {ahead} ahead of this machine's clock; no record is likely to be that new"
+                "--from is {ahead} ahead of this machine's clock; no record is \
+                 likely to be that new"
             );
         }
     }

@@ -4,11 +4,12 @@ use std::io::{self, BufRead, Read};
 
 use palisade_engine::format::BATCH_BYTES_MAX;
 
-/// No record is longer than a batch. The batch builders check the exact limit, which is a little lower.
+/// No record is longer than a batch. The batch builders check the exact limit, which is a little
+/// lower.
 pub(crate) const RECORD_BYTES_MAX: usize = BATCH_BYTES_MAX;
 
-/// Replaces `line` with the next line, without its line end. Returns `false` at the end of the input.
-/// A line over [`RECORD_BYTES_MAX`] is an error, and the rest of it is not read.
+/// Replaces `line` with the next line, without its line end. Returns `false` at the end of the
+/// input. A line over [`RECORD_BYTES_MAX`] is an error, and the rest of it is not read.
 pub(crate) fn read_line(input: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<bool> {
     line.clear();
     let read = input.take(RECORD_BYTES_MAX as u64 + 1).read_until(b'\n', line)?;

@@ -1,5 +1,6 @@
-//! Input as people write it: sizes, durations, times, paths and lines. Every flag, variable and key of a
-//! configuration file is read through this module, so that a spelling means the same everywhere.
+//! Input as people write it: sizes, durations, times, paths and lines. Every flag, variable and key
+//! of a configuration file is read through this module, so that a spelling means the same
+//! everywhere.
 
 mod lines;
 mod paths;

@@ -1,5 +1,5 @@
-//! Expands the home directory in paths that no shell has seen: in a configuration file, a unit file or
-//! `--flag=~/path`.
+//! Expands the home directory in paths that no shell has seen: in a configuration file, a unit file
+//! or `--flag=~/path`.
 
 use std::any::TypeId;
 use std::path::{Component, Path, PathBuf};
@@ -26,8 +26,8 @@ pub(crate) fn expand_home(path: PathBuf) -> Result<PathBuf, String> {
     // Data may already lie under the literal name. Leaving it behind would look like a lost disk.
     if path.exists() {
         eprintln!(
-            "palisade: {0} exists below the current directory under that very name, so it is used as \
-             it is; write ./{0} to say so",
+            "palisade: {0} exists below the current directory under that very name, so it is used \
+             as it is; write ./{0} to say so",
             path.display()
         );
         return Ok(path);

@@ -42,8 +42,8 @@ fn parse_number(text: &str, config: &Config, advice: &str) -> Result<u64, String
     }
 }
 
-/// Parses a duration with units: `250ms`, `1.5s`, `1h30m`, `7 days`. The result is a whole number of
-/// milliseconds that fits a `u64`.
+/// Parses a duration with units: `250ms`, `1.5s`, `1h30m`, `7 days`. The result is a whole number
+/// of milliseconds that fits a `u64`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let advice = "write a number and ms, s, m, h, d or w, for example 2s or 1h30m";
     if text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {

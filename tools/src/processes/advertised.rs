@@ -1,5 +1,5 @@
-//! `--advertise` and `--advertise-admin`: the addresses that a process tells others, where they differ
-//! from the addresses that it binds.
+//! `--advertise` and `--advertise-admin`: the addresses that a process tells others, where they
+//! differ from the addresses that it binds.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
@@ -40,7 +40,8 @@ impl FromStr for Advertised {
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
         match in_brackets.unwrap_or(&host).parse::<IpAddr>() {
             Ok(ip) if ip.is_unspecified() => Err(format!(
-                "other processes cannot connect to {host}; name the host that they reach this one by"
+                "other processes cannot connect to {host}; name the host that they \
+                 reach this one by"
             )),
             Ok(ip) if ip.is_ipv6() == in_brackets.is_some() => Ok(Advertised { host, port }),
             Err(_) if !host.is_empty() && host.bytes().all(is_name) => {

@@ -1,5 +1,5 @@
-//! `produce` and `consume` while the cluster changes under them: nodes move, streams grow, the majority
-//! or the replicas go away.
+//! `produce` and `consume` while the cluster changes under them: nodes move, streams grow, the
+//! majority or the replicas go away.
 
 use std::io::Write;
 use std::process::{Child, Output};
@@ -50,7 +50,8 @@ fn stderr_of(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Starts a node at its host with another port: that of the unused place `spare` on a shared network.
+/// Starts a node at its host with another port: that of the unused place `spare` on a shared
+/// network.
 fn moved_node(cluster: &Cluster, name: &str, spare: &str) -> Launched {
     let (old, spare) = (cluster.address(name), cluster.address(spare));
     let host = old.rsplit_once(':').unwrap().0;

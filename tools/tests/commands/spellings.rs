@@ -86,7 +86,8 @@ fn log_commands_expand_the_home_directory_and_read_from_a_time() {
 fn configuration_file_takes_the_home_directory_and_sizes_with_units() {
     let cluster = Cluster::new(1, 1);
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let text = "name = 'n1'\ndata-dir = '~/data'\nscrub-bytes-per-second = '4 MiB'\nstop-within = '1m 30s'\n";
+    let text = "name = 'n1'\ndata-dir = '~/data'\n\
+                scrub-bytes-per-second = '4 MiB'\nstop-within = '1m 30s'\n";
     std::fs::write(scratch.path().join("node.toml"), text).unwrap();
     let flags = format!("--sidecars {} {}", cluster.address("v1"), listen_flags(&cluster, "n1"));
     let mut command = cluster.network.command_at("n1", BINARY);

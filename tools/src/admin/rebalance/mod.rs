@@ -1,4 +1,5 @@
-//! `palisade rebalance`: reads the cluster, has a plan made, and carries it out a few partitions at a time.
+//! `palisade rebalance`: reads the cluster, has a plan made, and carries it out a few partitions at
+//! a time.
 
 mod mover;
 mod plan;

@@ -1,4 +1,5 @@
-//! Carries out one move of a plan with the ordinary admin changes, and waits until it has taken effect.
+//! Carries out one move of a plan with the ordinary admin changes, and waits until it has taken
+//! effect.
 //!
 //! It keeps no state in the cluster: an admitted change goes on by itself if the command ends.
 
@@ -61,7 +62,8 @@ impl Mover {
         };
         timeout(self.move_within, moving).await.unwrap_or_else(|_elapsed| {
             Err(MoveError::Stuck(format!(
-                "not done within {:?}; an admitted change goes on, see `palisade partition show {}`",
+                "not done within {:?}; an admitted change goes on, see \
+                 `palisade partition show {}`",
                 self.move_within, change.partition
             )))
         })
@@ -96,8 +98,8 @@ impl Mover {
                 nodes.iter().find(|node| node.gone && change.replicas.contains(&node.name))
             {
                 return Err(MoveError::Stuck(format!(
-                    "{} is gone; the move goes on when it is back, or `palisade partition replicas {} \
-                     --nodes {}` takes it back",
+                    "{} is gone; the move goes on when it is back, or \
+                     `palisade partition replicas {} --nodes {}` takes it back",
                     node.name,
                     change.partition,
                     change.replicas_before.join(",")
@@ -131,7 +133,8 @@ impl Mover {
         }
     }
 
-    /// Proposes the change that `request` makes from the partition's current state, until it is admitted.
+    /// Proposes the change that `request` makes from the partition's current state, until it is
+    /// admitted.
     async fn propose(
         &self,
         change: &Move,
@@ -140,7 +143,8 @@ impl Mover {
         let give_up_at = Instant::now() + FAULT_WAIT;
         let mut in_doubt = None;
         loop {
-            // A request of unknown outcome is repeated under its id, which returns the first answer.
+            // A request of unknown outcome is repeated under its id, which returns the first
+            // answer.
             let asked = match in_doubt.take() {
                 Some(asked) => asked,
                 None => ChangeRequest {

@@ -1,7 +1,7 @@
 //! Decides which replicas and owners to move so that the nodes carry equal numbers of both. Pure.
 //!
-//! A move never reduces the number of racks that a partition is in. Only available nodes give or take
-//! anything, and a partition that is unhealthy or already changing stays as it is.
+//! A move never reduces the number of racks that a partition is in. Only available nodes give or
+//! take anything, and a partition that is unhealthy or already changing stays as it is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +59,8 @@ pub(super) struct Share {
 pub(super) struct Plan {
     pub(super) moves: Vec<Move>,
     pub(super) nodes: Vec<Share>,
-    /// Partitions that stay because they have no owner, a replica that is away, or a change under way.
+    /// Partitions that stay because they have no owner, a replica that is away, or a change under
+    /// way.
     pub(super) skipped: Vec<String>,
 }
 
@@ -114,8 +115,8 @@ pub(super) fn plan(nodes: &[Node], partitions: &[Partition]) -> Plan {
     }
 }
 
-/// Orders the partitions so that every prefix has about the same fraction of each stream. A new node
-/// then gets a share of every stream, not the whole of the first one.
+/// Orders the partitions so that every prefix has about the same fraction of each stream. A new
+/// node then gets a share of every stream, not the whole of the first one.
 fn interleaved(partitions: &[Partition]) -> Vec<&Partition> {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     partitions.iter().for_each(|partition| *counts.entry(&partition.stream).or_default() += 1);
@@ -146,7 +147,8 @@ impl Loads<'_> {
         (total / count, total.div_ceil(count))
     }
 
-    /// How many replicas of a partition, other than the one on `leaving`, are in the rack of `node`.
+    /// How many replicas of a partition, other than the one on `leaving`, are in the rack of
+    /// `node`.
     fn rack_mates(&self, placement: &Placement, leaving: usize, node: usize) -> usize {
         let rack = &self.nodes[node].rack;
         let staying = placement.replicas.iter().filter(|other| **other != leaving);
@@ -193,8 +195,8 @@ impl Loads<'_> {
         }) {}
     }
 
-    /// Each move lowers the sum of the squared loads, so the rounds end. The first kind of round only
-    /// moves from above the even share to below it, which copies no replica needlessly.
+    /// Each move lowers the sum of the squared loads, so the rounds end. The first kind of round
+    /// only moves from above the even share to below it, which copies no replica needlessly.
     fn level_replicas(&mut self, placements: &mut [Placement]) {
         let (low, high) = self.even_share(&self.replicas);
         for (from_min, to_max) in [(high + 1, low.saturating_sub(1)), (0, usize::MAX)] {
@@ -244,8 +246,8 @@ impl Loads<'_> {
         }
     }
 
-    /// Searches breadth first for the hand-overs, as (partition, new owner), that take one partition
-    /// from `start` and give one to the reachable node that owns least.
+    /// Searches breadth first for the hand-overs, as (partition, new owner), that take one
+    /// partition from `start` and give one to the reachable node that owns least.
     fn chain_from(
         &self,
         start: usize,
