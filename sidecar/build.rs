@@ -1,7 +1,8 @@
-//! Names this build by a digest of the sources of both libraries, so that `doctor` can tell builds of one version apart.
+//! Names this build by a digest of the sources of both libraries, so that `doctor` can tell builds
+//! of one version apart.
 //!
-//! The sources, not the commit or the binary: a source archive has no commit, and the same code is compiled for several
-//! kinds of machine.
+//! The sources, not the commit or the binary: a source archive has no commit, and the same code is
+//! compiled for several kinds of machine.
 
 use std::path::Path;
 use std::{fs, io};

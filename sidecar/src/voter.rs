@@ -24,7 +24,8 @@ impl Voter {
         Voter::start_with(config, VoterOptions::default()).await
     }
 
-    /// Like [`start`](Voter::start), for a voter that others reach at other addresses than it binds.
+    /// Like [`start`](Voter::start), for a voter that others reach at other addresses than it
+    /// binds.
     ///
     /// # Errors
     ///

@@ -1,4 +1,5 @@
-//! A voter that is the whole group: what goes on while its state machine stands still, and how it starts again.
+//! A voter that is the whole group: what goes on while its state machine stands still, and how it
+//! starts again.
 
 use std::time::Duration;
 

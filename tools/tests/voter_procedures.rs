@@ -1,4 +1,5 @@
-//! What operators do to voters, over real processes: restore, copy, move, replace and upgrade them, and place them far apart.
+//! What operators do to voters, over real processes: restore, copy, move, replace and upgrade them,
+//! and place them far apart.
 
 mod group;
 mod link;
@@ -40,7 +41,8 @@ fn applied(group: &Group, number: u16) -> u64 {
     line.unwrap().parse().unwrap()
 }
 
-/// Waits until a voter has applied two more entries: its log then says durably that the earlier ones are committed.
+/// Waits until a voter has applied two more entries: its log then says durably that the earlier
+/// ones are committed.
 fn until_applied_durably(group: &Group, number: u16) {
     let before = applied(group, number);
     group.until("two more entries are applied", || applied(group, number) >= before + 2);

@@ -1,7 +1,8 @@
 //! Keeps web pages of other sites away from the admin API.
 //!
-//! A browser sends such a page's POST without asking the server first, but names the page in `Origin`. A page can also have
-//! its own host name resolve to this machine (DNS rebinding); then `Host` carries that name. Scripts send no `Origin`.
+//! A browser sends such a page's POST without asking the server first, but names the page in
+//! `Origin`. A page can also have its own host name resolve to this machine (DNS rebinding); then
+//! `Host` carries that name. Scripts send no `Origin`.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -23,8 +24,9 @@ pub(super) async fn refuse_foreign(
     match check(&request, is_loopback, source.advertised().as_deref()) {
         Ok(()) => next.run(request).await,
         Err(Foreign::Host) => {
-            let message = "this admin API listens on loopback and does not know that host name; ask for localhost, or \
-                           start the process with the name in --advertise-admin";
+            let message = "this admin API listens on loopback and does not know that host name; \
+                           ask for localhost, or start the process with the name in \
+                           --advertise-admin";
             problem(StatusCode::FORBIDDEN, "unknown_host", message)
         }
         Err(Foreign::Origin) => {
@@ -68,7 +70,8 @@ fn name_of(authority: &Authority) -> String {
     authority.host().trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase()
 }
 
-/// Whether an `Origin` has this very host and port. Another port of the same host is another program.
+/// Whether an `Origin` has this very host and port. Another port of the same host is another
+/// program.
 fn is_origin_of(origin: &HeaderValue, own: &Authority) -> bool {
     let (port_default, origin) = match origin.to_str().ok().and_then(|it| it.split_once("://")) {
         Some(("http", origin)) => (80, origin),

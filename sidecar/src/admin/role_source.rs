@@ -47,8 +47,8 @@ impl AdminSource for VoterAdmin {
     }
 
     fn view(&self) -> Option<Arc<View>> {
-        // One on an empty directory has nothing to show: an empty list would look like an empty cluster. One that
-        // has halted would show what the cluster does not have.
+        // One on an empty directory has nothing to show: an empty list would look like an empty
+        // cluster. One that has halted would show what the cluster does not have.
         Some(self.role.view()).filter(|view| view.cluster.is_some() && self.role.halted().is_none())
     }
 

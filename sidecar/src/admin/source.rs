@@ -46,7 +46,8 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
         None
     }
 
-    /// Where others are told that this admin API is, as `host:port`. A server on loopback answers to that host name too.
+    /// Where others are told that this admin API is, as `host:port`. A server on loopback answers
+    /// to that host name too.
     fn advertised(&self) -> Option<String> {
         None
     }

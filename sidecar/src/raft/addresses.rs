@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::hello::Introduction;
 use super::types::{Member, RaftId, is_founder};
 
-/// The metadata layout that a voter of protocol version 6 reads. No voter that can be talked to reads less.
+/// The metadata layout that a voter of protocol version 6 reads. No voter that can be talked to
+/// reads less.
 pub(super) const LAYOUT_OLDEST: u8 = 2;
 
 /// Where a member answered.
@@ -37,9 +38,9 @@ impl AddressBook {
 
     /// The addresses to try for a member, the most likely first; never empty.
     ///
-    /// The first membership only copies the `--peers` of one voter, and each voter may have routes of its own. So a
-    /// founder that is named in `--peers` is looked for elsewhere only once the membership has changed (`is_first` is
-    /// false), or where it advertises.
+    /// The first membership only copies the `--peers` of one voter, and each voter may have routes
+    /// of its own. So a founder that is named in `--peers` is looked for elsewhere only once the
+    /// membership has changed (`is_first` is false), or where it advertises.
     pub(super) fn candidates(&self, member: &Member, is_first: bool) -> Vec<String> {
         let configured = self.configured.get(&member.name);
         let as_founder = configured.filter(|_| is_founder(member.id));
@@ -70,7 +71,8 @@ impl AddressBook {
         self.reached.get(&id)
     }
 
-    /// `None` stands for a voter of protocol version 6, which may have taken the place of a later build.
+    /// `None` stands for a voter of protocol version 6, which may have taken the place of a later
+    /// build.
     pub(super) fn note_introduction(&mut self, id: RaftId, introduction: Option<&Introduction>) {
         match introduction {
             Some(introduction) => self.introductions.insert(id, introduction.clone()),

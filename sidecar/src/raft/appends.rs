@@ -1,7 +1,8 @@
 //! The appends that are on their way to one follower.
 //!
-//! openraft waits one heartbeat for the answer to an append and then asks again, so a follower that is further away would
-//! never be seen to answer. Here an append outlives that wait, and its answer goes to a later call that it also answers.
+//! openraft waits one heartbeat for the answer to an append and then asks again, so a follower that
+//! is further away would never be seen to answer. Here an append outlives that wait, and its answer
+//! goes to a later call that it also answers.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -17,17 +18,20 @@ use super::message::{Request, Response};
 use super::peer::{Call, CallError, Peers};
 use super::types::{Member, RaftId, TypeConfig};
 
-/// How many appends with entries may be on their way at once. The second carries what was proposed meanwhile.
+/// How many appends with entries may be on their way at once. The second carries what was proposed
+/// meanwhile.
 const BATCHES_MAX: usize = 2;
 /// How many heartbeats may be on their way at once.
 const HEARTBEATS_MAX: usize = 8;
-/// The longest wait for a batch. The wait doubles after each that ran out, so that a slow link carries a full batch.
+/// The longest wait for a batch. The wait doubles after each that ran out, so that a slow link
+/// carries a full batch.
 const PATIENCE_MAX: Duration = Duration::from_secs(20);
 
 /// What the follower's Raft core answered.
 pub(super) type Answer = Result<AppendEntriesResponse<RaftId>, RaftError<RaftId>>;
 
-/// The entries that an append is about: those behind `previous`, up to `last`. The two are equal in a heartbeat.
+/// The entries that an append is about: those behind `previous`, up to `last`. The two are equal in
+/// a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Span {
     previous: Option<LogId<RaftId>>,
@@ -59,8 +63,8 @@ impl Appends {
         Appends { peers, followers, member, batches, heartbeats, batch_patience }
     }
 
-    /// Sends an append unless it is on its way, and waits for an answer that holds for it. `None`: there is none yet.
-    /// The future may be dropped at any time without losing an answer.
+    /// Sends an append unless it is on its way, and waits for an answer that holds for it. `None`:
+    /// there is none yet. The future may be dropped at any time without losing an answer.
     pub(super) async fn append(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
@@ -68,7 +72,8 @@ impl Appends {
         let (vote, id, previous) = (rpc.vote, self.member.id, rpc.prev_log_id);
         let span = Span { previous, last: rpc.entries.last().map(|it| it.log_id).or(previous) };
         let is_heartbeat = rpc.entries.is_empty();
-        // Behind a slow answer a heartbeat does not wait for its own: that would hold back the next entries.
+        // Behind a slow answer a heartbeat does not wait for its own: that would hold back the next
+        // entries.
         let may_wait = !is_heartbeat || (self.batches.is_empty() && self.heartbeats.is_empty());
         self.send(span, rpc);
         loop {

@@ -1,7 +1,9 @@
-//! How many durable commits the Raft log has had, noted outside the log so that a log that fell back is noticed.
+//! How many durable commits the Raft log has had, noted outside the log so that a log that fell
+//! back is noticed.
 //!
-//! redb chooses between its last two commits by a bit that no checksum covers. The mark is written after each commit and
-//! never synced, so it is a lower bound: a log with fewer commits has lost some that this voter answered for.
+//! redb chooses between its last two commits by a bit that no checksum covers. The mark is written
+//! after each commit and never synced, so it is a lower bound: a log with fewer commits has lost
+//! some that this voter answered for.
 //!
 //! | bytes | what |
 //! |---|---|
@@ -20,7 +22,8 @@ const MARK_BYTES: usize = 12;
 pub(super) struct CommitMark(File);
 
 impl CommitMark {
-    /// Opens or makes the file, and returns the count in it. A file that a power cut left empty or torn proves nothing.
+    /// Opens or makes the file, and returns the count in it. A file that a power cut left empty or
+    /// torn proves nothing.
     pub(super) fn open(path: &Path) -> io::Result<(CommitMark, u64)> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;

@@ -1,7 +1,9 @@
-//! A digest of the metadata that is equal on all voters at an equal index, whatever their build. No I/O.
+//! A digest of the metadata that is equal on all voters at an equal index, whatever their build. No
+//! I/O.
 //!
-//! It covers a fixed list of fields and not the view's encoding, so later layouts and snapshots do not change it. The
-//! list is part of the protocol between voters: a build that covers other fields needs a new message for its digest.
+//! It covers a fixed list of fields and not the view's encoding, so later layouts and snapshots do
+//! not change it. The list is part of the protocol between voters: a build that covers other fields
+//! needs a new message for its digest.
 
 use std::sync::Arc;
 
@@ -9,10 +11,12 @@ use uuid::Uuid;
 
 use crate::state::{Node, Partition, Stream, View};
 
-/// Digests one view after the other, and hashes only the streams and partitions that changed between them.
+/// Digests one view after the other, and hashes only the streams and partitions that changed
+/// between them.
 #[derive(Debug, Default)]
 pub(crate) struct Digester {
-    /// While this view is held, applying an entry copies what it changes. So an equal address means equal content.
+    /// While this view is held, applying an entry copies what it changes. So an equal address means
+    /// equal content.
     last: Arc<View>,
     /// The sum of the hashes of its streams and partitions.
     streams_sum: u64,
@@ -84,7 +88,8 @@ fn hash_partition(stream: Uuid, index: usize, partition: &Partition) -> u64 {
         .0
 }
 
-/// A hash that no compiler or library version changes. It guards against accidents, not against attackers.
+/// A hash that no compiler or library version changes. It guards against accidents, not against
+/// attackers.
 #[derive(Clone, Copy)]
 struct Hash(u64);
 

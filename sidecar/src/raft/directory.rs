@@ -241,8 +241,8 @@ impl VoterDirectory {
     }
 }
 
-/// Makes a directory and its missing parents, and syncs the name of each in its parent. A voter whose directory vanished in
-/// a power cut would have forgotten its votes.
+/// Makes a directory and its missing parents, and syncs the name of each in its parent. A voter
+/// whose directory vanished in a power cut would have forgotten its votes.
 fn make_directory(path: &Path) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let missing: Vec<&Path> = path.ancestors().take_while(|it| !it.is_dir()).collect();

@@ -1,7 +1,9 @@
-//! What each follower has acknowledged to this voter while it leads, and which of them has lost some of that since.
+//! What each follower has acknowledged to this voter while it leads, and which of them has lost
+//! some of that since.
 //!
-//! openraft assumes that an acknowledged entry stays: a follower that was restored from a backup breaks the leader's own
-//! bookkeeping. So the leader keeps such an answer from openraft, and tells the follower to halt.
+//! openraft assumes that an acknowledged entry stays: a follower that was restored from a backup
+//! breaks the leader's own bookkeeping. So the leader keeps such an answer from openraft, and tells
+//! the follower to halt.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

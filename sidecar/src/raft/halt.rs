@@ -1,6 +1,8 @@
-//! Whether a voter has stopped voting for good, because its directory does not fit the cluster's history.
+//! Whether a voter has stopped voting for good, because its directory does not fit the cluster's
+//! history.
 //!
-//! The reason is kept as text in the file `halted`, so that a restart does not let the voter back in.
+//! The reason is kept as text in the file `halted`, so that a restart does not let the voter back
+//! in.
 
 use std::io;
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
-//! The first frame in each direction between two voters, and the protocol version that they agree on.
+//! The first frame in each direction between two voters, and the protocol version that they agree
+//! on.
 //!
 //! | part of the caller's frame | what |
 //! |---|---|
@@ -6,8 +7,9 @@
 //! | the rest of the [`Hello`] | names and [`Greeting`](super::Greeting) |
 //! | [`Introduction`] | from version 7 on; begins with the newest version that the sender speaks |
 //!
-//! The answer is a [`HelloAnswer`], followed by an [`Introduction`] if the caller sent one. Every version ignores bytes
-//! behind what it knows, which is how a voter of version 6 accepts a later one.
+//! The answer is a [`HelloAnswer`], followed by an [`Introduction`] if the caller sent one. Every
+//! version ignores bytes behind what it knows, which is how a voter of version 6 accepts a later
+//! one.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -42,7 +44,8 @@ pub(crate) struct Introduction {
 pub(crate) struct OwnAddress {
     /// `host:port`.
     pub(crate) address: String,
-    /// Whether an operator gave it for this purpose. Otherwise it is a guess from `--peers` or `--listen`.
+    /// Whether an operator gave it for this purpose. Otherwise it is a guess from `--peers` or
+    /// `--listen`.
     pub(crate) is_advertised: bool,
 }
 
@@ -59,7 +62,8 @@ pub(super) fn agreed_version(theirs: Option<&Introduction>) -> u16 {
     theirs.map_or(PROTOCOL_VERSION, |it| it.version_newest.min(PROTOCOL_VERSION_NEWEST))
 }
 
-/// Reads a caller's first frame. If the two share no version, nothing behind the version is decoded.
+/// Reads a caller's first frame. If the two share no version, nothing behind the version is
+/// decoded.
 pub(crate) async fn read_hello(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> Result<Result<(Hello, Option<Introduction>), HelloRefusal>, FrameError> {

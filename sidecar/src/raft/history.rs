@@ -1,6 +1,7 @@
 //! What a voter has applied lately, in a form that two voters can compare. No I/O.
 //!
-//! Applied entries are committed, so in a sound cluster two voters never differ at an index that both have applied.
+//! Applied entries are committed, so in a sound cluster two voters never differ at an index that
+//! both have applied.
 
 use std::collections::VecDeque;
 
@@ -85,7 +86,8 @@ pub(crate) enum Comparison {
 
 impl History {
     pub(crate) fn compare(&self, other: &History) -> Comparison {
-        // This needs no common digest, so it finds a voter that returns after a long time before it takes part.
+        // This needs no common digest, so it finds a voter that returns after a long time before it
+        // takes part.
         let index = self.authors.index_last.min(other.authors.index_last);
         let authors = self.authors.author_of(index).zip(other.authors.author_of(index));
         if authors.is_some_and(|(ours, theirs)| ours != theirs) {
@@ -105,7 +107,8 @@ impl History {
 
 #[cfg(test)]
 impl History {
-    /// The history of a voter that has applied entries of these terms from index 1 on, and has these digests.
+    /// The history of a voter that has applied entries of these terms from index 1 on, and has
+    /// these digests.
     pub(crate) fn of(terms: &[u64], digests: &[(u64, u64)]) -> History {
         let mut authors = Authors::default();
         for (index, term) in (1..).zip(terms) {

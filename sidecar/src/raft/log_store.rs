@@ -3,8 +3,8 @@
 //! Entries, votes, cuts and purges are synced before openraft hears of them. The committed index is written without a
 //! sync of its own: an older one is only a lower bound, and a new leader commits a barrier before it serves.
 //!
-//! A synced commit has two phases. After a commit of one phase redb takes damage for a torn write, and falls back to the
-//! commit before without a word.
+//! A synced commit has two phases. After a commit of one phase redb takes damage for a torn write,
+//! and falls back to the commit before without a word.
 
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
@@ -185,8 +185,9 @@ impl LogStore {
         *self.vote.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps a voter that led when it stopped from resuming its term, which openraft would do at once. If its directory was
-    /// restored or copied, it would write other entries under ids that the followers already have.
+    /// Keeps a voter that led when it stopped from resuming its term, which openraft would do at
+    /// once. If its directory was restored or copied, it would write other entries under ids that
+    /// the followers already have.
     pub(crate) async fn resign(&mut self, id: RaftId) -> Result<(), StorageError<RaftId>> {
         let Some(vote) = self.read_vote().await? else { return Ok(()) };
         let term = vote.leader_id().term;
@@ -495,8 +496,9 @@ mod tests {
     use super::*;
     use crate::raft::store_tests::{entry, scratch};
 
-    // The bytes are taken while the store is open, as a killed process leaves them. One bit is flipped in the last entry,
-    // and then each bit of the byte by which redb chooses between its last two commits.
+    // The bytes are taken while the store is open, as a killed process leaves them. One bit is
+    // flipped in the last entry, and then each bit of the byte by which redb chooses between its
+    // last two commits.
     #[tokio::test]
     async fn a_log_that_was_not_closed_never_opens_without_its_last_commit() {
         let directory = scratch();

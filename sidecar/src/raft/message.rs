@@ -1,5 +1,6 @@
-//! What voters say to each other. Postcard is positional, so a message never changes: a new protocol version appends
-//! variants, and they are sent only to a voter that speaks it (see `hello.rs`).
+//! What voters say to each other. Postcard is positional, so a message never changes: a new
+//! protocol version appends variants, and they are sent only to a voter that speaks it (see
+//! `hello.rs`).
 
 use openraft::error::{InstallSnapshotError, RaftError};
 use openraft::raft::{
@@ -63,8 +64,9 @@ pub(crate) enum HelloRefusal {
     #[error("{name:?} is no voter of the cluster")]
     UnknownVoter { name: String },
     #[error(
-        "voter {name:?} has another data directory than the one the cluster knows: it was wiped or replaced. \
-         Start it on its own disk if that still exists, never on a backup; otherwise replace the voter"
+        "voter {name:?} has another data directory than the one the cluster knows: it was wiped \
+         or replaced. Start it on its own disk if that still exists, never on a backup; otherwise \
+         replace the voter"
     )]
     OtherStorage { name: String },
     #[error(

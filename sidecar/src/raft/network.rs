@@ -75,7 +75,8 @@ impl VoterNetwork {
         called.map_err(|error| self.failed(&error, action, option))
     }
 
-    /// The Raft core of a halted voter runs on, and may take itself for the leader. Nothing of it leaves the process.
+    /// The Raft core of a halted voter runs on, and may take itself for the leader. Nothing of it
+    /// leaves the process.
     fn expect_voting(&self) -> Result<(), CallError> {
         self.halt.reason().map_or(Ok(()), |_| Err(CallError::Halted))
     }

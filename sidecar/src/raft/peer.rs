@@ -137,7 +137,8 @@ impl Connection {
     }
 }
 
-/// A question on its way. It resolves to the answer and the run that gave it. Dropping it loses only the answer.
+/// A question on its way. It resolves to the answer and the run that gave it. Dropping it loses
+/// only the answer.
 #[derive(Debug)]
 pub(super) struct Call {
     name: String,
@@ -227,7 +228,8 @@ impl Peers {
         self.introduction_of(id)?.address
     }
 
-    /// The newest metadata layout that a member was last known to read; the oldest there is if it has not said.
+    /// The newest metadata layout that a member was last known to read; the oldest there is if it
+    /// has not said.
     pub(crate) fn layout_of(&self, id: RaftId) -> u8 {
         self.introduction_of(id).map_or(LAYOUT_OLDEST, |introduction| introduction.layout)
     }
@@ -252,8 +254,8 @@ impl Peers {
         Greeting { id, storage, cluster: view.cluster, lineage: view.lineage, membership }
     }
 
-    /// Opens a connection to a member, outside the pool, at the first of its addresses where it answers. Otherwise
-    /// returns the error of the most likely address.
+    /// Opens a connection to a member, outside the pool, at the first of its addresses where it
+    /// answers. Otherwise returns the error of the most likely address.
     pub(crate) async fn connect(&self, member: &Member) -> Result<Connection, CallError> {
         let mut failure = None;
         for address in self.candidates(member) {
@@ -341,7 +343,8 @@ impl Peers {
         }
     }
 
-    /// Sends one question over a pooled connection, which is given up if no answer comes within `patience`.
+    /// Sends one question over a pooled connection, which is given up if no answer comes within
+    /// `patience`.
     pub(super) fn begin_call(&self, member: &Member, request: Request, patience: Duration) -> Call {
         let (peers, asked) = (self.clone(), member.clone());
         let asking = async move {
@@ -357,7 +360,8 @@ impl Peers {
         let (peers, id) = (self.clone(), member.id);
         let task = tokio::spawn(async move {
             timeout(patience, asking).await.unwrap_or_else(|_elapsed| {
-                // Whatever silenced this connection may have silenced the idle ones, and each would cost as long again.
+                // Whatever silenced this connection may have silenced the idle ones, and each would
+                // cost as long again.
                 peers.idle().remove(&id);
                 Err(late)
             })

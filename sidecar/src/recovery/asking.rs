@@ -15,7 +15,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// What became of one voter.
 #[derive(Debug)]
 enum Heard {
-    /// Nobody answers there, or somebody else: another voter, another cluster, a new disk. Or it has halted.
+    /// Nobody answers there, or somebody else: another voter, another cluster, a new disk. Or it
+    /// has halted.
     Lost,
     /// It runs on its own disk.
     Live { leads: bool },

@@ -1,8 +1,8 @@
 //! Whether the voters have the same metadata, and what becomes of one that has not.
 //!
-//! Voters show each other their [`History`] with every ping. Two that differ do not work together: neither counts the
-//! other as live, votes for it or takes its entries. A voter halts for good only when a majority agrees against it, since
-//! nothing else tells which of two is wrong.
+//! Voters show each other their [`History`] with every ping. Two that differ do not work together:
+//! neither counts the other as live, votes for it or takes its entries. A voter halts for good only
+//! when a majority agrees against it, since nothing else tells which of two is wrong.
 
 use std::sync::{Arc, PoisonError};
 
@@ -17,7 +17,8 @@ use crate::raft::{Comparison, Digester, HelloRefusal, History, RaftId, TypeConfi
 /// After a digest the task rests so many times as long as it took, and from one to four pings.
 const REST_FACTOR: u32 = 20;
 
-/// Keeps the digests of the newest indexes, beside everything else: applying entries never waits for it.
+/// Keeps the digests of the newest indexes, beside everything else: applying entries never waits
+/// for it.
 pub(super) async fn run_digests(voter: Arc<Voter>) {
     let mut applied = voter.machine.applied();
     let (mut digester, mut index_last) = (Digester::default(), 0);
@@ -57,7 +58,8 @@ impl Voter {
         self.halt.reason().map(|reason| HelloRefusal::Halted { reason: reason.to_owned() })
     }
 
-    /// An index that the process `run` of a member has acknowledged to this voter, as the leader, and no longer has.
+    /// An index that the process `run` of a member has acknowledged to this voter, as the leader,
+    /// and no longer has.
     pub(super) fn lost_by(&self, id: RaftId, run: Option<Uuid>) -> Option<u64> {
         self.followers.lost(self.log.vote()?, id, run)
     }
@@ -71,11 +73,12 @@ impl Voter {
         }
     }
 
-    /// Halts because `leader` has found that this voter lost an entry. It may have lost votes as well.
+    /// Halts because `leader` has found that this voter lost an entry. It may have lost votes as
+    /// well.
     pub(super) async fn halt_as_rolled_back(&self, leader: &str, index: u64) {
         let reason = format!(
-            "it lacks entry {index}, which it had acknowledged to {leader}: its directory was restored from a \
-             backup, or its disk lost writes"
+            "it lacks entry {index}, which it had acknowledged to {leader}: its directory was \
+             restored from a backup, or its disk lost writes"
         );
         self.stop_voting(reason).await;
     }
@@ -91,16 +94,16 @@ impl Voter {
             .collect();
         if let Some(names) = majority_among(&self.members(), &differing) {
             let reason = format!(
-                "its metadata differs from that of {}, which agree and are a majority: some voter was restored \
-                 from a backup or copied, and admitted changes may be lost",
+                "its metadata differs from that of {}, which agree and are a majority: some voter \
+                 was restored from a backup or copied, and admitted changes may be lost",
                 names.join(", ")
             );
             self.stop_voting(reason).await;
         }
     }
 
-    /// Whether a leader's append would replace an entry that this voter has applied. openraft would cut the log and keep
-    /// the metadata that was made of it.
+    /// Whether a leader's append would replace an entry that this voter has applied. openraft would
+    /// cut the log and keep the metadata that was made of it.
     pub(super) fn refuses_append(
         &self,
         from: &str,

@@ -32,8 +32,9 @@ pub(crate) const MAINTENANCE_KEY: &str = "voters.maintenance";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VoterChange {
-    /// Takes in a voter that waits on an empty directory. It learns first and votes once it has caught up. If a member
-    /// of that name answers there on its own directory, this records its new address.
+    /// Takes in a voter that waits on an empty directory. It learns first and votes once it has
+    /// caught up. If a member of that name answers there on its own directory, this records its new
+    /// address.
     Add {
         /// Its name.
         name: String,
@@ -273,8 +274,8 @@ impl Voter {
             let is_same = known.address == address;
             return Ok(if is_same { Step::Nothing } else { Step::SetAddress { id, node } });
         }
-        // What is wrong with the newcomer comes first, then what removing another voter would cure: `voter replace` tells
-        // the two apart before it removes anybody.
+        // What is wrong with the newcomer comes first, then what removing another voter would cure:
+        // `voter replace` tells the two apart before it removes anybody.
         if greeted.greeting.cluster.is_some() || is_founder(id) {
             return Err(Refusal::VoterNotWaiting { name: name.to_owned() });
         }
@@ -294,7 +295,8 @@ impl Voter {
         Ok(Step::AddLearner { id, node })
     }
 
-    /// Whether the process that was greeted is this member: it has its directory, and not a copy that runs beside it.
+    /// Whether the process that was greeted is this member: it has its directory, and not a copy
+    /// that runs beside it.
     fn is_member(&self, member: &Member, greeted: &Connection) -> bool {
         let running = match member.id == self.id {
             true => Some(self.peers.introduction().run),
@@ -306,15 +308,16 @@ impl Voter {
             && running.is_none_or(|run| Some(run) == greeted.run())
     }
 
-    /// The entry for a member that says it is somewhere else than the membership has it, and is reached there.
+    /// The entry for a member that says it is somewhere else than the membership has it, and is
+    /// reached there.
     fn new_address_of(&self, member: &Member) -> Option<(RaftId, VoterNode)> {
         let address = self.peers.told_address(member.id)?.address;
         (address != member.address && self.is_reached_at(member, &address))
             .then(|| (member.id, VoterNode { name: member.name.clone(), address }))
     }
 
-    /// Whether a member answers at `address`, to a voter that knows its present entry in the membership. For this voter
-    /// itself the others tell.
+    /// Whether a member answers at `address`, to a voter that knows its present entry in the
+    /// membership. For this voter itself the others tell.
     pub(super) fn is_reached_at(&self, member: &Member, address: &str) -> bool {
         let silent = self.config.timings.voter_silent;
         let live = self.contacts.all().into_iter().filter(|(_, contact)| contact.is_live(silent));
@@ -420,7 +423,8 @@ fn expect_settled(members: &Members) -> Result<(), Refusal> {
     if is_settled { Ok(()) } else { Err(Refusal::VoterChangeRunning) }
 }
 
-/// As the leader: makes voters of learners that have caught up, records where members have moved, and ends what a former leader left half done.
+/// As the leader: makes voters of learners that have caught up, records where members have moved,
+/// and ends what a former leader left half done.
 pub(super) async fn run_promotion(voter: Arc<Voter>) {
     let timings = voter.config.timings;
     loop {

@@ -29,7 +29,8 @@ pub struct VoterConfig {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct VoterOptions {
-    /// Where other voters and nodes reach it, as `host:port`. They try this address when the one that they know fails.
+    /// Where other voters and nodes reach it, as `host:port`. They try this address when the one
+    /// that they know fails.
     pub advertise: Option<String>,
     /// Where others reach its admin API, as `host:port`; [`VoterConfig::admin_listen`] by default.
     pub advertise_admin: Option<String>,
@@ -149,8 +150,8 @@ pub enum StartError {
     },
     /// A file of the directory is damaged.
     #[error(
-        "{path} is damaged: {what}; move the directory away and replace this voter (`palisade voter replace`), \
-         never restore it alone from a backup"
+        "{path} is damaged: {what}; move the directory away and replace this voter (`palisade \
+         voter replace`), never restore it alone from a backup"
     )]
     Damaged {
         /// The file.

@@ -14,7 +14,8 @@ use super::facts;
 use super::voter::Voter;
 use crate::raft::{Account, CallError, Connection, Greeting, HelloRefusal, Member, PeerReport};
 
-/// Of so many pings the quickest tells the round trip: the others may have waited for a busy machine.
+/// Of so many pings the quickest tells the round trip: the others may have waited for a busy
+/// machine.
 const ROUND_TRIPS_KEPT: usize = 5;
 
 /// What is known of one other member.

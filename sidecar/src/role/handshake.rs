@@ -16,7 +16,8 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// Decides on the hello. `None`: the caller could not decode the refusal, so the connection is just closed.
+    /// Decides on the hello. `None`: the caller could not decode the refusal, so the connection is
+    /// just closed.
     pub(super) async fn greet(&self, voter: &Arc<Voter>) -> Option<HelloAnswer> {
         let hello = &self.hello;
         if let Some(lineage) = newer_lineage(voter, &hello.greeting) {
@@ -34,7 +35,8 @@ impl Caller {
         Some(HelloAnswer::Refused(refusal))
     }
 
-    /// Whether another process answers this voter's pings as the same member. Both would use one vote.
+    /// Whether another process answers this voter's pings as the same member. Both would use one
+    /// vote.
     pub(super) fn is_duplicate(&self, voter: &Voter) -> bool {
         let Some(introduction) = &self.introduction else { return false };
         voter.contacts.get(&self.hello.from).is_some_and(|contact| {
@@ -66,9 +68,9 @@ fn check_caller(voter: &Voter, hello: &Hello) -> Result<(), HelloRefusal> {
     check_identity(&view, id, &hello.from, &hello.greeting)
 }
 
-/// Whether a caller that is kept out may have been added since this voter last heard of the members: it knows newer ones.
-/// It may be the leader, and the only one that can tell. Who was removed knows none that are newer, or is harmless: Raft
-/// counts no vote of its own.
+/// Whether a caller that is kept out may have been added since this voter last heard of the
+/// members: it knows newer ones. It may be the leader, and the only one that can tell. Who was
+/// removed knows none that are newer, or is harmless: Raft counts no vote of its own.
 fn came_while_away(voter: &Voter, theirs: &Greeting, refusal: &HelloRefusal) -> bool {
     let ours = voter.peers.greeting();
     let is_about_members =
@@ -80,7 +82,8 @@ fn came_while_away(voter: &Voter, theirs: &Greeting, refusal: &HelloRefusal) -> 
         && theirs.id == id_of_disk(theirs.storage)
 }
 
-/// The lineage of a caller from the same cluster, if it is newer than this voter's: the cluster was recovered without it.
+/// The lineage of a caller from the same cluster, if it is newer than this voter's: the cluster was
+/// recovered without it.
 fn newer_lineage(voter: &Voter, theirs: &Greeting) -> Option<u64> {
     let ours = voter.peers.greeting();
     let is_same_cluster = ours.cluster.is_some() && ours.cluster == theirs.cluster;

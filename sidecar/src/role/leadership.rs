@@ -32,8 +32,8 @@ pub(super) async fn run_formation(voter: Arc<Voter>) {
             told = true;
             tracing::error!(
                 peer = %name, %cluster,
-                "this directory has been in no cluster, but a peer has: start this voter on its own disk \
-                 (never on a backup), or with --join for `palisade voter replace`"
+                "this directory has been in no cluster, but a peer has: start this voter on its \
+                 own disk (never on a backup), or with --join for `palisade voter replace`"
             );
         }
         if formed.is_none() && founders.all().all(|m| m.id == voter.id || is_met(&m.name)) {

@@ -64,7 +64,8 @@ impl MetadataRole {
         MetadataRole::start_with(config, VoterOptions::default()).await
     }
 
-    /// Like [`start`](MetadataRole::start), for a voter that others reach at other addresses than it binds.
+    /// Like [`start`](MetadataRole::start), for a voter that others reach at other addresses than
+    /// it binds.
     ///
     /// # Errors
     ///
@@ -194,8 +195,9 @@ impl MetadataRole {
         self.view().has_directories() || self.layout_read_by_all() >= NEWEST_LAYOUT
     }
 
-    /// The newest metadata layout that every voter and learner reads. A member that is away counts with what it said last,
-    /// and with the oldest layout if it has said nothing since this process started.
+    /// The newest metadata layout that every voter and learner reads. A member that is away counts
+    /// with what it said last, and with the oldest layout if it has said nothing since this process
+    /// started.
     pub(crate) fn layout_read_by_all(&self) -> u8 {
         self.voter.layout_read_by_all()
     }

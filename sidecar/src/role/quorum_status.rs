@@ -45,7 +45,8 @@ pub struct Membership {
 /// Whether a structural change can be admitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Majority {
-    /// Whether enough voters are live, one of them leads, and a change or the canary was admitted lately.
+    /// Whether enough voters are live, one of them leads, and a change or the canary was admitted
+    /// lately.
     pub held: bool,
     /// Voters seen live from here, this one included.
     pub live: usize,

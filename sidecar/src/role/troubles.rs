@@ -1,4 +1,5 @@
-//! What is wrong between the voters although they answer: findings for `doctor`, which the status repeats.
+//! What is wrong between the voters although they answer: findings for `doctor`, which the status
+//! repeats.
 
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use super::metadata_role::MetadataRole;
 use super::voter::Voter;
 
 impl Voter {
-    /// Whether a change, or the canary, was admitted so lately that the next one can be expected to be.
+    /// Whether a change, or the canary, was admitted so lately that the next one can be expected to
+    /// be.
     pub(super) fn has_admitted_lately(&self) -> bool {
         let within = canary_interval(self) + self.config.timings.voter_silent * 2;
         self.ages().admitted.is_some_and(|admitted| admitted.elapsed() <= within)
@@ -69,8 +71,8 @@ fn differing(own: &str, other: &str, index: u64) -> Finding {
     let what = format!(
         "voters {own} and {other} have different metadata at index {index} and do not work together"
     );
-    let advice = "start the missing voters: the one that a majority outvotes stops by itself. If they are lost for good, \
-                  choose one with `palisade recover`";
+    let advice = "start the missing voters: the one that a majority outvotes stops by itself. If \
+                  they are lost for good, choose one with `palisade recover`";
     finding("voters_differ", what, advice)
 }
 
@@ -80,18 +82,19 @@ fn rolled_back(name: &str, index: u64) -> Finding {
     finding("voter_rolled_back", what, "replace it: `palisade voter replace`")
 }
 
-/// A vote and the round that confirms a lease each wait for one round trip. Half of that wait is left for disks and queues.
+/// A vote and the round that confirms a lease each wait for one round trip. Half of that wait is
+/// left for disks and queues.
 fn far(own: &str, other: &str, round_trip: Duration, timings: &Timings) -> Option<Finding> {
     let round_trip_max = timings.election_min.min(timings.lease / 8) / 2;
     (round_trip > round_trip_max).then(|| {
         let what = format!(
-            "the round trip between voters {own} and {other} takes {} ms, and the timings allow {} ms: elections and \
-             leases may fail",
+            "the round trip between voters {own} and {other} takes {} ms, and the timings allow \
+             {} ms: elections and leases may fail",
             round_trip.as_millis(),
             round_trip_max.as_millis()
         );
-        let advice = "move the voters closer together, or raise `--timings`: election-min to twice the round trip, \
-                      voter-silent to four times and lease to sixteen times";
+        let advice = "move the voters closer together, or raise `--timings`: election-min to \
+                      twice the round trip, voter-silent to four times and lease to sixteen times";
         finding("voters_far_apart", what, advice)
     })
 }

@@ -239,8 +239,8 @@ impl Voter {
         );
     }
 
-    /// Whether another voter counts as live in what this one shows. A voter that has halted differs from the others, and
-    /// they are the majority all the same.
+    /// Whether another voter counts as live in what this one shows. A voter that has halted differs
+    /// from the others, and they are the majority all the same.
     pub(super) fn counts(&self, contact: &Contact) -> bool {
         let silent = self.config.timings.voter_silent;
         if self.halt.reason().is_some() { contact.answers(silent) } else { contact.is_live(silent) }

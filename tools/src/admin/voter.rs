@@ -137,14 +137,15 @@ async fn set_address(
         sleep(LOOK_AGAIN).await;
     }
     eprintln!(
-        "{name} is not listed at {address}: the voter that was asked reaches it elsewhere (see its --peers), or the \
-         leader runs a build that changes no addresses"
+        "{name} is not listed at {address}: the voter that was asked reaches it elsewhere (see \
+         its --peers), or the leader runs a build that changes no addresses"
     );
     Ok(Outcome::Unknown)
 }
 
-/// Two changes, each of which leaves a majority that survives no less than now. Both are tried dry before the first is
-/// made. Repeating the command goes on where it ended, so it has no operation id. Prints the last answer.
+/// Two changes, each of which leaves a majority that survives no less than now. Both are tried dry
+/// before the first is made. Repeating the command goes on where it ended, so it has no operation
+/// id. Prints the last answer.
 async fn replace(args: &VoterReplaceArgs, json: bool) -> anyhow::Result<Outcome> {
     let admin = args.admin.admin();
     let until = Instant::now() + admin.deadline;
@@ -179,7 +180,8 @@ async fn replace(args: &VoterReplaceArgs, json: bool) -> anyhow::Result<Outcome>
     print_answer(&answer, json)
 }
 
-/// The changes that are left of a replacement, in order, and the answer of the dry run that decides whether it begins.
+/// The changes that are left of a replacement, in order, and the answer of the dry run that decides
+/// whether it begins.
 async fn plan_replacement(
     args: &VoterReplaceArgs,
     dry_run: &ChangeArgs,
@@ -198,7 +200,8 @@ async fn plan_replacement(
         return Ok((vec![add], added));
     };
     let is_same_name = args.old == args.new;
-    // The leader gives these reasons only for a newcomer that it reaches and that waits to be added.
+    // The leader gives these reasons only for a newcomer that it reaches and that waits to be
+    // added.
     let is_cured_by_removal = match &added {
         AdminAnswer::Refused { reason, .. } => match reason.as_str() {
             "voter_exists" => is_same_name,
@@ -221,7 +224,8 @@ async fn plan_replacement(
         return Ok((Vec::new(), added));
     }
     if old.live && !old.learner {
-        // Once the new one votes, the old one can go without taking away from the margin that there is now.
+        // Once the new one votes, the old one can go without taking away from the margin that there
+        // is now.
         return Ok((vec![add, remove], added));
     }
     // One that is down adds nothing: without it the others need no more than before.

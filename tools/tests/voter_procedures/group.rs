@@ -16,7 +16,8 @@ use crate::harness::PATIENCE;
 /// Quick enough to wait for, and slow enough for a machine that others use.
 const TIMINGS: &str = "lease=3s,election-min=250ms,election-max=400ms,voter-silent=1s";
 
-/// Each process has a number, which gives it the ports 7100 + N and 7200 + N and the directory `dN`.
+/// Each process has a number, which gives it the ports 7100 + N and 7200 + N and the directory
+/// `dN`.
 pub(super) struct Group {
     running: BTreeMap<u16, Child>,
     scratch: tempfile::TempDir,
