@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crate::io::clock::ClockReading;
 
-/// How far the two lease clocks may always part before the lease is dropped. As the lease ages, they
-/// may part by an eighth of its age, so that a time service that slews the clock drops no lease.
+/// How far the two lease clocks may always part before the lease is dropped. As the lease ages,
+/// they may part by an eighth of its age, so that slewing by a time service drops no lease.
 pub const CLOCKS_PARTED_MAX: Duration = Duration::from_millis(20);
 
 /// The clocks may part by one part in so many of a lease's age. That is safe because the faster
@@ -67,7 +67,7 @@ impl Deadline {
     }
 
     /// Both deadlines carry the same duration, so their difference is the clocks' difference when sent.
-    /// `duration_ns` is asked for only if the clocks have parted, which keeps it off the append path.
+    /// `duration_ns` is called only if the clocks have parted, which spares the append path.
     fn state_at(
         self,
         now: ClockReading,

@@ -274,7 +274,7 @@ fn seats(quorum: &QuorumStatus) -> Seats {
     Seats(voters.map(seat).collect())
 }
 
-/// A node may stop if each partition it has a copy of goes on or moves with replicas that are in sync.
+/// A node may stop if each of its partitions goes on or moves with replicas that are in sync.
 pub(crate) fn may_stop_node(health: &ClusterHealth, name: &str) -> Result<(), Objection> {
     let stopped_with = |states: &[ReplicaState]| {
         first_stopped(health.view(), name, |id, it, node| {

@@ -118,9 +118,9 @@ pub(super) fn check_copies(failed: &FailedCopies) -> Option<Finding> {
     let what = format!("a copy takes no part: {first}{more}");
     let advice = match failed.first.iter().find(|copy| copy.fault == CopyFault::Halted) {
         Some(halted) => format!(
-            "the halted copy of {0} on {1} may be the only one with some acknowledged records: stop \
-             {1} and read them with `palisade log read DIR {0}` before you replace the copy with \
-             `palisade partition replicas` or go on from it with `palisade partition recover`",
+            "the halted copy of {0} on {1} may be the only one with some acknowledged records: \
+             stop {1} and read them with `palisade log read DIR {0}` before you replace the copy \
+             with `palisade partition replicas` or go on from it with `palisade partition recover`",
             halted.partition, halted.node
         ),
         None => "see the log of its node; a restart looks at the copy anew, `palisade partition \
@@ -138,7 +138,8 @@ pub(super) fn check_served(policies: &[PolicyShape]) -> Option<Finding> {
         let what = format!(
             "partitions without a live owner: {without_owner}; with one, and too few live replicas to acknowledge: {without_quorum}"
         );
-        let advice = "bring back the replicas that `palisade partition list` shows as not in sync; an owner that has restarted needs the majority to own again";
+        let advice = "bring back the replicas that `palisade partition list` shows as not in \
+                      sync; an owner that has restarted needs the majority to own again";
         Finding::new("partitions_not_served", what, advice)
     })
 }
@@ -255,7 +256,7 @@ fn check_clocks(voters: &[Checkup]) -> Option<Finding> {
         Finding::new(
             "clocks_apart",
             what,
-            "let both follow the same time servers; retention goes by the time on which most clocks agree",
+            "let both follow the same time servers; retention goes by the majority of clocks",
         )
     })
 }

@@ -1,7 +1,7 @@
-// Preloaded into one process, this moves its wall clock by SKEW_SECONDS. No other process is affected.
+// Preloaded into one process, this moves its wall clock by SKEW_SECONDS. It affects no other.
 //
-// The binary calls the vDSO itself, so replacing a function of libc would not reach it. The process's
-// own copy of __vdso_clock_gettime is made to jump here instead. x86-64 only.
+// The binary calls the vDSO itself, so replacing a function of libc would not reach it. The
+// process's own copy of __vdso_clock_gettime is made to jump here instead. x86-64 only.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>

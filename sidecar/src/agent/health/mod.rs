@@ -74,7 +74,7 @@ impl Health {
     }
 
     /// Waits until the cluster's time is known: a new owner stamps a marker at once, and append
-    /// times never fall along a log. A run waits `patience` in all, because too few clocks may agree.
+    /// times never fall along a log. A run waits `patience` in all, as the clocks may never agree.
     pub(super) async fn until_time_is_known(&self, patience: Duration) {
         let learnt = self.time_learnt.notified();
         if self.clock.is_wall_trusted() {
@@ -106,6 +106,7 @@ pub(super) async fn run(state: Arc<NodeState>) {
     tokio::select! {
         () = keep_reporting(&state) => {}
         () = keep_probing(&state) => {}
+        () = keep_examining_files(&state) => {}
         () = keep_time_stored(&state, stored) => {}
         () = raised(&mut stopping) => {}
     }
@@ -143,11 +144,18 @@ fn measure(state: &NodeState, findings: &mut Findings) -> HealthReport {
 }
 
 async fn keep_probing(state: &NodeState) {
+    loop {
+        sleep(PROBE_EVERY).await;
+        state.health.disk.probe(&state.config.data_directory, state.clock.now().boottime).await;
+    }
+}
+
+/// Runs apart from the probe, which has to begin even if one of these calls hangs.
+async fn keep_examining_files(state: &NodeState) {
     let found = findings::check_storage(state).await;
     state.health.storage_findings.get_or_init(|| found);
     loop {
         sleep(PROBE_EVERY).await;
-        state.health.disk.probe(&state.config.data_directory, state.clock.now().boottime).await;
         if state.engine().is_some() {
             count_kept_files(state).await;
         }
