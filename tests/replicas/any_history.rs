@@ -156,7 +156,9 @@ fn owners_that_do_not_start_from_the_winner_are_noticed() {
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| live(*seed, rules))).is_err()
     };
 
-    assert!((100..110).any(|seed| is_noticed(&seed)));
+    // Odd seeds have no busy neighbours. With them, a cluster that the broken rule has wedged would
+    // simulate two minutes of their writes before it is given up.
+    assert!((101..141).step_by(2).any(|seed| is_noticed(&seed)));
 }
 
 fn seeds() -> std::ops::Range<u64> {
