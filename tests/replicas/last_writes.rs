@@ -14,20 +14,18 @@ use crate::{append, append_all, check_log};
 
 /// Node 0 owns twenty records, of which node 2 lacks the last and stays cut off.
 fn last_record_on_two(cluster: &Cluster) {
-    all_but_the_last_record(cluster);
-    last_record_without_node_2(cluster);
+    last_record_on_two_after(cluster, None);
 }
 
-fn all_but_the_last_record(cluster: &Cluster) {
+/// The same, with a pause before the last record.
+fn last_record_on_two_after(cluster: &Cluster, pause: Option<Duration>) {
     cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
         append_all(&cluster.copy(0), 0..19).await;
         cluster.committed_on(&[0, 1, 2], 19).await;
-    });
-}
-
-fn last_record_without_node_2(cluster: &Cluster) {
-    cluster.run(async {
+        if let Some(pause) = pause {
+            cluster.sleep(pause).await;
+        }
         cluster.isolate(2, true);
         append_all(&cluster.copy(0), 19..20).await;
     });
@@ -64,11 +62,9 @@ fn killed_copy_doubts_its_end_wherever_its_last_group_is_damaged() {
     // Every field of the group's header and of the batch's, and the record.
     for byte in (0..200).step_by(2) {
         let cluster = Cluster::new(byte as u64, 3);
-        all_but_the_last_record(&cluster);
         // The log has just rolled. If the checkpoint of that roll came after the last record, it
         // would vouch for that record, and recovery would rightly start behind the damage.
-        cluster.run(cluster.sleep(Duration::from_millis(100)));
-        last_record_without_node_2(&cluster);
+        last_record_on_two_after(&cluster, Some(Duration::from_millis(100)));
         cluster.kill(1);
         cluster.isolate(1, true);
 
