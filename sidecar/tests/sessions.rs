@@ -207,7 +207,7 @@ async fn grants_are_pushed_whole_then_as_differences_and_a_new_run_gets_new_epoc
     admit(cluster.voters.voter(leader), delete).await;
     follow(&mut lane, &mut held, <[GrantFrame]>::is_empty).await;
 
-    let old = node.hello(Lane::Control, None, Some(1));
+    let old = node.hello(Lane::Lease, Some(cluster.cluster()), Some(1));
     let (_, answer) = open(&cluster.address(leader), &old).await;
     let refused = HelloRefusal::Incarnation { incarnation: 1 };
     assert_eq!(answer, HelloAnswer::Refused(refused));

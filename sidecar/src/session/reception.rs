@@ -18,6 +18,7 @@ use crate::wire::WireError;
 use crate::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
 use crate::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane, Welcome};
 use crate::wire::strangers::{Strangers, Unknown};
+use crate::wire::version::NEWEST_VERSION;
 
 /// The connections of each lane that one voter serves at a time: of a thousand nodes, and as many that are about to end. None
 /// takes a place of another lane's. There are fewer where the limit on open files is low.
@@ -126,7 +127,8 @@ async fn serve(
         let refusal = HelloRefusal::TooMany { connections: shared.places.count(hello.lane) };
         return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
     };
-    let welcome = Welcome::of_voter(cluster, shared.role.name());
+    let welcome =
+        Welcome { version: NEWEST_VERSION, ..Welcome::of_voter(cluster, shared.role.name()) };
     send(&mut stream, &HelloAnswer::Welcome(welcome)).await?;
     match hello.lane {
         Lane::Control => apart(shared, control_lane::serve(shared.clone(), stream, hello)).await,

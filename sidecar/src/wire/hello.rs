@@ -4,8 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::WIRE_VERSION;
 use super::port::Port;
-use super::version::NEWEST_VERSION;
 
 /// The longest name of a node, a voter or a client, in bytes.
 pub const NAME_BYTES_MAX: usize = 200;
@@ -102,10 +102,10 @@ pub struct Welcome {
 }
 
 impl Welcome {
-    /// Welcomes in the name of a voter.
+    /// Welcomes in the name of a voter that speaks the public messages, those of [`WIRE_VERSION`].
     #[must_use]
     pub fn of_voter(cluster: u128, name: &str) -> Welcome {
-        Welcome { cluster, name: name.to_owned(), node: 0, incarnation: 0, version: NEWEST_VERSION }
+        Welcome { cluster, name: name.to_owned(), node: 0, incarnation: 0, version: WIRE_VERSION }
     }
 }
 

@@ -108,7 +108,7 @@ mod tests {
     fn welcome_says_what_may_be_sent() {
         let welcome = Welcome::of_voter(1, "v1");
 
-        assert!(welcome.speaks_v10());
-        assert!(!Welcome { version: WIRE_VERSION, ..welcome }.speaks_v10());
+        assert!(!welcome.speaks_v10(), "a program of the first release says this");
+        assert!(Welcome { version: NEWEST_VERSION, ..welcome }.speaks_v10());
     }
 }
