@@ -192,7 +192,10 @@ fn an_owner_that_has_started_again_is_not_said_to_serve() {
         status["nodes"].as_array().unwrap().iter().any(|node| node["silent"] == true)
     };
     cluster.kill(&owner);
-    cluster.until("it is missed", || has_silent(&cluster.status("v1")));
+    cluster.until("it is missed", || {
+        let status = cluster.status("v1");
+        has_silent(&status) && lines(&status, "stops").contains("no live owner")
+    });
 
     cluster.start(&owner);
 

@@ -39,7 +39,7 @@ impl PolicyShape {
     /// leader has kept the metadata up with that.
     #[must_use]
     pub fn all(view: &View, heard: Option<&BTreeMap<NodeId, u64>>) -> Vec<PolicyShape> {
-        PolicyShape::count(view, heard, |id, _, node| view.serves(node, id))
+        PolicyShape::count(view, heard, |id, _, node| view.serves(node, id), |_| false)
     }
 
     /// The same, but replicas on a stalled disk or out of their owner's reach do not count.
@@ -48,16 +48,18 @@ impl PolicyShape {
         heard: Option<&BTreeMap<NodeId, u64>>,
     ) -> Vec<PolicyShape> {
         let serves = |id, partition: &Partition, node| health.takes_part(id, partition, node);
-        PolicyShape::count(health.view(), heard, serves)
+        PolicyShape::count(health.view(), heard, serves, |node| health.has_restarted(node))
     }
 
     fn count(
         view: &View,
         heard: Option<&BTreeMap<NodeId, u64>>,
         serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
+        has_restarted: impl Fn(NodeId) -> bool,
     ) -> Vec<PolicyShape> {
         let policies = [Policy::FailClosed, Policy::ServeSettled, Policy::SelfElect];
-        let shapes = policies.map(|policy| PolicyShape::of(view, policy, heard, &serves));
+        let shapes =
+            policies.map(|policy| PolicyShape::of(view, policy, heard, &serves, &has_restarted));
         shapes.into_iter().filter(|shape| shape.streams > 0).collect()
     }
 
@@ -66,6 +68,7 @@ impl PolicyShape {
         policy: Policy,
         heard: Option<&BTreeMap<NodeId, u64>>,
         serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
+        has_restarted: impl Fn(NodeId) -> bool,
     ) -> PolicyShape {
         let is_there = |node| heard.is_none_or(|heard| heard.contains_key(&node));
         let none = Vec::new();
@@ -87,8 +90,10 @@ impl PolicyShape {
                 let id = PartitionId { stream: stream.uuid, index };
                 let is_live = |node| is_there(node) && serves(id, partition, node);
                 // An owner that has started again has its copy, and owns nothing.
-                let is_same =
-                    |node| heard.is_none_or(|it| it.get(&node) == Some(&partition.incarnation));
+                let is_same = |node| {
+                    !has_restarted(node)
+                        && heard.is_none_or(|it| it.get(&node) == Some(&partition.incarnation))
+                };
                 let is_owned = partition.owner().is_some_and(|node| is_live(node) && is_same(node));
                 let set = partition.descriptor.replica_set.iter();
                 let live = set.filter(|(node, _)| is_live(*node)).count();

@@ -135,6 +135,11 @@ impl ClusterHealth {
         self.reports.get(&node).or(self.restarted.get(&node)).map(Arc::as_ref)
     }
 
+    /// Whether a node reports from a run that no leader has registered, and that so owns nothing.
+    pub(crate) fn has_restarted(&self, node: NodeId) -> bool {
+        self.restarted.contains_key(&node)
+    }
+
     pub(crate) fn is_silent(&self, node: NodeId) -> bool {
         self.silent.contains(&node)
     }
