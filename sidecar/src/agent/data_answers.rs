@@ -69,8 +69,9 @@ pub(super) fn append_failed(error: AppendError) -> Response {
         AppendError::TooFewFiles { .. } => {
             DataError::Busy { retry_after_ms: TOO_FEW_FILES_RETRY_AFTER_MS }
         }
-        error @ AppendError::SequenceReused { .. } => {
-            DataError::Malformed { reason: error.to_string() }
+        // Clients of every release end their run on this refusal.
+        AppendError::SequenceReused { sequence, .. } => {
+            DataError::OutOfOrder { expected: sequence.saturating_add(1), got: sequence }
         }
         AppendError::Closed => DataError::Stopping,
         _ => DataError::Unknown,

@@ -111,6 +111,12 @@ impl ProducerClient {
                 {
                     continue;
                 }
+                // The log has another batch under this sequence: the name was used for other input.
+                Err(ClientError::Data(DataError::OutOfOrder { expected, got }))
+                    if got < expected =>
+                {
+                    return Err(ClientError::RunOver { run: producer.epoch });
+                }
                 Err(ClientError::Data(DataError::ProducerFenced { epoch })) => {
                     self.fenced_by = Some(*epoch);
                 }

@@ -313,7 +313,8 @@ pub enum DataError {
     /// The node is stopping; another answer will come from its next run.
     #[error("the node is stopping")]
     Stopping,
-    /// Batches of the producer before this one are missing.
+    /// Batches of the producer before this one are missing. If `got` is below `expected`, the log
+    /// has another batch under that sequence instead, and `expected` is only a lower bound.
     #[error("the producer's sequence {expected} is due, not {got}")]
     OutOfOrder {
         /// The sequence that is due; 0 if the producer is not known, or not any more.
