@@ -22,8 +22,10 @@ pub(super) fn next_moves(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<M
     let (mut moving, mut moves) = (0, Vec::new());
     for (id, _, partition) in view.partitions() {
         let Some((joining, _)) = &partition.joining else { continue };
+        // By storage id: a member that rejoins with a new directory is a newcomer too.
+        let members = &partition.descriptor.replica_set;
+        let newcomers = joining.iter().filter(|it| !members.contains(it)).map(|(node, _)| node);
         let joining: Vec<NodeId> = joining.iter().map(|(node, _)| *node).collect();
-        let newcomers = joining.iter().filter(|node| !partition.has_replica(**node));
         let leaving = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
         let leaving = leaving.filter(|node| !joining.contains(node)).find(is_emptied);
         // One that is gone and is to have no copies will never follow, whoever asked for it.
