@@ -285,6 +285,11 @@ impl Faults<'_> {
         let Some((id, known)) = self.random.choice(&copied).copied() else { return };
         let (partition, expected_epoch) = (grants::listed(id), None);
         let mut nodes: Vec<_> = self.cluster.nodes.iter().filter_map(|node| node.id()).collect();
+        // A set that needs a lost directory cannot settle, and waits for an operator to withdraw it.
+        nodes.retain(|id| {
+            let storage = self.cluster.metadata().view().node(*id).map(|node| node.storage);
+            storage.is_some_and(|storage| self.cluster.is_intact(storage))
+        });
         self.random.shuffle(&mut nodes);
         let (what, command) = match self.random.u8(..3) {
             0 => {
