@@ -280,3 +280,39 @@ fn partitions_that_cannot_be_elected_keep_no_drained_node_from_handing_over() {
 
     assert_eq!(cluster.look().elect.len(), HANDED_OVER_MAX);
 }
+
+#[test]
+fn a_rejoin_is_given_up_when_its_node_is_gone_and_emptied() {
+    use crate::state::{DirectoryCommand, DirectoryHistory};
+
+    let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
+    let owner = cluster.partition(0).owner();
+    let holders = cluster.partition(0).holders();
+    let node = holders.into_iter().find(|node| Some(*node) != owner).unwrap();
+    cluster.apply(Command::NodeGone { node, incarnation: 1 });
+    let register = RegisterNode {
+        name: cluster.view.node_name(node),
+        rack: String::new(),
+        incarnation: 2,
+        storage: storage(9),
+        data_address: "127.0.0.1:1".into(),
+        admin_address: "127.0.0.1:2".into(),
+        known_as: None,
+    };
+    let new_disk = DirectoryCommand::Register(register, DirectoryHistory::new(storage(9), 9));
+    cluster.view.apply_directory(cluster.view.index + 1, &new_disk);
+    cluster.elector.connect(Run { node: node.0, incarnation: 2 }, cluster.now);
+    cluster.pass(501);
+    cluster.look();
+    assert!(cluster.partition(0).joining.as_ref().unwrap().0.contains(&(node, storage(9))));
+
+    cluster.apply(Command::NodeGone { node, incarnation: 2 });
+    cluster.apply(Command::SetDuty { node, duty: Duty::Emptying, expected_version: None });
+    for _ in 0..2 {
+        cluster.pass(501);
+        cluster.look();
+    }
+
+    let (joining, _) = cluster.partition(0).joining.as_ref().unwrap();
+    assert!(joining.iter().all(|(member, _)| *member != node), "{joining:?}");
+}
