@@ -9,10 +9,12 @@
 pub mod admin;
 pub mod agent;
 pub mod client;
+mod controller;
 mod descriptors;
 #[cfg(test)]
 mod golden;
 mod locked_file;
+mod net;
 mod raft;
 mod rare_warning;
 pub mod recovery;
@@ -20,6 +22,8 @@ pub mod role;
 pub mod session;
 mod side_runtime;
 pub mod state;
+mod status;
 mod stop_flag;
+mod testing;
 pub mod voter;
 pub mod wire;

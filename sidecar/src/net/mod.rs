@@ -1,0 +1,1 @@
+//! Networking helpers that the listeners and clients of the sidecar share.

@@ -1,0 +1,1 @@
+//! Value types that describe the state of a data node.

@@ -1,0 +1,1 @@
+//! Test doubles for the rest of the crate and its integration tests.
