@@ -50,23 +50,55 @@
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 
-pub mod engine;
-pub mod format;
+// The supported API: these modules and the names that are re-exported below.
+pub mod cluster;
+pub mod error;
 pub mod id;
 pub mod io;
-mod journal;
 pub mod offline;
+pub mod status;
+
+// The implementation. Imports point down: engine > shard > partition > replica, segment > format,
+// io. Most of these modules are public because the sidecar, the tools and the tests use them, and
+// because every released path must keep compiling.
+#[doc(hidden)]
+pub mod engine;
+#[doc(hidden)]
+pub mod format;
+mod journal;
+#[doc(hidden)]
 pub mod partition;
+#[doc(hidden)]
 pub mod replica;
+#[doc(hidden)]
 pub mod segment;
+#[doc(hidden)]
 pub mod shard;
 
-pub use engine::{Append, Engine, EngineBuilder, EngineConfig, IoChoice, Partition};
-pub use format::{Producer, RecordBatch, StoredBatch};
-pub use id::{Offset, PartitionName};
+#[doc(inline)]
+pub use engine::{
+    ARENA_BYTES_MIN, Append, Engine, EngineBuilder, EngineConfig, IoChoice, MappedSegment,
+    Partition, Reader, Reservation, SHARDS_MAX, ShardIndex,
+};
+#[doc(inline)]
+pub use format::{
+    BATCH_BYTES_MAX, Producer, RECORDS_PER_BATCH_MAX, RecordBatch, RecordBatchBuilder, Records,
+    StoredBatch,
+};
+#[doc(inline)]
+pub use id::{Epoch, Offset, PartitionId, PartitionName};
+#[doc(inline)]
 pub use io::clock::WallTime;
+#[doc(inline)]
+pub use partition::producers::BATCHES_KEPT;
+// Released at the root, and documented in `error`.
+#[doc(hidden)]
+pub use partition::{AppendError, ReadError};
+#[doc(inline)]
 pub use partition::{
-    AppendError, AppendOptions, Appended, Durability, PartitionSettings, Read, ReadError, Wait,
+    AppendOptions, Appended, Durability, Freshness, PartitionSettings, PartitionSpec, Read,
+    ReadAnswer, RetentionLimits, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, ShardLimits, Verification,
+    Wait, Watermarks,
 };
 
 // The README's example is a doc test of this crate.

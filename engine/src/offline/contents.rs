@@ -26,6 +26,7 @@ pub struct PartitionContents {
     /// The directory of its files.
     pub path: PathBuf,
     /// Its checkpoint, or why none can be believed.
+    #[doc(hidden)]
     pub checkpoint: Result<BelievedCheckpoint, CheckpointError>,
 }
 

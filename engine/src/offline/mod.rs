@@ -12,12 +12,20 @@ mod tests;
 mod verify;
 mod walk;
 
-pub use contents::{CheckpointError, DirectoryContents, PartitionContents};
+// The type of a hidden field.
+#[doc(hidden)]
+pub use contents::CheckpointError;
+pub use contents::{DirectoryContents, PartitionContents};
 pub use fault::{Fault, FaultKind};
 pub use kept::{KeptBatches, KeptError, KeptFile, kept_files};
 pub use read::{ReadOutcome, read};
 pub use session::OfflineError;
 pub use verify::{PartitionReport, VerifyReport, verify};
+
+#[doc(inline)]
+pub use crate::format::{DirectoryMode, Identity};
+#[doc(inline)]
+pub use crate::segment::{OpenSegmentError, ScanError, SegmentReadError};
 
 use std::path::Path;
 

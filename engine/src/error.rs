@@ -1,0 +1,26 @@
+//! The errors of the engine, one enum for each kind of operation.
+//!
+//! | operation | error |
+//! |---|---|
+//! | open or close the engine | [`OpenError`], [`CloseError`] |
+//! | open or create a partition | [`CreateError`], [`NameError`] |
+//! | build a batch | [`BatchError`] |
+//! | append, reserve | [`AppendError`] |
+//! | read, seek by time | [`ReadError`] |
+//! | trim, truncate, roll, alter, close or delete a partition | [`ChangeError`] |
+//! | run a task on a shard | [`SpawnError`] |
+//!
+//! A `Busy` variant is backpressure: nothing was done, and the call can be repeated after
+//! `retry_after`. [`AppendError::Unknown`] means that the batch may or may not be in the log.
+//! [`cluster`](crate::cluster) and [`offline`](crate::offline) have their own errors.
+
+#[doc(inline)]
+pub use crate::engine::{CloseError, CreateError, OpenError, SpawnError};
+#[doc(inline)]
+pub use crate::format::{BatchError, FormatError, SlotsError, Structure};
+#[doc(inline)]
+pub use crate::id::NameError;
+#[doc(inline)]
+pub use crate::io::disk::DiskError;
+#[doc(inline)]
+pub use crate::partition::{AppendError, ChangeError, ReadError, UnknownReason};

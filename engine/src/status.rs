@@ -1,0 +1,22 @@
+//! Metrics, partition status, and the reports of opening and closing an engine.
+//!
+//! | call | result |
+//! |---|---|
+//! | [`Engine::metrics`](crate::Engine::metrics) | [`EngineMetrics`]: counters and gauges |
+//! | [`Engine::partitions`](crate::Engine::partitions) | a [`PartitionStatus`] for each partition |
+//! | [`Engine::report`](crate::Engine::report) | [`OpenReport`]: what recovery found and did |
+//! | [`Engine::close`](crate::Engine::close) | [`CloseReport`]: which partitions closed cleanly |
+//! | [`Engine::failed_copies`](crate::Engine::failed_copies) | [`CopyFault`]: offline replicas |
+//! | [`Engine::lagging_replicas`](crate::Engine::lagging_replicas) | [`ReplicaLag`] |
+//!
+//! All of them are plain values. Except for `close`, these calls never wait for a shard.
+
+#[doc(inline)]
+pub use crate::engine::{
+    CloseReport, EngineMetrics, JournalFault, JournalFaultKind, OpenReport, PartitionOpened,
+    PartitionStatus, ShardMetrics,
+};
+#[doc(inline)]
+pub use crate::partition::{
+    CopyFault, LostRecords, Recovery, ReplicaLag, SetAside, SetAsideReason,
+};
