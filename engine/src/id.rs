@@ -1,16 +1,16 @@
-//! The numbers of the log as newtypes: offsets, positions, epochs and names of things.
+//! Newtypes for offsets, file positions, epochs, ids and names.
 //!
-//! Owns no behaviour beyond order, arithmetic and text form.
+//! These types provide only ordering, arithmetic and conversion to and from text.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// The bytes of one disk block: every group starts and ends on such a boundary.
+/// The size of a disk block in bytes. Every write group starts and ends on a block boundary.
 ///
-/// Source: `statx(STATX_DIOALIGN)` asks for 512 or 4096 on every device we met; 4096 serves both.
+/// Source: `statx(STATX_DIOALIGN)` reports 512 or 4096 on common devices, and 4096 satisfies both.
 pub const BLOCK_BYTES: usize = 4096;
 
-/// The number of a record in its partition, from 0.
+/// The index of a record in its partition, starting at 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Offset(pub u64);
 
@@ -18,7 +18,7 @@ impl Offset {
     /// The first offset of every partition.
     pub const ZERO: Offset = Offset(0);
 
-    /// Returns the offset `records` further on, or `None` past the end of the number space.
+    /// Adds `records` to the offset. Returns `None` on overflow.
     #[must_use]
     pub fn checked_add(self, records: u64) -> Option<Offset> {
         self.0.checked_add(records).map(Offset)
@@ -28,7 +28,7 @@ impl Offset {
     ///
     /// # Panics
     ///
-    /// If `start` is above this offset: watermarks never cross.
+    /// Panics if `start` is above this offset.
     #[must_use]
     pub fn records_since(self, start: Offset) -> u64 {
         assert!(start <= self, "offset {start} is above {self}");
@@ -42,7 +42,7 @@ impl fmt::Display for Offset {
     }
 }
 
-/// The number of a byte in a file, from 0.
+/// The index of a byte in a file, starting at 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position(pub u64);
 
@@ -50,17 +50,17 @@ impl Position {
     /// The first byte of a file.
     pub const ZERO: Position = Position(0);
 
-    /// Returns the position `bytes` further on.
+    /// Adds `bytes` to the position.
     ///
     /// # Panics
     ///
-    /// Past 2^64 - 1: no file is that long, so it is our mistake.
+    /// Panics on overflow, which indicates a bug because no file is that long.
     #[must_use]
     pub fn plus(self, bytes: u64) -> Position {
-        Position(self.0.checked_add(bytes).expect("a position past 2^64"))
+        Position(self.0.checked_add(bytes).expect("file position overflowed"))
     }
 
-    /// Tells whether the position is on a block boundary.
+    /// Returns whether the position is on a block boundary.
     #[must_use]
     pub fn is_block_aligned(self) -> bool {
         self.0.is_multiple_of(BLOCK_BYTES as u64)
@@ -73,23 +73,24 @@ impl fmt::Display for Position {
     }
 }
 
-/// A process that serves records; from 1. Fits 24 bits, the room it has in an [`Epoch`].
+/// The id of a node, a process that serves records. It starts at 1 and fits the 24 bits that an
+/// [`Epoch`] has for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(u32);
 
 impl NodeId {
     /// The highest node id.
     pub const MAX: u32 = (1 << 24) - 1;
-    /// The node of a standalone engine.
+    /// The node id of a standalone engine.
     pub const STANDALONE: NodeId = NodeId(1);
 
-    /// Makes a node id; `None` for 0 and for ids over [`NodeId::MAX`].
+    /// Creates a node id. Returns `None` for 0 and for ids above [`NodeId::MAX`].
     #[must_use]
     pub fn new(id: u32) -> Option<NodeId> {
         (1..=Self::MAX).contains(&id).then_some(NodeId(id))
     }
 
-    /// Returns the bare number.
+    /// Returns the id as an integer.
     #[must_use]
     pub fn get(self) -> u32 {
         self.0
@@ -102,43 +103,46 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// `(term, ballot, node)`, ordered in that order and packed in a `u64` (32/8/24 bits).
+/// The fencing token of a partition's owner, like Kafka's leader epoch.
 ///
-/// The term comes from the sidecar; ballot 0 is the owner it named, higher ballots elect themselves
-/// (`PROTOCOL.md` 1). Node 0 stands for "nobody yet": `(t, 0, 0)` is the promise asked for term `t`,
-/// below every epoch an owner of that term can have.
+/// An epoch is `(term, ballot, node)`, compared in that order and packed into a `u64` (32, 8 and 24
+/// bits). The coordinator assigns the term. Ballot 0 belongs to the owner that the coordinator
+/// named, and higher ballots to self-elected owners (`PROTOCOL.md` 1).
+///
+/// Node 0 means that there is no owner yet: `(t, 0, 0)` is the promise requested for term `t`, and
+/// is below the epoch of any owner in that term.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Epoch(u64);
 
 impl Epoch {
-    /// Below every epoch anybody was ever granted.
+    /// An epoch below every epoch that can be granted.
     pub const NONE: Epoch = Epoch(0);
 
-    /// The epoch in which the sidecar named `node` the owner of `term`.
+    /// Returns the epoch of `node` as the owner that the coordinator named for `term`.
     #[must_use]
     pub fn named(term: u32, node: NodeId) -> Epoch {
         Epoch(u64::from(term) << 32 | u64::from(node.0))
     }
 
-    /// The epoch in which `node` elected itself at `ballot` of `term`.
+    /// Returns the epoch of `node` as the self-elected owner at `ballot` of `term`.
     #[must_use]
     pub fn self_elected(term: u32, ballot: u8, node: NodeId) -> Epoch {
         Epoch(u64::from(term) << 32 | u64::from(ballot) << 24 | u64::from(node.0))
     }
 
-    /// The promise the sidecar asks for in term `term`: `(term, 0, 0)`.
+    /// Returns the epoch that the coordinator asks replicas to promise for `term`: `(term, 0, 0)`.
     #[must_use]
     pub fn promise_of(term: u32) -> Epoch {
         Epoch(u64::from(term) << 32)
     }
 
-    /// Unpacks the form that is stored and sent. Every `u64` is an epoch.
+    /// Unpacks the form that is used on disk and on the wire. Every `u64` is a valid epoch.
     #[must_use]
     pub fn from_packed(packed: u64) -> Epoch {
         Epoch(packed)
     }
 
-    /// Packs the epoch; the order of packed epochs is the order of epochs.
+    /// Packs the epoch into a `u64`, preserving the order of epochs.
     #[must_use]
     pub fn packed(self) -> u64 {
         self.0
@@ -151,7 +155,7 @@ impl Epoch {
         u32::from_be_bytes([a, b, c, d])
     }
 
-    /// Returns the ballot: 0 for an owner named by the sidecar.
+    /// Returns the ballot, which is 0 for an owner that the coordinator named.
     #[must_use]
     pub fn ballot(self) -> u8 {
         self.0.to_be_bytes()[4]
@@ -177,7 +181,7 @@ impl fmt::Debug for Epoch {
     }
 }
 
-/// The name of a stream that is never reused: a uuid as a number.
+/// The id of a stream: a UUID as an integer. It is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u128);
 
@@ -187,7 +191,7 @@ impl fmt::Display for StreamId {
     }
 }
 
-/// The name of one copy of a partition's storage: a wiped or copied disk gets a new one.
+/// The id of a data directory. A wiped or restored directory gets a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StorageId(pub u128);
 
@@ -197,7 +201,8 @@ impl fmt::Display for StorageId {
     }
 }
 
-/// The random name of a segment, never used for another file; it seeds the chain of its groups.
+/// The random id of a segment, never reused for another file. It seeds the checksum chain of the
+/// segment's groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SegmentId(pub u64);
 
@@ -207,7 +212,7 @@ impl fmt::Display for SegmentId {
     }
 }
 
-/// The random name of a shard's journal; every run has its own.
+/// The random id of a shard's journal. Each start of the engine uses new journals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JournalId(pub u64);
 
@@ -217,11 +222,11 @@ impl fmt::Display for JournalId {
     }
 }
 
-/// The random name of the time from one start of a machine to its next.
+/// The random id of one boot of a machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BootId(pub u128);
 
-/// The number of a partition in its stream, from 0.
+/// The index of a partition in its stream, starting at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionIndex(pub u32);
 
@@ -231,12 +236,12 @@ impl fmt::Display for PartitionIndex {
     }
 }
 
-/// One partition of one stream, by ids that are never reused.
+/// The id of a partition. Unlike a [`PartitionName`], it is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionId {
-    /// The stream.
+    /// The stream's id.
     pub stream: StreamId,
-    /// The partition's number in it.
+    /// The partition's index in the stream.
     pub index: PartitionIndex,
 }
 
@@ -246,30 +251,42 @@ impl fmt::Display for PartitionId {
     }
 }
 
-/// One partition as people write it: `orders/3`.
+/// The name of a partition, written `STREAM/INDEX`. A stream is like a Kafka topic.
 ///
-/// A stream name is 1 to [`StreamName::BYTES_MAX`] bytes of `a-z A-Z 0-9 . _ -` and does not start with a dot.
+/// A stream name has 1 to [`StreamName::BYTES_MAX`] bytes of `a-z A-Z 0-9 . _ -` and does not start
+/// with a dot.
+///
+/// # Examples
+///
+/// ```
+/// use palisade_engine::PartitionName;
+///
+/// let name: PartitionName = "orders/3".parse()?;
+/// assert_eq!((name.stream.as_str(), name.index.0), ("orders", 3));
+/// assert!("orders".parse::<PartitionName>().is_err());
+/// # Ok::<(), palisade_engine::error::NameError>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionName {
     /// The stream's name.
     pub stream: StreamName,
-    /// The partition's number in it.
+    /// The partition's index in the stream.
     pub index: PartitionIndex,
 }
 
-/// The name people gave a stream.
+/// The validated name of a stream; see [`PartitionName`] for the rules.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamName(String);
 
 impl StreamName {
-    /// The longest name, in bytes.
+    /// The maximum length of a name, in bytes.
     pub const BYTES_MAX: usize = 200;
 
-    /// Checks and makes a name.
+    /// Validates a stream name.
     ///
     /// # Errors
     ///
-    /// [`NameError`] says what is wrong with it; choose another.
+    /// Returns a [`NameError`] that names the violated rule.
     pub fn new(name: impl Into<String>) -> Result<StreamName, NameError> {
         let name = name.into();
         if name.is_empty() {
@@ -287,7 +304,7 @@ impl StreamName {
         }
     }
 
-    /// Returns the text.
+    /// Returns the name as a string slice.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -318,39 +335,39 @@ impl FromStr for PartitionName {
     }
 }
 
-/// Why a stream or partition name was refused.
+/// An invalid stream or partition name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameError {
-    /// No characters at all.
+    /// The stream name is empty.
     #[error("the stream name is empty")]
     Empty,
-    /// Over the limit.
+    /// The stream name is too long.
     #[error("the stream name has {bytes} bytes; at most {bytes_max} are allowed")]
     TooLong {
-        /// How long it was.
+        /// The name's length.
         bytes: usize,
-        /// How long it may be.
+        /// The maximum length.
         bytes_max: usize,
     },
-    /// A leading dot would hide the stream's directory.
-    #[error("a stream name does not start with a dot")]
+    /// The stream name starts with a dot, which would make it a hidden file name.
+    #[error("a stream name must not start with a dot")]
     LeadingDot,
-    /// A character outside the allowed set.
+    /// The stream name contains a character that is not allowed.
     #[error("{character:?} is not allowed in a stream name; use a-z A-Z 0-9 . _ -")]
     Character {
         /// The first such character.
         character: char,
     },
-    /// No `/` and number behind the stream's name.
+    /// The stream name is not followed by `/` and an index.
     #[error("a partition is written STREAM/NUMBER, for example orders/3")]
     NoPartition,
-    /// What stands behind the `/` is no partition number.
+    /// The text after the `/` is not a partition index.
     #[error("{text:?} is not a partition number")]
     PartitionNumber {
-        /// What stood there.
+        /// The text after the `/`.
         text: String,
-        /// Why it is no number.
+        /// The parse error.
         source: std::num::ParseIntError,
     },
 }

@@ -1,4 +1,4 @@
-//! The answer to an append that is on its way.
+//! The future that resolves to the result of an append.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,9 +9,10 @@ use tokio::sync::Mutex;
 
 use crate::partition::{Answer, AppendError, Appended, UnknownReason};
 
-/// Resolves when the append is acknowledged or refused.
+/// A future that resolves when an append is acknowledged or rejected.
 ///
-/// The batch was submitted by the call that returned this; dropping it does not take the batch back.
+/// The call that returned this future has already submitted the batch. Dropping the future does not
+/// cancel the append.
 #[derive(Debug)]
 #[must_use = "an append is acknowledged only through its future"]
 pub struct Append {
@@ -33,20 +34,24 @@ impl Append {
         Append { state: State::Waiting(answer) }
     }
 
-    /// Blocks this thread until the answer is there. For threads that run no tasks; never on a shard.
+    /// Blocks the current thread until the append is acknowledged or rejected.
+    ///
+    /// Use this on threads that run no asynchronous tasks, and never on a shard.
     ///
     /// # Errors
     ///
-    /// As awaiting it.
+    /// Returns the same errors as awaiting the future; see
+    /// [`Partition::append`](super::Partition::append).
     ///
     /// # Panics
     ///
-    /// Inside an asynchronous runtime.
+    /// Panics if it is called inside a Tokio runtime.
     pub fn wait(self) -> Result<Appended, AppendError> {
         match self.state {
             State::Refused(error) => Err(error.unwrap_or(AppendError::Closed)),
             State::Waiting(answer) => {
-                // Nobody holds it. Inside a runtime, which must not be blocked, it panics.
+                // This lock is never contended. It only makes Tokio panic if the caller is about to
+                // block a runtime thread.
                 drop(Mutex::const_new(()).blocking_lock());
                 block_on(answer).unwrap_or_else(|| Err(shard_ended()))
             }

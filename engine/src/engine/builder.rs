@@ -1,4 +1,4 @@
-//! Builds an [`EngineConfig`] step by step and opens it.
+//! The builder of an [`EngineConfig`].
 
 use std::path::PathBuf;
 
@@ -8,7 +8,9 @@ use super::open_error::OpenError;
 use crate::id::StorageId;
 use crate::partition::{PartitionSettings, ShardLimits};
 
-/// Collects settings for [`Engine::open`].
+/// Configures and opens an [`Engine`]. Create one with [`Engine::builder`].
+///
+/// [`EngineConfig`] describes each setting and its default.
 #[derive(Clone, Debug)]
 pub struct EngineBuilder {
     config: EngineConfig,
@@ -19,52 +21,55 @@ impl EngineBuilder {
         EngineBuilder { config: EngineConfig::new(data_directory) }
     }
 
-    /// Sets the number of shards, from 1 to [`SHARDS_MAX`].
+    /// Sets the number of shard threads, clamped to between 1 and [`SHARDS_MAX`].
     #[must_use]
     pub fn shards(mut self, shards: usize) -> EngineBuilder {
         self.config.shards = shards.clamp(1, SHARDS_MAX);
         self
     }
 
-    /// Sets whether each shard keeps to one core; see [`EngineConfig::pin_shards`].
+    /// Sets whether each shard is pinned to a core; see [`EngineConfig::pin_shards`].
     #[must_use]
     pub fn pin_shards(mut self, pin_shards: bool) -> EngineBuilder {
         self.config.pin_shards = pin_shards;
         self
     }
 
-    /// Chooses between the ring and blocking calls.
+    /// Chooses between io_uring and blocking I/O.
     #[must_use]
     pub fn io(mut self, io: IoChoice) -> EngineBuilder {
         self.config.io = io;
         self
     }
 
-    /// Sets the memory of one shard, 64 MiB by default. On the ring all of it is resident from the
-    /// start, and by default there is one shard for each core.
+    /// Sets the size of each shard's buffer arena, 64 MiB by default.
+    ///
+    /// With io_uring the whole arena is resident from the start, and by default there is one shard
+    /// for each core.
     #[must_use]
     pub fn arena_bytes(mut self, arena_bytes: usize) -> EngineBuilder {
         self.config.arena_bytes = arena_bytes;
         self
     }
 
-    /// Sets the limits of one shard.
+    /// Sets the limits that apply to each shard.
     #[must_use]
     pub fn limits(mut self, limits: ShardLimits) -> EngineBuilder {
         self.config.limits = limits;
         self
     }
 
-    /// Sets whether reads from disk that do not say otherwise compare the checksums of payloads.
+    /// Sets whether disk reads verify payload checksums by default; see
+    /// [`EngineConfig::verify_payloads`].
     #[must_use]
     pub fn verify_payloads(mut self, verify_payloads: bool) -> EngineBuilder {
         self.config.verify_payloads = verify_payloads;
         self
     }
 
-    /// Sets how partitions that are created without settings of their own are stored.
+    /// Sets the segment sizes and retention of partitions that [`Engine::open_partition`] creates.
     ///
-    /// Partitions that exist keep the settings they have; change those with
+    /// Existing partitions keep their settings; change those with
     /// [`Partition::alter`](super::Partition::alter).
     #[must_use]
     pub fn settings(mut self, settings: PartitionSettings) -> EngineBuilder {
@@ -72,28 +77,29 @@ impl EngineBuilder {
         self
     }
 
-    /// Hands the gate to a coordinator: partitions are served only under its grants.
+    /// Makes the engine a node of a cluster: it accepts appends only for partitions that the
+    /// coordinator has granted through the [`Gate`](super::Gate).
     #[must_use]
     pub fn coordinator(mut self, coordinator: Coordinator) -> EngineBuilder {
         self.config.coordinator = Some(coordinator);
         self
     }
 
-    /// Sets the id of the data directory: a new one gets it, one that has another is refused.
+    /// Sets the expected id of the data directory; see [`EngineConfig::storage`].
     #[must_use]
     pub fn storage(mut self, storage: StorageId) -> EngineBuilder {
         self.config.storage = Some(storage);
         self
     }
 
-    /// Makes random ids repeatable.
+    /// Seeds the generator of random ids, which makes them repeatable.
     #[must_use]
     pub fn seed(mut self, seed: u64) -> EngineBuilder {
         self.config.seed = Some(seed);
         self
     }
 
-    /// Returns the settings collected so far.
+    /// Returns the configuration that has been built so far.
     #[must_use]
     pub fn config(&self) -> &EngineConfig {
         &self.config
@@ -103,7 +109,7 @@ impl EngineBuilder {
     ///
     /// # Errors
     ///
-    /// [`OpenError`] says what is missing or in the way.
+    /// Returns an [`OpenError`] that names the cause and its remedy.
     pub fn open(self) -> Result<Engine, OpenError> {
         Engine::open(self.config)
     }

@@ -1,7 +1,7 @@
-//! Which partitions are open, by id and by name, and which id a new one gets. Appends never change
-//! it.
+//! The catalog: the open partitions by id and by name, and the choice of ids for new partitions.
+//! Appends never change it.
 //!
-//! An id that the catalog chooses was never used before: a repeated deletion must not hit a newer
+//! The catalog never chooses an id that was used before, so a repeated deletion cannot hit a newer
 //! partition.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,21 +15,21 @@ use crate::shard::{CreateError, PartitionRecord};
 /// The open partitions of one engine.
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
-    /// True without a coordinator. Under one, ids tell partitions apart and names only describe
-    /// them: a stream may be deleted and created again before its old files are gone.
+    /// True in a standalone engine. Under a coordinator only ids are unique, because a stream may
+    /// be deleted and created again before its old files are gone.
     are_names_unique: bool,
     by_id: BTreeMap<PartitionId, Arc<PartitionRecord>>,
     creating: BTreeMap<PartitionId, Creation>,
-    /// The partitions that have each name or are being created with it, oldest first.
+    /// For each name, the partitions that have it or are being created with it, oldest first.
     names: BTreeMap<PartitionName, Vec<PartitionId>>,
-    /// The ids of each stream, oldest first. A stream gets another id when a deleted partition of
-    /// it is created again.
+    /// The ids of each stream, oldest first. A stream gets another id when one of its partitions is
+    /// deleted and created again.
     streams: BTreeMap<StreamName, Vec<StreamId>>,
     /// Deleted partitions whose stream id is still in use.
     deleted: BTreeSet<PartitionId>,
-    /// Partitions that lie in the directory and are not open.
-    refused: Vec<(PartitionId, SetAside)>,
-    /// Copies that were here and are gone.
+    /// Partitions that exist in the data directory but could not be opened.
+    offline: Vec<(PartitionId, SetAside)>,
+    /// Replicas that this node is known to have had, but whose files are gone.
     missing: BTreeSet<PartitionId>,
 }
 
@@ -37,27 +37,26 @@ pub(super) struct Catalog {
 #[derive(Debug)]
 struct Creation {
     name: PartitionName,
-    /// How many requests for it are unanswered.
+    /// The number of pending requests to create the partition.
     requests: usize,
 }
 
-/// What the catalog has for a partition that a caller wants.
+/// The result of looking up a partition that the caller wants to open or create.
 #[derive(Debug)]
 pub(super) enum Entry {
-    /// It exists.
+    /// The partition exists.
     Found(Arc<PartitionRecord>),
-    /// Its id and name are reserved until [`Catalog::end_creation`].
+    /// The partition's id and name are reserved until [`Catalog::end_creation`].
     Reserved(PartitionId),
 }
 
 impl Catalog {
-    /// An empty one.
+    /// Creates an empty catalog.
     pub(super) fn new(are_names_unique: bool) -> Catalog {
         Catalog { are_names_unique, ..Catalog::default() }
     }
 
-    /// Notes an open partition, unless it has been deleted or opened again since the record was
-    /// made.
+    /// Adds an open partition, unless it has been deleted or reopened since `record` was created.
     pub(super) fn insert(&mut self, record: Arc<PartitionRecord>) {
         let has_newer = self.by_id.get(&record.id).is_some_and(|it| it.slot.0 > record.slot.0);
         if has_newer || record.status.is_deleted() {
@@ -68,20 +67,20 @@ impl Catalog {
         self.by_id.insert(record.id, record);
     }
 
-    /// Notes a partition that was set aside at open.
-    pub(super) fn refuse(&mut self, id: PartitionId, set_aside: SetAside) {
+    /// Records a partition that could not be opened and stays offline.
+    pub(super) fn add_offline(&mut self, id: PartitionId, set_aside: SetAside) {
         if let Some(name) = &set_aside.partition {
             push_new(self.streams.entry(name.stream.clone()).or_default(), id.stream);
         }
-        self.refused.push((id, set_aside));
+        self.offline.push((id, set_aside));
     }
 
-    /// Notes a copy that was here and is gone.
-    pub(super) fn miss(&mut self, id: PartitionId) {
+    /// Records a replica whose files are gone.
+    pub(super) fn add_missing(&mut self, id: PartitionId) {
         self.missing.insert(id);
     }
 
-    /// Notes partitions that earlier runs deleted.
+    /// Records the partitions that were deleted before this start.
     pub(super) fn note_deleted(&mut self, ids: Vec<PartitionId>) {
         self.deleted.extend(ids);
     }
@@ -90,8 +89,8 @@ impl Catalog {
         &self.missing
     }
 
-    /// Finds the partition of a name, or reserves an unused id for it. `fresh` is taken if no id of
-    /// its stream will do.
+    /// Finds the partition with this name, or reserves an unused id for it. Uses the stream id
+    /// `fresh` if no existing id of the stream is usable.
     pub(super) fn find_or_reserve_name(
         &mut self,
         name: &PartitionName,
@@ -112,8 +111,8 @@ impl Catalog {
         Ok(self.reserve(name, id))
     }
 
-    /// Finds the partition of an id that the caller chose, or reserves the id, if it agrees with
-    /// the name.
+    /// Finds the partition with an id that the caller chose, or reserves that id. Fails if the id
+    /// conflicts with the name.
     pub(super) fn find_or_reserve_id(
         &mut self,
         name: &PartitionName,
@@ -132,7 +131,7 @@ impl Catalog {
             if let Some(other) = self.holders(name).find(|other| *other != id) {
                 return Err(CreateError::NameTaken { name: name.clone(), id: other });
             }
-            // The shard has a more exact error for the id of a partition that was set aside.
+            // For the id of an offline partition, the shard returns a more precise error.
             if !self.is_refused(&id) {
                 self.check_set_aside(name, false)?;
             }
@@ -140,7 +139,7 @@ impl Catalog {
         Ok(self.reserve(name, id))
     }
 
-    /// Ends one reservation of `id`, with the partition if it was created.
+    /// Ends one reservation of `id`, and adds the partition if it was created.
     pub(super) fn end_creation(&mut self, id: &PartitionId, created: Option<Arc<PartitionRecord>>) {
         created.into_iter().for_each(|record| self.insert(record));
         let creation = self.creating.get_mut(id).expect("each reservation ends once");
@@ -152,8 +151,8 @@ impl Catalog {
         }
     }
 
-    /// Takes out a partition that was deleted. Returns whether its stream id is unused now; the
-    /// catalog never chooses that stream id again.
+    /// Removes a deleted partition. Returns whether its stream id is now unused; the catalog never
+    /// chooses that stream id again.
     pub(super) fn remove(&mut self, id: &PartitionId) -> bool {
         self.missing.remove(id);
         if let Some(record) = self.by_id.remove(id) {
@@ -163,7 +162,7 @@ impl Catalog {
         let is_used = self.by_id.range(all_of(id.stream)).next().is_some()
             || self.creating.range(all_of(id.stream)).next().is_some()
             || self.missing.range(all_of(id.stream)).next().is_some()
-            || self.refused.iter().any(|(refused, _)| refused.stream == id.stream);
+            || self.offline.iter().any(|(offline, _)| offline.stream == id.stream);
         if !is_used {
             self.deleted.retain(|deleted| deleted.stream != id.stream);
             self.streams.retain(|_, ids| {
@@ -178,8 +177,8 @@ impl Catalog {
         self.by_id.get(id).filter(|record| !record.status.is_deleted())
     }
 
-    /// The open partition of a name. Of several, the last one counts under a coordinator, and none
-    /// without.
+    /// Finds the open partition with this name. If several have it, returns the newest under a
+    /// coordinator, and an error in a standalone engine.
     pub(super) fn find(
         &self,
         name: &PartitionName,
@@ -192,18 +191,18 @@ impl Catalog {
         Ok(open().last())
     }
 
-    /// One error for each name that several partitions have although names must be unique.
+    /// Returns an error for each name that several partitions share although names must be unique.
     pub(super) fn ambiguous_names(&self) -> impl Iterator<Item = CreateError> {
         let shared = self.names.iter().filter(|(_, holders)| holders.len() > 1);
         shared.filter_map(|(name, _)| self.find(name).err())
     }
 
-    /// The copies that take no part in their partition.
+    /// Lists the offline replicas, each with its fault.
     pub(super) fn failed(&self) -> Vec<(PartitionId, CopyFault)> {
-        let refused = self.refused.iter().map(|(id, _)| (*id, CopyFault::SetAside));
+        let offline = self.offline.iter().map(|(id, _)| (*id, CopyFault::SetAside));
         let open = self.records().filter_map(|record| Some((record.id, record.status.fault()?)));
         let missing = self.missing().iter().map(|id| (*id, CopyFault::Missing));
-        refused.chain(missing).chain(open).collect()
+        offline.chain(missing).chain(open).collect()
     }
 
     pub(super) fn records(&self) -> impl Iterator<Item = &Arc<PartitionRecord>> {
@@ -217,8 +216,8 @@ impl Catalog {
         Entry::Reserved(id)
     }
 
-    /// The stream id stays noted if the creation fails: the next attempt then meets whatever files
-    /// this one left.
+    /// Registers `id` under its name and stream. The stream id stays registered if the creation
+    /// fails, so that the next attempt finds any files that this one left behind.
     fn note_name(&mut self, name: &PartitionName, id: PartitionId) {
         push_new(self.streams.entry(name.stream.clone()).or_default(), id.stream);
         push_new(self.names.entry(name.clone()).or_default(), id);
@@ -235,7 +234,7 @@ impl Catalog {
         }
     }
 
-    /// The name of a partition that is open or being created.
+    /// Returns the name of a partition that is open or being created.
     fn name_of(&self, id: &PartitionId) -> Option<&PartitionName> {
         let open = self.get(id).map(|record| &record.name);
         open.or_else(|| self.creating.get(id).map(|creation| &creation.name))
@@ -247,10 +246,11 @@ impl Catalog {
     }
 
     fn is_refused(&self, id: &PartitionId) -> bool {
-        self.refused.iter().any(|(refused, _)| refused == id)
+        self.offline.iter().any(|(offline, _)| offline == id)
     }
 
-    /// An id of the name's stream under which no partition has, or ever had, the name's index.
+    /// Finds an id of the name's stream under which no partition has, or ever had, the name's
+    /// index.
     fn usable_stream(&self, name: &PartitionName) -> Option<StreamId> {
         let is_unused = |stream: &StreamId| {
             let id = PartitionId { stream: *stream, index: name.index };
@@ -262,7 +262,8 @@ impl Catalog {
         self.streams.get(&name.stream)?.iter().copied().find(is_unused)
     }
 
-    /// The name of a partition which shows that `id`, or its stream id, does not belong to `name`.
+    /// Returns the name of a known partition that conflicts with giving `id`, or its stream id, to
+    /// `name`.
     fn other_name_of(&self, id: PartitionId, name: &PartitionName) -> Option<&PartitionName> {
         if let Some(known) = self.name_of(&id) {
             return (known != name).then_some(known);
@@ -274,9 +275,11 @@ impl Catalog {
         names.all(|known| known.stream != name.stream).then_some(first)
     }
 
-    /// Refuses a name that a partition set aside has, or may have. One that has lost its checkpoint
-    /// has lost its name too, and only its stream's other partitions tell. If there are none, it
-    /// may be any partition that would need a fresh stream id.
+    /// Rejects a name that belongs, or may belong, to an offline partition.
+    ///
+    /// A partition that has lost its checkpoint has also lost its name, which can then only be
+    /// inferred from the other partitions of its stream. If there are none, it could be any
+    /// partition with its index that would need a fresh stream id.
     fn check_set_aside(&self, name: &PartitionName, is_fresh: bool) -> Result<(), CreateError> {
         let may_have_it = |(id, set_aside): &&(PartitionId, SetAside)| match &set_aside.partition {
             Some(known) => known == name,
@@ -286,7 +289,7 @@ impl Catalog {
                     && stream.map_or(is_fresh, |(known, _)| *known == name.stream)
             }
         };
-        match self.refused.iter().find(may_have_it) {
+        match self.offline.iter().find(may_have_it) {
             None => Ok(()),
             Some((_, SetAside { path, .. })) => {
                 Err(CreateError::NameSetAside { name: name.clone(), path: path.clone() })
@@ -295,7 +298,7 @@ impl Catalog {
     }
 }
 
-/// Every id that a partition of `stream` can have.
+/// Returns the range of all partition ids of `stream`.
 fn all_of(stream: StreamId) -> RangeInclusive<PartitionId> {
     let id = |index| PartitionId { stream, index: PartitionIndex(index) };
     id(0)..=id(u32::MAX)

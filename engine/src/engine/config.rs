@@ -1,4 +1,4 @@
-//! How an engine is opened: every setting and limit with its name and default.
+//! The configuration of an engine: its settings and their defaults.
 
 use std::path::PathBuf;
 
@@ -6,70 +6,81 @@ use crate::id::{NodeId, StorageId};
 use crate::partition::{PartitionSettings, ShardLimits};
 use crate::replica::rules::Rules;
 
-/// The most shards of one engine.
+/// The maximum number of shards in one engine.
 pub const SHARDS_MAX: usize = 64;
 
-/// The least memory of a shard: checkpoints, journals and the making of segments take pieces of it.
+/// The minimum size of a shard's arena. Checkpoints, the journal and segment preallocation all need
+/// buffers from it.
 pub const ARENA_BYTES_MIN: usize = 1 << 20;
 
-/// How the engine talks to its disk and sockets.
+/// How the engine performs disk and socket I/O.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum IoChoice {
-    /// The ring, or a typed error that names what is missing.
+    /// Uses io_uring. If it is unavailable, opening fails with
+    /// [`OpenError::ProbeFailed`](super::OpenError::ProbeFailed), which names the cause.
     #[default]
     Uring,
-    /// Blocking calls on helper threads.
+    /// Uses blocking system calls on helper threads.
     Blocking,
-    /// The ring if the kernel has it, else blocking calls and one loud line.
+    /// Uses io_uring if it is available. Otherwise logs a warning and uses blocking I/O.
     Auto,
 }
 
-/// Who else decides about ownership: the cluster this node belongs to.
+/// Identifies the cluster whose coordinator decides which partitions this engine owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coordinator {
-    /// This node in the cluster.
+    /// This node's id in the cluster.
     pub node: NodeId,
     /// The cluster's id.
     pub cluster: u128,
 }
 
-/// Everything an engine is told when it is opened.
+/// The configuration of an [`Engine`](super::Engine).
+///
+/// Start from [`EngineConfig::new`], or use [`Engine::builder`](super::Engine::builder).
 #[derive(Clone, Debug)]
 pub struct EngineConfig {
-    /// Where everything is stored; made if missing. A relative path is resolved when the engine
-    /// opens.
+    /// The directory that holds all data. It is created if it is missing. A relative path is
+    /// resolved when the engine opens.
     pub data_directory: PathBuf,
-    /// How many pinned threads, at most [`SHARDS_MAX`].
+    /// The number of shard threads, at most [`SHARDS_MAX`]. The default is one for each core.
     pub shards: usize,
-    /// Whether each shard keeps to one core. All engines of a machine choose the same ones, so where there are several, either give each
-    /// process cores of its own (`taskset`) or switch this off.
+    /// Whether each shard is pinned to a core; `true` by default.
+    ///
+    /// All engines on a machine choose the same cores. If you run several, give each process its
+    /// own cores with `taskset`, or turn pinning off.
     pub pin_shards: bool,
-    /// Ring or blocking calls.
+    /// The choice of io_uring or blocking I/O; io_uring by default.
     pub io: IoChoice,
-    /// The memory of one shard for groups, reads and tail readers, at least [`ARENA_BYTES_MIN`].
+    /// The size of each shard's buffer arena, which holds pending writes, read buffers and the tail
+    /// cache. The default is 64 MiB and the minimum is [`ARENA_BYTES_MIN`].
     pub arena_bytes: usize,
-    /// The limits of one shard.
+    /// The limits that apply to each shard.
     pub limits: ShardLimits,
-    /// Whether reads from disk that do not say otherwise compare the checksums of payloads. Those of headers are
-    /// compared always; see [`Verification`](crate::partition::Verification) for what is given up.
+    /// Whether disk reads verify payload checksums by default; `true` by default. Header checksums
+    /// are always verified. See [`Verification`](crate::Verification) for the trade-off.
     pub verify_payloads: bool,
-    /// The settings of partitions that are created without their own. Partitions that exist keep
-    /// theirs.
+    /// The settings of partitions that [`Engine::open_partition`](super::Engine::open_partition)
+    /// creates. Existing partitions keep their own.
     pub settings: PartitionSettings,
-    /// The cluster; `None` for a standalone engine that grants itself every partition.
+    /// The cluster that this engine belongs to. With `None`, the default, the engine is standalone
+    /// and owns all of its partitions.
     pub coordinator: Option<Coordinator>,
-    /// The id a new data directory gets, for a coordinator that must know it before; one that has another is
-    /// refused. `None` draws one and takes any.
+    /// The expected id of the data directory, for a coordinator that must know it in advance.
+    ///
+    /// A new directory gets this id, and a directory with another id is rejected. With `None`, a
+    /// new directory gets a random id and any existing id is accepted.
     pub storage: Option<StorageId>,
-    /// Makes the random ids repeatable, for simulation. `None` draws from the system.
+    /// A seed that makes random ids repeatable, for simulations. With `None` the seed is random.
     pub seed: Option<u64>,
-    /// The rules of the protocol that are kept: all, but in a test that shows what breaks without one.
+    /// The protocol's safety rules that are enforced. Only a test that shows what breaks without a
+    /// rule may turn one off.
     #[doc(hidden)]
     pub rules: Rules,
 }
 
 impl EngineConfig {
-    /// The defaults for a data directory.
+    /// Returns the default configuration for a data directory.
     #[must_use]
     pub fn new(data_directory: impl Into<PathBuf>) -> EngineConfig {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);

@@ -1,4 +1,5 @@
-//! Whose data directory it is: the exclusive lock, and the identity that refuses other modes and clusters.
+//! The ownership of a data directory: the exclusive lock, and the identity file that keeps out
+//! engines of another mode, cluster or node.
 
 use std::fs::File;
 use std::io;
@@ -13,31 +14,32 @@ use crate::format::{DirectoryMode, FormatError, Identity};
 use crate::id::{BLOCK_BYTES, NodeId, Position, StorageId};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode, WriteMode};
 
-/// The name of the identity's file.
+/// The name of the identity file.
 pub(crate) const IDENTITY: &str = "identity";
 
-/// Keeps every other engine out of the directory until dropped.
+/// An exclusive lock that keeps other engines out of the data directory until it is dropped.
 #[derive(Debug)]
 pub(super) struct Lock {
     identity: LockedFile,
 }
 
-/// A file whose lock ends when this is dropped.
+/// A locked file that is explicitly unlocked when it is dropped.
 ///
-/// Closing the file would not always do: a process that is being started has a copy of it until it runs its program.
+/// Closing the file is not enough: a child process holds a duplicate of the descriptor between
+/// `fork` and `exec`, which would keep the lock.
 #[derive(Debug)]
 pub(crate) struct LockedFile(pub(crate) File);
 
 impl Drop for LockedFile {
     fn drop(&mut self) {
         if let Err(error) = self.0.unlock() {
-            tracing::debug!(%error, "a lock ends when the last process has closed its file");
+            tracing::debug!(%error, "unlock failed; the lock is released when its file closes");
         }
     }
 }
 
 impl Lock {
-    /// Makes the directory if needed and locks it.
+    /// Creates the directory if needed, and locks it.
     pub(super) fn take(directory: &Path) -> Result<Lock, OpenError> {
         make_directory(directory)?;
         let path = directory.join(IDENTITY);
@@ -59,18 +61,18 @@ impl Lock {
 }
 
 impl Engine {
-    /// Gives a closed data directory the storage id `to` in place of `from`, durably.
+    /// Durably changes the storage id of a closed data directory from `from` to `to`.
     ///
-    /// A coordinator calls this for a directory that was restored from a backup. Such a directory has
-    /// forgotten records and promises, so it must not answer for the replicas that it was. It keeps
-    /// its records, and counts again in each replica set that names the new id. Repeating the call
-    /// changes nothing, and neither does a call on a directory that no engine has opened.
+    /// A coordinator calls this for a directory that was restored from a backup. Such a directory
+    /// has lost records and promises, so it must not act as the replicas that it used to hold. It
+    /// keeps its records, and counts again in each replica set that names the new id. The call is
+    /// idempotent, and does nothing to a directory that no engine has opened.
     ///
     /// # Errors
     ///
     /// - [`OpenError::Locked`]: an engine has the directory open; close it first.
     /// - [`OpenError::OtherStorage`]: the directory has neither id.
-    /// - Any other: the identity file cannot be read or written.
+    /// - Any other variant: the identity file cannot be read or written.
     pub fn change_storage_id(
         directory: &Path,
         from: StorageId,
@@ -88,7 +90,8 @@ impl Engine {
             let path = directory.to_owned();
             return Err(OpenError::OtherStorage { path, found: found.storage, expected: from });
         }
-        // Only bytes of the first sector change, so a power cut leaves one id or the other.
+        // Only bytes in the first sector change, so a power cut leaves either the old or the new
+        // id.
         let file = &lock.identity.0;
         let written = file.write_all_at(&Identity { storage: to, ..found }.encode(), 0);
         let synced = written.and_then(|()| file.sync_all());
@@ -119,7 +122,8 @@ fn disk_error(operation: DiskOperation, path: &Path, source: io::Error) -> DiskE
     DiskError { operation, path: path.to_owned(), position: None, source }
 }
 
-/// Reads the directory's identity and checks that it is ours, or writes ours into a new directory.
+/// Reads the directory's identity and checks it against `config`, or writes the identity of a new
+/// directory.
 pub(super) async fn claim<D: Disk>(
     disk: &D,
     config: &EngineConfig,
@@ -132,17 +136,17 @@ pub(super) async fn claim<D: Disk>(
         Err(error) if error.is_missing() => disk.open(&path, OpenMode::CreateNew).await?,
         opened => opened?,
     };
-    let mut block = room(disk, &path)?;
+    let mut block = allocate_block(disk, &path)?;
     let mut found = Vec::new();
     if file.length().await? > 0 {
         block = file.read(block, Position::ZERO).await?;
         found = block.as_slice().to_vec();
-        block = room(disk, &path)?;
+        block = allocate_block(disk, &path)?;
     }
-    // A crash while the directory was made leaves no byte or zeros, and no streams yet.
+    // A crash during initialisation leaves an empty or zeroed identity file, and no streams.
     let is_new = found.iter().all(|byte| *byte == 0) && !has_streams(disk, directory).await?;
     let identity = if is_new {
-        let identity = ours(config, new_storage);
+        let identity = new_identity(config, new_storage);
         block.as_mut_slice().copy_from_slice(&identity.encode());
         file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await?;
         identity
@@ -151,7 +155,7 @@ pub(super) async fn claim<D: Disk>(
         check(identity, config)?;
         identity
     };
-    // Even what was found: a process that was killed may have written it and not made it durable.
+    // Sync an existing identity too: a killed process may have written it without an fsync.
     file.sync().await?;
     disk.sync_directory(directory).await?;
     sync_names_above(disk, directory).await?;
@@ -166,17 +170,18 @@ fn decode(path: &Path, bytes: &[u8]) -> Result<Identity, OpenError> {
     })
 }
 
-/// Makes the names that lead to the directory durable: it may have been made just now, with some of those above it.
+/// Syncs the ancestors of `directory`. The directory and some of its ancestors may have just been
+/// created.
 async fn sync_names_above<D: Disk>(disk: &D, directory: &Path) -> Result<(), DiskError> {
     for above in directory.ancestors().skip(1) {
-        // A relative path begins in the process's own directory.
+        // The last ancestor of a relative path is the working directory.
         let above = if above.as_os_str().is_empty() { Path::new(".") } else { above };
         match disk.sync_directory(above).await {
             Ok(()) => {}
-            // This process has made nothing in a directory that it may not read or that lies on a
-            // read-only file system; nor, most likely, above it.
+            // This process cannot have created anything in a directory that it may not read or that
+            // is on a read-only file system, and most likely nothing above it either.
             Err(error) if error.is_declined_sync() => {
-                tracing::debug!(%error, "a directory above the data directory is taken to be there for good");
+                tracing::debug!(%error, "cannot sync a parent directory; assuming it is durable");
                 return Ok(());
             }
             Err(error) => return Err(error),
@@ -185,7 +190,7 @@ async fn sync_names_above<D: Disk>(disk: &D, directory: &Path) -> Result<(), Dis
     Ok(())
 }
 
-fn room<D: Disk>(disk: &D, path: &Path) -> Result<crate::io::arena::Extent, OpenError> {
+fn allocate_block<D: Disk>(disk: &D, path: &Path) -> Result<crate::io::arena::Extent, OpenError> {
     disk.arena().allocate(BLOCK_BYTES).ok_or_else(|| {
         disk_error(DiskOperation::Open, path, io::ErrorKind::OutOfMemory.into()).into()
     })
@@ -196,7 +201,7 @@ async fn has_streams<D: Disk>(disk: &D, directory: &Path) -> Result<bool, DiskEr
     Ok(entries.iter().any(|entry| entry.name == crate::partition::STREAMS))
 }
 
-fn ours(config: &EngineConfig, storage: StorageId) -> Identity {
+fn new_identity(config: &EngineConfig, storage: StorageId) -> Identity {
     match config.coordinator {
         None => Identity { mode: DirectoryMode::Standalone, node: NodeId::STANDALONE, storage },
         Some(coordinator) => Identity {
@@ -260,7 +265,7 @@ mod tests {
         assert_eq!(open(2).unwrap().storage(), StorageId(2));
     }
 
-    // Like squashfs and erofs, procfs has no sync for its directories.
+    // Like squashfs and erofs, procfs does not support fsync on its directories.
     #[test]
     fn directories_above_that_take_no_sync_are_passed_over() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -274,12 +279,12 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_in_a_process_being_started_keeps_no_lock() {
+    fn a_duplicate_in_a_process_being_started_keeps_no_lock() {
         let scratch = tempfile::tempdir_in(".").unwrap();
         let open = || File::create(scratch.path().join("lock")).unwrap();
         let held = LockedFile(open());
         held.0.try_lock().unwrap();
-        let _copy = held.0.try_clone().unwrap();
+        let _duplicate = held.0.try_clone().unwrap();
         assert!(open().try_lock().is_err());
 
         drop(held);

@@ -1,7 +1,7 @@
-//! The gate: how a coordinator grants, renews and revokes the right to serve.
+//! The gate: the interface through which a coordinator grants, renews and revokes ownership.
 //!
-//! Promises fence writes and are durable; the lease fences time and lives in atomics. Nothing here is on the
-//! append path but a few atomic loads (I11).
+//! Promises fence writes and are durable. The lease bounds ownership in time and is kept in
+//! atomics. The append path pays only a few atomic loads for the gate (invariant I11).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,60 +22,130 @@ use crate::partition::{
 use crate::replica::CopyStatus;
 use crate::shard::{Request, Sent};
 
-/// A shard turns ten times a second at least. One that has not for so long stands still.
+/// A shard's loop runs at least ten times a second. A shard whose loop has not run for this long is
+/// stalled.
 const STILL_AFTER: Duration = Duration::from_secs(1);
 
-/// The node's session lease as the coordinator confirmed it.
+/// A node's lease, as confirmed by the coordinator. One lease covers all grants of the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// This machine's clocks, read *before* the request was sent.
+    /// This machine's clocks, read *before* the renewal request was sent.
     pub sent: ClockReading,
-    /// How long it lasts from then.
+    /// How long the lease lasts, counted from `sent`.
     pub duration: Duration,
-    /// The lineage of the metadata that confirmed it.
+    /// The lineage of the metadata that confirmed the lease. A coordinator raises its lineage when
+    /// it recovers from a permanent loss of its metadata.
     pub lineage: u64,
-    /// The metadata index that must have been applied before it may be used.
+    /// The metadata index that must be [applied](Gate::applied) before the lease takes effect.
     pub index: u64,
 }
 
-/// The gate as seen at one instant.
+/// A snapshot of the gate's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GateStatus {
-    /// What is left of the lease.
+    /// Whether the lease is valid, and for how much longer.
     pub lease: LeaseState,
-    /// Up to where pushes have been applied.
+    /// The point up to which the coordinator's updates have been applied.
     pub applied: PushPoint,
-    /// Renewals and pushes that came too late.
+    /// The number of renewals and updates that were dropped as stale.
     pub dropped: u64,
 }
 
-/// What happens by itself and a coordinator must hear. Does not keep the engine open.
+/// The queue of events that a coordinator must react to. It does not keep the engine open.
 #[derive(Clone, Debug)]
 pub struct GateEvents(Arc<GateState>);
 
 impl GateEvents {
-    /// Waits for the next event; `None` once the engine has closed. Of each partition the newest is kept until it is
-    /// taken, so nobody who falls behind misses what is true now. Dropping the future loses nothing.
+    /// Waits for the next event, or returns `None` once the engine has closed.
+    ///
+    /// The newest event of each partition is kept until it is received, so a slow consumer still
+    /// learns the current state. The future is cancel-safe.
     pub async fn next(&self) -> Option<GateEvent> {
         self.0.events.next().await
     }
 }
 
-/// Grants, renews and revokes. `Clone` counts a reference; any thread may use it.
+/// The handle through which a coordinator grants, renews and revokes ownership of partitions.
+///
+/// Get it from [`Engine::gate`](super::Engine::gate). It is cheap to clone, can be used from any
+/// thread, and keeps the engine open. The [`cluster`](crate::cluster) module describes the
+/// protocol.
+///
+/// # Examples
+///
+/// Grant a partition that has one replica, and serve it under a lease:
+///
+/// ```
+/// # use palisade_engine::*;
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let directory = tempfile::tempdir_in(".")?;
+/// use std::time::Duration;
+///
+/// use palisade_engine::cluster::{
+///     Coordinator, Descriptor, Grant, Lease, Member, Policy, ReplicaSet,
+/// };
+/// use palisade_engine::error::AppendError;
+/// use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
+///
+/// let node = NodeId::new(1).ok_or("node ids start at 1")?;
+/// let builder = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto);
+/// let engine = builder.coordinator(Coordinator { node, cluster: 7 }).open()?;
+/// let gate = engine.gate();
+///
+/// // The coordinator chooses the partition's id. Without a grant, appends are rejected.
+/// let id = PartitionId { stream: StreamId(1), index: PartitionIndex(0) };
+/// let spec = PartitionSpec { id, name: "orders/0".parse()?, settings: Default::default() };
+/// let orders = engine.create_partition(spec).await?;
+/// let batch = RecordBatch::single(b"tea")?;
+/// let append = || orders.append(batch.clone(), AppendOptions::default());
+/// assert!(matches!(append().await, Err(AppendError::NotOwner)));
+///
+/// // Grant term 1. `lineage` and `index` order the coordinator's decisions.
+/// let (term, lineage, index, policy) = (1, 1, 1, Policy::FailClosed);
+/// let members = vec![Member { node, storage: engine.storage() }];
+/// let descriptor = Descriptor {
+///     term,
+///     set: ReplicaSet { members, ack_quorum: 1 },
+///     seal_sets: Vec::new(),
+///     policy,
+///     loss_generation: 0,
+///     successors: Vec::new(),
+/// };
+/// let epoch = Epoch::named(term, node);
+/// let grant = Grant { partition: id, epoch, descriptor, policy, lineage, index, start: None };
+/// gate.grant(grant).await?;
+/// gate.applied(lineage, index);
+///
+/// // A fail-closed partition also needs a lease. Read the clock before requesting it.
+/// assert!(matches!(append().await, Err(AppendError::LeaseExpired { .. })));
+/// let sent = engine.clock().now();
+/// gate.renew(Lease { sent, duration: Duration::from_secs(60), lineage, index });
+/// assert_eq!(append().await?.epoch, epoch);
+///
+/// // After the revocation, nothing more is acknowledged in the epoch.
+/// assert_eq!(gate.revoke(id, epoch).await?, Offset(1));
+/// assert!(matches!(append().await, Err(AppendError::NotOwner)));
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Gate {
     pub(super) engine: Arc<OpenEngine>,
 }
 
 impl Gate {
-    /// Has replicas promise to refuse everything below an epoch, and asks what they hold. Any number at once; the answers
-    /// come in the order of the requests. A partition that is not on this node is created with its promise.
+    /// Makes this node's replicas durably promise to reject lower epochs, and reports where their
+    /// logs end.
     ///
-    /// An answer counts for a seal only for the member with its storage id ([`seal`](crate::replica::seal)).
+    /// Any number of requests can be passed at once, and the results are in the same order. A
+    /// partition that does not exist on this node is created with its promise. A reply counts
+    /// towards a [seal](crate::cluster::seal) only for the member with the reply's storage id.
     ///
     /// # Errors
     ///
-    /// [`PromiseError`], each for its partition: nothing was promised, and nothing is said of its log.
+    /// Each request can fail with its own [`PromiseError`]. Such a result is no promise, and says
+    /// nothing about the partition's log.
     pub async fn promise(
         &self,
         requests: Vec<PromiseRequest>,
@@ -84,23 +154,32 @@ impl Gate {
         answers.into_iter().map(|answer| answer.and_then(Promised::for_seal)).collect()
     }
 
-    /// Asks which terms were promised here, and changes nothing: for a coordinator whose metadata may lack what its
-    /// predecessor had decided (`PROTOCOL.md` 27). Any number at once; the answers come in the order of the partitions.
+    /// Returns the term that each partition has promised on this node, without changing anything.
     ///
-    /// A partition that this storage never had has promised nothing. `None` where nobody can be sure now: a promise is on
-    /// its way to the disk, the partition was set aside or has stopped, or the shard is at its limit. Ask again.
+    /// This is for a coordinator whose metadata may lack its predecessor's last decisions
+    /// (`PROTOCOL.md` 27). The results are in the order of `partitions`. A partition that this data
+    /// directory never held has promised nothing.
+    ///
+    /// `None` means that the term is not known for sure right now: a promise is being written, the
+    /// partition is offline or has stopped, or the shard is busy. Ask again later.
     pub async fn terms(&self, partitions: Vec<PartitionId>) -> Vec<Option<HeldTerm>> {
         self.engine.terms(partitions).await
     }
 
-    /// Drops the records of a copy that no set counts on any more, and keeps its promise (`PROTOCOL.md` 8). The request names
-    /// the partition's present term, which must be settled and do without this storage: it is promised first, so an order
-    /// that comes late, when the copy has been named again, changes nothing. A partition that is not here is removed already;
-    /// one that is [missing](super::Engine::missing_copies) begins anew, with that promise.
+    /// Deletes the records of a replica that no replica set needs any more, and keeps its promise
+    /// (`PROTOCOL.md` 8).
+    ///
+    /// The request names the partition's current term, whose replica set must be settled and must
+    /// not include this data directory. That term is promised first, so a stale request that
+    /// arrives after the replica has been added again changes nothing.
+    ///
+    /// A partition that is not on this node counts as already removed. A
+    /// [missing](super::Engine::missing_copies) replica is reset to an empty log with that promise.
     ///
     /// # Errors
     ///
-    /// [`PromiseError`]: the records are still there. [`PromiseError::Refused`]: the order came too late.
+    /// After any [`PromiseError`] the records are still there. [`PromiseError::Refused`] means that
+    /// the request was stale.
     pub async fn remove_copy(&self, request: PromiseRequest) -> Result<(), PromiseError> {
         if self.engine.config.coordinator.is_none() {
             return Err(PromiseError::Standalone);
@@ -124,29 +203,33 @@ impl Gate {
         }
     }
 
-    /// Says where the data ports of the other nodes are. Replaces what was said before.
+    /// Sets the addresses of the other nodes' data ports, replacing the previous ones.
     pub fn set_peers(&self, peers: BTreeMap<NodeId, SocketAddr>) {
         self.engine.gate.set_peers(peers);
     }
 
-    /// Says what people call the other nodes, for the log. Replaces what was said before.
+    /// Sets the names of the other nodes for use in log messages, replacing the previous ones.
     pub fn name_peers(&self, names: BTreeMap<NodeId, String>) {
         self.engine.gate.name_peers(names);
     }
 
-    /// What happens by itself. Whoever takes an event takes it from all others.
+    /// Returns the queue of events for the coordinator. All handles share one queue, so each event
+    /// is delivered only once.
     #[must_use]
     pub fn events(&self) -> GateEvents {
         GateEvents(self.engine.gate.clone())
     }
 
-    /// Seals a partition without its coordinator, and takes up the next ballot of its term (`PROTOCOL.md` 22). The caller
-    /// has found that the metadata majority is lost and that it is this node's turn. Resolves once the sets are sealed;
-    /// [`GateEvent::Ready`] says when the epoch serves.
+    /// Elects this node owner of a partition without the coordinator, at the next ballot of the
+    /// current term (`PROTOCOL.md` 22).
+    ///
+    /// The caller must have established that the metadata majority is lost and that it is this
+    /// node's turn. The future resolves once the replica sets are sealed. [`GateEvent::Ready`]
+    /// reports when the epoch starts to serve.
     ///
     /// # Errors
     ///
-    /// [`SelfElectError`].
+    /// Returns a [`SelfElectError`] if this node was not elected.
     pub async fn self_elect(&self, partition: PartitionId) -> Result<GrantOutcome, SelfElectError> {
         let id = partition;
         let located = self.engine.locate(&id);
@@ -158,12 +241,15 @@ impl Gate {
         }
     }
 
-    /// Takes up a granted epoch: its promise and descriptor are durable, then its marker is, then this
-    /// resolves. Until then nothing is acknowledged in it. Granting the same epoch again changes nothing.
+    /// Activates an epoch that the coordinator has granted to this node.
+    ///
+    /// The engine makes the promise and the descriptor durable, then the epoch's marker, and then
+    /// the future resolves. No append is acknowledged in the epoch before that. Granting the same
+    /// epoch again changes nothing. [`Gate`] has an example.
     ///
     /// # Errors
     ///
-    /// [`GrantError`]: the epoch is not taken up; see each variant.
+    /// After any [`GrantError`] the epoch is not active; each variant gives the reason.
     pub async fn grant(&self, grant: Grant) -> Result<GrantOutcome, GrantError> {
         let Some(coordinator) = self.engine.config.coordinator else {
             return Err(GrantError::Standalone);
@@ -181,12 +267,13 @@ impl Gate {
         }
     }
 
-    /// Gives an epoch back: admits nothing more, drains, and resolves with the log end once nothing more will
-    /// be acknowledged in it.
+    /// Releases an epoch: rejects new appends and drains those in flight. Resolves with the log end
+    /// once nothing more will be acknowledged in the epoch.
     ///
     /// # Errors
     ///
-    /// [`GrantError::NotOwner`]: the epoch is not owned here, so nothing is acknowledged in it either.
+    /// [`GrantError::NotOwner`] means that this node does not own the epoch, so it acknowledges
+    /// nothing in it either.
     pub async fn revoke(&self, partition: PartitionId, epoch: Epoch) -> Result<Offset, GrantError> {
         let id = partition;
         let (record, shard) = self.engine.locate(&id).ok_or(GrantError::UnknownPartition { id })?;
@@ -197,35 +284,46 @@ impl Gate {
         }
     }
 
-    /// Ends an epoch and all lower ones at once, without asking the shard: nothing more is admitted or acknowledged in them, and
-    /// what is on its way is answered as unknown. For a shard that [stands still](Self::stands_still) and cannot
-    /// [give them back](Self::revoke).
+    /// Immediately ends an epoch and all lower ones, without waiting for the shard.
+    ///
+    /// No more appends are admitted or acknowledged in these epochs, and appends in flight get an
+    /// unknown outcome. Use this when a shard is [stalled](Self::stands_still) and cannot complete
+    /// a [`revoke`](Self::revoke).
     pub fn take_back(&self, partition: PartitionId, epoch: Epoch) {
         if let Some((record, _shard)) = self.engine.locate(&partition) {
             record.status.take_back(epoch);
         }
     }
 
-    /// Tells whether the shard of a partition stands still: its thread hangs, in a call of the system or in somebody's task.
-    /// It does what it was asked once it goes on; until then nobody is answered.
+    /// Returns whether the shard of a partition is stalled: its thread has been blocked for a
+    /// second, in a system call or in a caller's task.
+    ///
+    /// A stalled shard replies to no request. It processes its pending requests when it resumes.
     #[must_use]
     pub fn stands_still(&self, partition: &PartitionId) -> bool {
         let ShardIndex(shard) = self.shard_of(partition);
         self.engine.counters[shard].stands_still(self.engine.clock.now(), STILL_AFTER)
     }
 
-    /// The shard of a partition, also of one that is not here. Questions to several shards at once are answered when the slowest has.
+    /// Returns the shard that a partition maps to, even if the partition is not on this node.
+    ///
+    /// A call that spans several shards completes only when the slowest one has replied, so a
+    /// coordinator may want to group its requests by shard.
     #[must_use]
     pub fn shard_of(&self, partition: &PartitionId) -> ShardIndex {
         self.engine.shard_of(partition).index
     }
 
-    /// Has the owner of an epoch send its log to copies that are to become members, and says how far all copies have come.
-    /// Learners count for nothing until a term names them. Replaces the learners named before; call it again to look.
+    /// Makes the owner of an epoch replicate its log to `learners`, and returns the progress of all
+    /// replicas.
+    ///
+    /// Learners are future members, and count towards no quorum until a term names them. The list
+    /// replaces the previous one. Repeat the call to poll the progress.
     ///
     /// # Errors
     ///
-    /// [`GrantError::NotOwner`]: this node does not own that epoch of a set of several.
+    /// [`GrantError::NotOwner`] means that this node does not own the epoch, or that the replica
+    /// set has only one member.
     pub async fn set_learners(
         &self,
         partition: PartitionId,
@@ -241,25 +339,27 @@ impl Gate {
         }
     }
 
-    /// Extends the lease of this node. Called by a thread that is never a shard.
+    /// Extends this node's lease. Call it from a thread that is not a shard.
     pub fn renew(&self, lease: Lease) -> Renewal {
         let term = LeaseTerm { sent: lease.sent, duration: lease.duration };
         let needs = PushPoint { lineage: lease.lineage, index: lease.index };
         self.engine.gate.renew(term, needs)
     }
 
-    /// Says that everything up to (lineage, index) that takes an epoch from this node has been applied: its revocations
-    /// have resolved. Leases that named an index wait for this; grants of that point may still be on their way.
+    /// Reports that every revocation up to (`lineage`, `index`) has been applied and has resolved.
+    ///
+    /// A [`Lease`] takes effect only once its index has been reported here. Grants up to that point
+    /// may still be in flight.
     pub fn applied(&self, lineage: u64, index: u64) {
         self.engine.gate.applied(PushPoint { lineage, index });
     }
 
-    /// Drops the lease at once: `fail-closed` partitions serve nothing until the next renewal.
+    /// Drops the lease immediately. `fail-closed` partitions serve nothing until the next renewal.
     pub fn drop_lease(&self) {
         self.engine.gate.drop_lease();
     }
 
-    /// Looks at the lease with a fresh clock.
+    /// Returns the gate's state, with the lease checked against the current time.
     #[must_use]
     pub fn status(&self) -> GateStatus {
         let (applied, dropped) = self.engine.gate.pushes();

@@ -1,5 +1,5 @@
-//! Creates, reopens and deletes partitions. The shard updates the catalog when it is done, so a
-//! caller that drops its future never leaves the catalog behind the disk.
+//! Creates, reopens and deletes partitions. The shard updates the catalog when it is done, so the
+//! catalog matches the disk even if the caller drops its future.
 
 use std::sync::Arc;
 
@@ -15,19 +15,21 @@ use crate::shard::{CreateError, OnOpened, PartitionRecord, Request, Sent};
 type Opened = Result<Arc<PartitionRecord>, CreateError>;
 
 impl Engine {
-    /// Creates a partition with settings of its own, durably, or returns the one that has this id
-    /// and name.
+    /// Durably creates a partition with the given id and settings, or returns the existing
+    /// partition with this id and name.
     ///
-    /// The id must agree with the name: both have the same index, and one stream id serves one
-    /// stream name. The caller must not use the id of a deleted partition again. An existing
-    /// partition keeps its settings, and is [reopened](Self::reopen_partition) if it was closed or
-    /// has stopped.
+    /// The id must agree with the name: both have the same index, and one stream id belongs to one
+    /// stream name. The caller must not reuse the id of a deleted partition. An existing partition
+    /// keeps its settings, and is [reopened](Self::reopen_partition) if it was closed or has
+    /// stopped.
+    ///
+    /// A standalone engine can use [`open_partition`](Self::open_partition), which chooses the id.
     ///
     /// # Errors
     ///
     /// - [`CreateError::IndexMismatch`], [`CreateError::IdTaken`], [`CreateError::NameTaken`]:
     ///   correct the `spec`.
-    /// - Every other [`CreateError`] as for [`open_partition`](Self::open_partition).
+    /// - Any other [`CreateError`]: as for [`open_partition`](Self::open_partition).
     pub async fn create_partition(&self, spec: PartitionSpec) -> Result<Partition, CreateError> {
         let reserve = |catalog: &mut Catalog| catalog.find_or_reserve_id(&spec.name, spec.id);
         match self.shared.catalog_mut(reserve)? {
@@ -36,16 +38,35 @@ impl Engine {
         }
     }
 
-    /// Returns the partition of that name, [reopened](Self::reopen_partition) if it was closed or
-    /// has stopped.
+    /// Returns the partition with this name. A standalone engine creates it if it does not exist.
     ///
-    /// A standalone engine creates the partition if there is none, with the engine's settings and
-    /// an id that was never used before. Partitions of one stream share a stream id, except that a
-    /// partition which is created again after its deletion gets a new one.
+    /// A new partition gets the engine's [settings](super::EngineConfig::settings) and an id that
+    /// was never used before. The partitions of one stream share a stream id, except that a
+    /// partition which is deleted and created again gets a new one. A partition that was closed or
+    /// has stopped is [reopened](Self::reopen_partition).
     ///
     /// # Errors
     ///
-    /// [`CreateError`]; under a coordinator [`CreateError::Unknown`] when there is none.
+    /// Returns a [`CreateError`]. Under a coordinator, a partition that does not exist is
+    /// [`CreateError::Unknown`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// // Partition 0 of the stream "orders".
+    /// let name: PartitionName = "orders/0".parse()?;
+    /// let orders = engine.open_partition(&name).await?;
+    ///
+    /// assert_eq!(orders.watermarks().log_end, Offset(0));
+    /// assert_eq!(engine.open_partition(&name).await?.id(), orders.id());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn open_partition(&self, name: &PartitionName) -> Result<Partition, CreateError> {
         loop {
             let entry = match self.shared.catalog(|it| it.find(name).map(Option::<&_>::cloned))? {
@@ -60,7 +81,7 @@ impl Engine {
             };
             match entry {
                 Entry::Found(record) => match self.reopen_if_ended(record).await {
-                    // It was closed because it was being deleted, and the name is free now.
+                    // The partition was closed for deletion, and its name is free now.
                     Err(CreateError::UnknownId { .. }) => {}
                     opened => return opened,
                 },
@@ -72,13 +93,13 @@ impl Engine {
         }
     }
 
-    /// Opens a partition again that was [closed](Partition::close_partition) or has
+    /// Reopens a partition that was [closed](Partition::close_partition) or has
     /// [stopped](Partition::stopped), and returns a new handle. A partition that is in service is
-    /// returned as it is.
+    /// returned unchanged.
     ///
     /// A stopped partition is recovered as after a crash: it keeps every record that was
     /// acknowledged as durable. Its epoch ends, so under a coordinator it needs a new grant.
-    /// Earlier handles and their readers answer `Closed`.
+    /// Earlier handles and their readers return `Closed`.
     ///
     /// # Errors
     ///
@@ -91,13 +112,14 @@ impl Engine {
         self.reopen_if_ended(record.ok_or(CreateError::UnknownId { id })?).await
     }
 
-    /// Deletes a partition and its files; one that is not there is deleted already. Only ever on an
-    /// explicit order: nothing else deletes data. The directory of a stream goes with its last
-    /// partition.
+    /// Deletes a partition and its files. Succeeds if the partition does not exist.
+    ///
+    /// The engine never deletes a partition on its own. A stream's directory is removed with its
+    /// last partition.
     ///
     /// # Errors
     ///
-    /// [`ChangeError`]: the partition may be closed but its files are still there.
+    /// After a [`ChangeError`] the partition may be closed, but its files are still there.
     pub async fn delete_partition(&self, id: PartitionId) -> Result<(), ChangeError> {
         let engine = Arc::downgrade(&self.shared.engine);
         let forget = Box::new(move || {
@@ -134,18 +156,19 @@ impl Engine {
         self.handle_of(sent, answer).await
     }
 
-    /// Makes the callback by which a shard first has `note` update the catalog and then answers.
+    /// Creates the callback with which a shard first updates the catalog through `update` and then
+    /// replies.
     fn when_opened(
         &self,
-        note: impl FnOnce(&mut Catalog, Option<Arc<PartitionRecord>>) + Send + 'static,
+        update: impl FnOnce(&mut Catalog, Option<Arc<PartitionRecord>>) + Send + 'static,
     ) -> (OnOpened, oneshot::Receiver<Opened>) {
         let engine = Arc::downgrade(&self.shared.engine);
         let (reply, answer) = oneshot::channel();
         let done = Box::new(move |opened: Opened| {
             if let Some(engine) = engine.upgrade() {
-                engine.catalog_mut(|catalog| note(catalog, opened.as_ref().ok().cloned()));
+                engine.catalog_mut(|catalog| update(catalog, opened.as_ref().ok().cloned()));
             }
-            // A receiver that is gone wanted no answer.
+            // The caller may have dropped its future.
             drop(reply.send(opened));
         });
         (done, answer)

@@ -1,4 +1,5 @@
-//! A closed segment mapped on the caller's thread: read without the shard and without its memory.
+//! Memory-mapped reads of a closed segment. They run on the caller's thread and use neither the
+//! shard nor its arena.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,12 +13,16 @@ use crate::io::disk::{DiskError, DiskOperation};
 use crate::partition::{MapSource, ReadError, SegmentHold, segment_read_error};
 use crate::segment::{PayloadCheck, SegmentMap};
 
-/// A closed segment as this thread has it in memory. Batches share the map and keep it.
+/// A memory-mapped closed segment, from [`Partition::map_closed`](super::Partition::map_closed).
+/// Batches that are read from it share the map and keep it alive.
 ///
-/// Pages are read when they are touched: that blocks the calling thread, not the shard. **A media error is a SIGBUS
-/// to this process** rather than an error, and so is a file that somebody outside the engine cuts short. While the
-/// map or any batch of it lives, its file is not recycled and takes room on the disk even after a trim. The bytes
-/// come from the page cache, not the arena, and the lease was looked at once, when it was mapped.
+/// - Pages are loaded when they are touched, which blocks the calling thread but not the shard. The
+///   bytes are in the page cache, not in the arena.
+/// - **A media error raises SIGBUS in this process** instead of returning an error. So does a file
+///   that another program truncates.
+/// - While the map or any of its batches is alive, the file is not recycled and takes disk space,
+///   even after a trim.
+/// - The lease is checked only once, when the segment is mapped.
 #[derive(Clone, Debug)]
 pub struct MappedSegment {
     map: SegmentMap,
@@ -25,7 +30,7 @@ pub struct MappedSegment {
     payloads: PayloadCheck,
 }
 
-/// What keeps the bytes of a map in place.
+/// Owns the map, and prevents its file from being recycled.
 struct MapOwner {
     map: FileMap,
     _hold: SegmentHold,
@@ -38,7 +43,7 @@ impl AsRef<[u8]> for MapOwner {
 }
 
 impl MappedSegment {
-    /// Maps the file.
+    /// Maps the segment file that `source` describes.
     pub(super) fn open(
         source: MapSource,
         checks_payloads: bool,
@@ -52,19 +57,23 @@ impl MappedSegment {
         Ok(MappedSegment { map, first_offset, payloads })
     }
 
-    /// The records that were readable when it was mapped.
+    /// Returns the offsets that were readable when the segment was mapped.
     #[must_use]
     pub fn offsets(&self) -> Range<Offset> {
         self.first_offset..self.map.offsets().end
     }
 
-    /// Reads whole batches from the one that holds `from`: about `bytes_max`, but at least one. None at the end of
-    /// the segment. Returns where to go on, too.
+    /// Reads whole batches, starting with the one that contains `from`, and returns them with the
+    /// offset to read next.
+    ///
+    /// Returns about `bytes_max` bytes but at least one batch, and no batch at the end of the
+    /// segment.
     ///
     /// # Errors
     ///
-    /// [`ReadError::BelowLogStart`], [`ReadError::BeyondEnd`]: `from` is not in [`offsets`](Self::offsets).
-    /// [`ReadError::Corrupt`]: go on at the end of the offsets it names.
+    /// - [`ReadError::BelowLogStart`], [`ReadError::BeyondEnd`]: `from` is outside
+    ///   [`offsets`](Self::offsets).
+    /// - [`ReadError::Corrupt`]: continue at the end of the offsets that the error names.
     pub fn read(
         &self,
         from: Offset,
@@ -83,7 +92,7 @@ impl MappedSegment {
     }
 }
 
-/// Turns what went wrong on the way to a map into what a reader is told.
+/// Converts a failure to map a file into a read error.
 pub(super) fn map_failed(error: DiskError) -> ReadError {
     ReadError::Disk(Arc::new(error))
 }

@@ -1,4 +1,4 @@
-//! Counters and states as plain values, for whoever shows or exports them.
+//! Snapshots of partition state and shard counters, as plain values for display or export.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,39 +9,42 @@ use crate::io::disk::DiskError;
 use crate::partition::Watermarks;
 use crate::shard::{PartitionRecord, ShardCounters, shard_of};
 
-/// One partition at one instant.
+/// A snapshot of one partition's state.
 #[derive(Clone, Debug)]
 pub struct PartitionStatus {
-    /// The partition.
+    /// The partition's id.
     pub id: PartitionId,
-    /// Its name.
+    /// The partition's name.
     pub name: PartitionName,
-    /// Where it lives.
+    /// The shard that runs the partition.
     pub shard: ShardIndex,
-    /// Its watermarks.
+    /// The partition's watermarks.
     pub watermarks: Watermarks,
-    /// The highest epoch promised.
+    /// The highest epoch that this replica has promised.
     pub promised: Epoch,
-    /// The epoch this run owns, if any.
+    /// The epoch in which this node owns the partition, if it does.
     pub owned: Option<Epoch>,
-    /// Who may elect itself when majority and owner are gone, in this order; empty unless the policy is `self-elect`.
+    /// The nodes that may elect themselves, in order, when both the metadata majority and the owner
+    /// are lost. Empty unless the policy is `self-elect`.
     pub successors: Vec<NodeId>,
-    /// Segments on disk, the one being written included.
+    /// The number of segments on disk, including the active one.
     pub segments: u64,
-    /// Their bytes.
+    /// Their total size in bytes.
     pub segment_bytes: u64,
-    /// Bytes taken on the disk and not filled: of the segment being written and of the next one. Renewed every 100 ms.
+    /// Preallocated bytes of the active and the next segment that hold no records yet. Updated
+    /// every 100 ms.
     pub preallocated_bytes: u64,
-    /// Segments with records that cannot be read. Where there are other copies they are mended.
+    /// The number of segments with unreadable records. They are repaired if other replicas exist.
     pub damaged_segments: u64,
-    /// Whether appends are refused for lack of room.
+    /// Whether appends are rejected because the disk is full.
     pub is_disk_full: bool,
-    /// Whether this run owns it and has too few copies to commit anything: it lost them two seconds ago or more, or they have not
-    /// got its marker yet, as for a moment after each election.
+    /// Whether this node owns the partition but reaches too few replicas to commit. Either it lost
+    /// them at least two seconds ago, or they do not have the epoch's marker yet, as happens
+    /// briefly after each election.
     pub is_cut_off: bool,
-    /// Whether it was closed.
+    /// Whether the partition has been closed.
     pub is_closed: bool,
-    /// The device error that stopped it.
+    /// The I/O error that stopped the partition, if any.
     pub stopped: Option<Arc<DiskError>>,
 }
 
@@ -68,107 +71,113 @@ impl PartitionStatus {
     }
 }
 
-/// The counters of every shard at one instant, by shard.
+/// A snapshot of the metrics of all shards.
 #[derive(Clone, Debug, Default)]
 pub struct EngineMetrics {
-    /// One entry a shard.
+    /// The metrics of each shard, by shard index.
     pub shards: Vec<ShardMetrics>,
 }
 
-/// The counters of one shard at one instant. What is in flight, taken or held at the moment rises and falls, all else only
-/// grows.
+/// A snapshot of one shard's metrics.
+///
+/// Fields that describe what is currently in flight, in memory or on disk are gauges. The other
+/// counts only grow. A *group* is the set of batches that one write stores (group commit).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ShardMetrics {
-    /// Batches given an offset.
+    /// Batches that were assigned an offset.
     pub appends: u64,
-    /// Records in them.
+    /// Records in those batches.
     pub records: u64,
-    /// Their bytes.
+    /// Their total size in bytes.
     pub append_bytes: u64,
-    /// Groups handed to the device.
+    /// Groups submitted to the device.
     pub groups: u64,
-    /// Their bytes, padding included.
+    /// Bytes of those groups, including padding.
     pub group_bytes: u64,
-    /// Syncs that made groups durable which nobody waited for, many at a time.
+    /// Deferred fsyncs. Each one covers many groups that were written while no caller waited for
+    /// durability.
     pub group_syncs: u64,
-    /// Appends refused at a limit.
+    /// Appends rejected with `Busy` (backpressure).
     pub busy: u64,
-    /// Appends refused for another reason.
+    /// Appends rejected for another reason.
     pub refused: u64,
     /// Appends acknowledged.
     pub acknowledged: u64,
-    /// Repeated appends, answered like their first try.
+    /// Retried appends that were deduplicated and got the result of their first attempt.
     pub repeated: u64,
-    /// Durable appends whose acknowledgement the gate withheld.
+    /// Durable appends that were not acknowledged because the lease or the epoch had ended.
     pub withheld: u64,
-    /// Segments begun because one was full.
+    /// Segments started because the previous one was full.
     pub rolls: u64,
-    /// Segments made of recycled files.
+    /// Segments that reuse a recycled file.
     pub recycled_segments: u64,
-    /// Frames submitted to the journal.
+    /// Frames submitted to the journal, the shard's shared write-ahead log.
     pub journal_frames: u64,
     /// Groups in those frames.
     pub journal_groups: u64,
-    /// Bytes of those frames, padding included.
+    /// Bytes of those frames, including padding.
     pub journal_bytes: u64,
-    /// Bytes of frames held in memory because their groups are not durable in segments yet.
+    /// Bytes of frames that are held in memory until their groups are durable in segments.
     pub journal_memory_bytes: u64,
-    /// Groups submitted to segments that were in the journal before.
+    /// Groups written back from the journal to segments.
     pub stored_groups: u64,
     /// Checkpoints written.
     pub checkpoints: u64,
-    /// Reads answered from memory alone.
+    /// Reads served entirely from memory.
     pub tail_reads: u64,
     /// Reads that went to the disk.
     pub cold_reads: u64,
-    /// Answers out of what was read ahead of a scan; one read may take several.
+    /// Replies served from read-ahead buffers. One read may count several times.
     pub ahead_reads: u64,
-    /// Answers in copies, because readers hold their share of the arena.
+    /// Replies that were copied because readers already pin their share of the arena.
     pub copied_reads: u64,
-    /// Partitions stopped by a device error.
+    /// Partitions stopped by an I/O error.
     pub stopped: u64,
-    /// Appends refused for lack of room.
+    /// Appends rejected because the disk was full.
     pub disk_full: u64,
-    /// Segments made shorter than due: the disk is filling up, and appends will be refused before long.
+    /// Segments created smaller than planned because the disk is filling up. Appends will soon be
+    /// rejected.
     pub shortened_segments: u64,
-    /// Segments that were allocated instead of written with zeros, because large groups came faster than those.
+    /// Segments that were allocated instead of zero-filled, because large groups arrived faster
+    /// than zeros could be written.
     pub allocated_segments: u64,
-    /// Segments found to be damaged by reads and scrubbing.
+    /// Damaged segments found by reads and scrubbing.
     pub damaged_segments: u64,
-    /// Damaged segments that are whole again.
+    /// Damaged segments that have been repaired.
     pub repaired_segments: u64,
-    /// Records that other copies had for them.
+    /// Records that other replicas supplied for those repairs.
     pub repaired_records: u64,
-    /// Bytes of segments read to find damage.
+    /// Bytes of segments read by scrubbing.
     pub scrubbed_bytes: u64,
-    /// Turns of the shard's loop, at least ten a second; one that stands still is stuck.
+    /// Iterations of the shard's loop, at least ten a second. If the count stops, the shard is
+    /// stalled.
     pub turns: u64,
     /// Appends waiting for their acknowledgement.
     pub appends_in_flight: u64,
-    /// Groups on their way to the device.
+    /// Groups submitted to the device and not yet completed.
     pub groups_in_flight: u64,
-    /// Bytes of segments being written that are not filled yet. This and the next one are renewed every 100 ms.
+    /// Bytes of active segments that are not filled yet. Updated every 100 ms.
     pub unfilled_bytes: u64,
-    /// Bytes of segments made ahead or being made.
+    /// Bytes of next segments that are preallocated or being preallocated. Updated every 100 ms.
     pub next_segment_bytes: u64,
-    /// The length of the journal's file; 0 while there is none.
+    /// The size of the journal file, or 0 if there is none.
     pub journal_file_bytes: u64,
-    /// Bytes of removed segments' files that wait to become segments again.
+    /// Bytes of removed segment files that are kept for reuse.
     pub recycled_bytes: u64,
-    /// Bytes kept in memory for tail readers.
+    /// Bytes in the tail cache.
     pub tail_bytes: u64,
-    /// How long a no-op took through the ring, last time.
+    /// The latest round-trip time of a no-op through the ring.
     pub turn_latency: Duration,
-    /// The longest it ever took.
+    /// The longest such round-trip time so far.
     pub turn_latency_longest: Duration,
     /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME.
     pub oldest_write: Option<Duration>,
-    /// The core its thread is kept on, if any: busy threads of the caller's own do well to stay off it.
+    /// The core that the shard is pinned to, if any. Keep your own busy threads off it.
     pub core: Option<usize>,
 }
 
 impl ShardMetrics {
-    /// Every byte taken on the disk that holds no record yet.
+    /// Returns the total disk space that is allocated but holds no segment records yet.
     #[must_use]
     pub fn preallocated_bytes(&self) -> u64 {
         let ahead = self.unfilled_bytes + self.next_segment_bytes;

@@ -1,19 +1,9 @@
-//! The engine: opened on a data directory, it hands out partitions, the gate, and its shards' threads.
+//! The engine and its handles: partitions, readers and the gate. This layer opens the data
+//! directory, starts the shard threads, and turns calls into requests to a shard.
 //!
-//! The append path, file by file:
-//!
-//! 1. `engine/partition.rs` puts the request into the shard's mailbox: the one change of thread.
-//! 2. `shard/shard.rs` takes it in its turn.
-//! 3. `partition/appending.rs` asks the gate and the limits, assigns the offset and copies the batch, once,
-//!    into the group being gathered. At the end of the turn
-//! 4. `segment/writer.rs` frames the group, and
-//! 5. `io/ring/disk.rs` writes it.
-//!
-//! The completion comes back to `partition/completion.rs`: durable and committed move, the gate is asked again
-//! with a fresh clock, acknowledgements go out.
-//!
-//! The read path: `engine/partition.rs` → mailbox → `shard/shard.rs` → `partition/reading.rs`, which takes
-//! batches from `partition/tail_cache.rs` (groups still in memory) or, below that, from `segment/`.
+//! A handle (`partition.rs`) puts its request into the shard's mailbox, which is the only change of
+//! thread. The shard (`crate::shard`) passes it to the partition's log (`crate::partition`).
+//! `docs/ARCHITECTURE.md` follows an append and a read from there to the disk.
 
 mod append_future;
 mod builder;
@@ -72,19 +62,45 @@ use crate::io::transport::Transport;
 use crate::partition::{CopyFault, GateState};
 use crate::shard::{PartitionRecord, Request, Sent, ShardCounters, Task};
 
-/// The partition logs of one data directory. `Clone` counts a reference; any thread may use it.
+/// An open data directory with its partitions and shard threads.
 ///
-/// The engine closes in order when its last handle is dropped, partitions and gates included; only
-/// [`close`](Engine::close) can report how that went.
+/// An `Engine` is cheap to clone and can be used from any thread. It closes gracefully when its
+/// last handle is dropped, counting [`Partition`] and [`Gate`] handles. Call
+/// [`close`](Engine::close) to learn whether that succeeded.
+///
+/// # Examples
+///
+/// Records survive a restart:
+///
+/// ```
+/// # use palisade_engine::*;
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let directory = tempfile::tempdir_in(".")?;
+/// let builder = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto);
+/// let name = "orders/0".parse()?;
+///
+/// let engine = builder.clone().open()?;
+/// let orders = engine.open_partition(&name).await?;
+/// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+/// engine.close().await?;
+///
+/// let engine = builder.open()?;
+/// let orders = engine.open_partition(&name).await?;
+/// assert_eq!(orders.watermarks().committed, Offset(1));
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Engine {
     shared: Arc<OpenEngine>,
 }
 
-/// The engine as its handles hold it: it closes when the last of them goes.
+/// The state that handles hold. The engine closes when the last handle drops it.
 ///
-/// Tasks on the shards hold only what is in `engine`. One of them may go on for as long as a write takes: with the last handle in its
-/// hands, whoever dropped his before would find the directory still locked.
+/// The engine's own tasks on the shards hold only `engine`. Such a task can run for as long as a
+/// write takes. If it held the last handle, the directory would still be locked after the caller
+/// had dropped all of its own.
 #[derive(Debug)]
 pub(crate) struct OpenEngine {
     engine: Arc<EngineShared>,
@@ -100,7 +116,7 @@ impl std::ops::Deref for OpenEngine {
     }
 }
 
-/// What handles and tasks share.
+/// The state that handles and the engine's own tasks share.
 pub(crate) struct EngineShared {
     pub(crate) config: EngineConfig,
     pub(crate) clock: Arc<dyn Clock>,
@@ -114,26 +130,26 @@ pub(crate) struct EngineShared {
     random: Mutex<fastrand::Rng>,
 }
 
-/// What ends with the engine.
+/// The threads to join when the engine closes.
 #[derive(Debug, Default)]
 struct Running {
     threads: Vec<std::thread::JoinHandle<()>>,
 }
 
-/// Why a task was not started.
+/// An error from starting a task on a shard.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SpawnError {
     /// There is no such shard.
     #[error("there is no shard {shard}; the engine has {shards}")]
     NoSuchShard {
-        /// Which.
+        /// The requested shard.
         shard: ShardIndex,
-        /// How many there are.
+        /// The number of shards.
         shards: usize,
     },
-    /// The mailbox is full.
-    #[error("the shard is at a limit; try again in {retry_after:?}")]
+    /// The shard's mailbox is full.
+    #[error("the shard is busy; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.
         retry_after: std::time::Duration,
@@ -141,13 +157,13 @@ pub enum SpawnError {
     /// The engine is closed, or its shard has ended.
     #[error("the engine is closed")]
     Closed,
-    /// The shards run on another disk or transport than the task was made for.
-    #[error("the shards run on another disk or transport; name their types with spawn_main_as")]
+    /// The shards use a different disk or transport type than the call expects.
+    #[error("the shards use another disk or transport type; pass it to spawn_main_as")]
     OtherEnvironment,
 }
 
 impl Engine {
-    /// Collects settings for an engine on `data_directory`.
+    /// Returns a builder for an engine on `data_directory`, with the default configuration.
     #[must_use]
     pub fn builder(data_directory: impl Into<PathBuf>) -> EngineBuilder {
         EngineBuilder::new(data_directory.into())
@@ -160,16 +176,19 @@ impl Engine {
         Some(self.handle(record))
     }
 
-    /// Returns an open partition by name. Under a coordinator several may have one, if a stream was deleted and created
-    /// again: then the one that came last, or after a restart the one with the highest promise. A
-    /// standalone engine returns none of several ([`CreateError::NameAmbiguous`]).
+    /// Returns an open partition by name.
+    ///
+    /// Under a coordinator, several partitions can have one name if a stream was deleted and
+    /// created again. The newest one is returned, or after a restart the one with the highest
+    /// promise. A standalone engine returns `None` for an ambiguous name; see
+    /// [`CreateError::NameAmbiguous`].
     #[must_use]
     pub fn find(&self, name: &PartitionName) -> Option<Partition> {
         let record = self.shared.catalog(|catalog| catalog.find(name).ok().flatten().cloned())?;
         Some(self.handle(record))
     }
 
-    /// Lists the open partitions, in the order of their ids.
+    /// Returns the status of each open partition, ordered by id.
     #[must_use]
     pub fn partitions(&self) -> Vec<PartitionStatus> {
         let shards = self.shared.shards.len();
@@ -179,8 +198,10 @@ impl Engine {
         })
     }
 
-    /// Lists the partitions of a stream that this node owns, with their epochs: far cheaper than
-    /// [`partitions`](Self::partitions), for clients that look for owners while thousands change.
+    /// Lists the partitions of a stream that this node owns, with their epochs.
+    ///
+    /// This is much cheaper than [`partitions`](Self::partitions), which matters when clients look
+    /// for owners while thousands of partitions fail over.
     #[must_use]
     pub fn owned(&self, stream: &str) -> Vec<(PartitionId, Epoch)> {
         let owned = |record: &Arc<PartitionRecord>| {
@@ -190,93 +211,121 @@ impl Engine {
         self.shared.catalog(|catalog| catalog.records().filter_map(owned).collect())
     }
 
-    /// Lists the copies of a cluster node that were here and whose files are gone. They promise, follow and answer nothing:
-    /// an empty copy in their place would vote as one that never had a record. Bring their directories back and open the
-    /// engine again, or have the other replicas do without them ([`Gate::remove_copy`]).
+    /// Lists the replicas that this cluster node had but whose files are gone.
+    ///
+    /// A missing replica does not promise, replicate or serve reads, because an empty replica in
+    /// its place would vote as if it had never held a record. Restore its directory and reopen the
+    /// engine, or remove it from the replica set and call [`Gate::remove_copy`].
     #[must_use]
     pub fn missing_copies(&self) -> Vec<PartitionId> {
         self.shared.catalog(|catalog| catalog.missing().iter().copied().collect())
     }
 
-    /// Lists the copies that take no part in their partition, those included that were set aside at open or are missed.
+    /// Lists the offline replicas with their faults, including those that are missing or could not
+    /// be opened.
     #[must_use]
     pub fn failed_copies(&self) -> Vec<(PartitionId, CopyFault)> {
         self.shared.catalog(|catalog| catalog.failed())
     }
 
-    /// The gate, for a coordinator.
+    /// Returns the gate, through which a coordinator controls ownership.
     #[must_use]
     pub fn gate(&self) -> Gate {
         Gate { engine: self.shared.clone() }
     }
 
-    /// The clocks every shard reads.
+    /// Returns the clock that all shards read.
     #[must_use]
     pub fn clock(&self) -> Arc<dyn Clock> {
         self.shared.clock.clone()
     }
 
-    /// The id of this data directory: a replica is a member of a set under it, and never under another.
+    /// Returns the id of this data directory. Replica sets name each member by node id and storage
+    /// id.
     #[must_use]
     pub fn storage(&self) -> StorageId {
         self.shared.identity.storage
     }
 
-    /// The settings the engine was opened with.
+    /// Returns the configuration that the engine was opened with.
     #[must_use]
     pub fn config(&self) -> &EngineConfig {
         &self.shared.config
     }
 
-    /// What was found and done at open.
+    /// Returns the report of what the engine found and recovered when it opened.
     #[must_use]
     pub fn report(&self) -> &OpenReport {
         &self.shared.report
     }
 
-    /// Counters of every shard.
+    /// Returns a snapshot of the metrics of all shards.
     #[must_use]
     pub fn metrics(&self) -> EngineMetrics {
         EngineMetrics::of(&self.shared.counters)
     }
 
-    /// How many shards there are.
+    /// Returns the number of shards.
     #[must_use]
     pub fn shards(&self) -> usize {
         self.shared.shards.len()
     }
 
-    /// Runs a task on a shard's thread. Calls it makes to partitions of that shard need no hop.
+    /// Runs a task on a shard's thread. Its calls to that shard's partitions bypass the mailbox.
     ///
-    /// The task must park to let others run: on a shard nothing is preempted. It is dropped when the engine closes. Its panic
-    /// ends nothing but itself. A handle that the task holds keeps the engine open and its
-    /// directory locked, so call [`close`](Self::close) to end such an engine. Threads that the
-    /// task starts inherit the shard's core.
+    /// Nothing on a shard is preempted, so the task must yield and must not block. It is dropped
+    /// when the engine closes, and a panic ends only the task. A handle that the task holds keeps
+    /// the engine open and its directory locked, so call [`close`](Self::close) to end such an
+    /// engine. Threads that the task starts inherit the shard's core.
     ///
-    /// On the ring it may use sockets and files of tokio-uring: what they have in flight is cancelled when the engine closes,
-    /// before their buffers go. Tasks that it starts by `tokio_uring::spawn` itself are dropped after that, and should end
-    /// when an operation fails.
+    /// With io_uring, the task may use tokio-uring's sockets and files. When the engine closes,
+    /// their operations in flight are cancelled before their buffers are freed. Tasks started with
+    /// `tokio_uring::spawn` are dropped after that, and should end when an operation fails.
     ///
     /// # Errors
     ///
-    /// [`SpawnError`]: the task was not started.
+    /// After any [`SpawnError`] the task has not been started.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let (sender, receiver) = tokio::sync::oneshot::channel();
+    /// let batch = RecordBatch::single(b"tea")?;
+    ///
+    /// engine.spawn_on(orders.shard(), move || async move {
+    ///     let _ = sender.send(orders.append(batch, AppendOptions::default()).await);
+    /// })?;
+    ///
+    /// assert_eq!(receiver.await??.base_offset, Offset(0));
+    /// # engine.close().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn spawn_on<F, T>(&self, shard: ShardIndex, task: F) -> Result<(), SpawnError>
     where
         F: FnOnce() -> T + Send + 'static,
         T: Future<Output = ()> + 'static,
     {
-        // Called by the task itself: its panic is the caller's, too.
+        // Call the closure inside the future, so that a panic in it also ends only this task.
         self.spawn(shard, Box::new(move |_environment: &dyn Any| Box::pin(async { task().await })))
     }
 
-    /// Runs `main` on a shard's thread with the shard's own disk, transport and runtime: how a server is put
-    /// where its partitions live, whichever kind of I/O the engine has. As with [`spawn_on`](Self::spawn_on),
-    /// it is dropped when the engine closes.
+    /// Runs `main` on a shard's thread with the shard's own disk, transport and runtime.
+    ///
+    /// Use this to run a server next to its partitions with either kind of I/O. As with
+    /// [`spawn_on`](Self::spawn_on), the task is dropped when the engine closes.
     ///
     /// # Errors
     ///
-    /// [`SpawnError`]: it was not started. [`SpawnError::OtherEnvironment`]: the engine was opened
-    /// on a disk or transport of the caller's own; use [`spawn_main_as`](Self::spawn_main_as).
+    /// After any [`SpawnError`] the task has not been started. [`SpawnError::OtherEnvironment`]
+    /// means that the engine runs on a custom disk or transport; use
+    /// [`spawn_main_as`](Self::spawn_main_as).
     pub fn spawn_main<M>(&self, shard: ShardIndex, main: M) -> Result<(), SpawnError>
     where
         M: ShardMain + Send + 'static,
@@ -285,13 +334,13 @@ impl Engine {
         self.spawn(shard, task(main))
     }
 
-    /// As [`spawn_main`](Self::spawn_main), for an engine that was [opened on](Self::open_on) a
-    /// disk `D` and a transport `T` of any type.
+    /// Like [`spawn_main`](Self::spawn_main), for an engine that was [opened on](Self::open_on) a
+    /// custom disk `D` and transport `T`.
     ///
     /// # Errors
     ///
-    /// [`SpawnError`]: it was not started. [`SpawnError::OtherEnvironment`]: `D` and `T` are not
-    /// the engine's.
+    /// After any [`SpawnError`] the task has not been started. [`SpawnError::OtherEnvironment`]
+    /// means that `D` and `T` are not the engine's types.
     pub fn spawn_main_as<D: Disk, T: Transport>(
         &self,
         shard: ShardIndex,
@@ -306,7 +355,7 @@ impl Engine {
         let handle =
             self.shared.shards.get(shard.0).ok_or(SpawnError::NoSuchShard { shard, shards })?;
         match handle.send(Request::Spawn(task)) {
-            // A mailbox that has ended takes a task by dropping it.
+            // A closed mailbox accepts a task and drops it.
             Sent::Taken if handle.mailbox.is_ended() => Err(SpawnError::Closed),
             Sent::Taken => Ok(()),
             Sent::Full => Err(SpawnError::Busy { retry_after: MAILBOX_RETRY_AFTER }),

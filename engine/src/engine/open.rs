@@ -1,4 +1,5 @@
-//! Opens an engine: locks and claims the directory, starts the shards, and waits until all have recovered.
+//! Opens an engine: locks the data directory, checks its identity, starts the shards, and waits
+//! until all of them have recovered.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -32,73 +33,93 @@ use crate::shard::{
     ShardSetup,
 };
 
-/// What was found and done at open.
+/// The report of what the engine found and recovered when it opened.
 #[derive(Clone, Debug, Default)]
 pub struct OpenReport {
-    /// Whether the ring is used; `false` for blocking calls.
+    /// Whether the engine uses io_uring; `false` for blocking I/O.
     pub is_ring: bool,
-    /// The partitions that are open.
+    /// The partitions that were opened.
     pub partitions: Vec<PartitionOpened>,
-    /// What was found and not understood; nothing of it was deleted.
+    /// Partitions that could not be opened, and orphaned files. None of them was deleted.
     pub set_aside: Vec<SetAside>,
-    /// Copies of a cluster node that were here and are gone: they take no part ([`Engine::missing_copies`]).
+    /// Replicas whose files are gone. They are offline; see [`Engine::missing_copies`].
     pub missing: Vec<PartitionId>,
-    /// What is not whole in the journals of earlier runs, as far as a partition needed them. Records that are lost with
-    /// it are in the reports of their partitions.
+    /// Faults in the earlier journals that recovery needed. Records that were lost as a result are
+    /// listed in the reports of their partitions.
     pub journal_faults: Vec<JournalFault>,
 }
 
-/// The most partitions that a shard opens at a time: they share syncs.
+/// The maximum number of partitions that a shard opens concurrently. They share their syncs.
 const OPENED_AT_ONCE_MAX: usize = 256;
 
-/// The same in a simulation.
+/// The number of partitions that a shard opens concurrently under [`Engine::open_on`].
 const SIMULATED_AT_ONCE: usize = 64;
 
-/// Files for each of them: a recovery has up to three open, and others need some meanwhile.
+/// File descriptors budgeted for each partition that is being opened. Its recovery holds up to
+/// three, and the rest of the process needs some too.
 const FILES_A_PARTITION: u64 = 8;
 
-/// Tells the shards of all engines of the process apart.
+/// The next key that identifies a shard among all engines of the process.
 static NEXT_KEY: AtomicU64 = AtomicU64::new(1);
 
 type Claimed = Result<Identity, OpenError>;
 type Opened = Result<ShardOpened, OpenError>;
 
 impl Engine {
-    /// Opens the engine on its data directory: makes the directory if needed, locks it, recovers every
-    /// partition, and starts one pinned thread a shard. Blocks until all that is done, also inside an
-    /// asynchronous runtime.
+    /// Opens the engine: creates the data directory if needed, locks it, starts one thread for each
+    /// shard, and recovers every partition.
     ///
-    /// A relative path is resolved now, so the process may change its working directory later. The
-    /// engine raises the soft limit on open files of the whole process to the hard limit: each
-    /// partition in use takes up to two.
+    /// The call blocks until recovery is done, even inside an asynchronous runtime. A relative path
+    /// is resolved now, so the process may change its working directory later. The engine raises
+    /// the whole process's soft limit on open files to the hard limit, because each partition in
+    /// use needs up to two file descriptors.
     ///
     /// # Errors
     ///
-    /// [`OpenError`] says what is missing or in the way. Partitions may have been recovered before; nothing is lost.
+    /// Returns an [`OpenError`] that names the cause and its remedy. Some partitions may already
+    /// have been recovered; no data is lost.
     ///
     /// # Panics
     ///
-    /// If the system has no thread to wait on.
+    /// Panics if the system cannot start the helper thread that waits for the shards.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// let mut config = EngineConfig::new(directory.path());
+    /// config.shards = 1;
+    /// config.arena_bytes = 16 << 20;
+    /// config.io = IoChoice::Auto;
+    ///
+    /// let engine = Engine::open(config)?;
+    /// assert!(engine.report().partitions.is_empty());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn open(config: EngineConfig) -> Result<Engine, OpenError> {
         Engine::open_with_clock(config, Arc::new(SystemClock))
     }
 
-    /// Opens the engine like [`Engine::open`], and takes append times and the time of retention
-    /// from `clock`. Its other readings must be those of [`SystemClock`].
+    /// Opens the engine like [`Engine::open`], but takes the wall time for appends and retention
+    /// from `clock`. The clock's other readings must be those of [`SystemClock`].
     ///
     /// # Errors
     ///
-    /// As [`Engine::open`].
+    /// The same as for [`Engine::open`].
     ///
     /// # Panics
     ///
-    /// As [`Engine::open`].
+    /// The same as for [`Engine::open`].
     pub fn open_with_clock(
         config: EngineConfig,
         clock: Arc<dyn Clock>,
     ) -> Result<Engine, OpenError> {
         report_rules(&config);
-        // A thread of our own may wait where the caller's runtime forbids it.
+        // Block on a helper thread, because the caller's runtime may forbid blocking on this one.
         let open = || Engine::open_here(config, clock);
         let opened = std::thread::scope(|scope| scope.spawn(open).join());
         opened.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -109,7 +130,7 @@ impl Engine {
         config.data_directory = absolute(&config.data_directory)?;
         let lock = Arc::new(Lock::take(&config.data_directory)?);
         let opened_at_once = opened_at_once(raise_open_files(), config.shards);
-        let is_ring = choose(&config)?;
+        let is_ring = choose_io(&config)?;
         let plan = Plan::new(config, clock, opened_at_once, EnvironmentType::of_threads(is_ring));
         let mut threads = Vec::new();
         let opened = plan.start_threads(is_ring, &lock, &mut threads);
@@ -125,18 +146,19 @@ impl Engine {
         }
     }
 
-    /// Opens the engine on environments that exist already, one shard on each, all on this thread.
+    /// Opens the engine on existing environments, with one shard for each, all on the current
+    /// thread.
     ///
-    /// This is how a simulation runs a whole engine in virtual time. The directory is not locked,
-    /// and its path is passed to the disks as it is.
+    /// Use this to supply a custom [`Disk`] or [`Transport`], or to simulate a whole engine in
+    /// virtual time. The directory is not locked, and its path is passed to the disks unchanged.
     ///
     /// # Errors
     ///
-    /// As [`Engine::open`].
+    /// The same as for [`Engine::open`].
     ///
     /// # Panics
     ///
-    /// Without any environment.
+    /// Panics if `environments` is empty.
     pub async fn open_on<D: Disk, T: Transport>(
         environments: Vec<Environment<D, T>>,
         mut config: EngineConfig,
@@ -171,18 +193,20 @@ impl Engine {
     }
 }
 
-/// How many partitions each of `shards` opens at a time, where the process may have `files_max` files open. `None` is no limit.
+/// Returns how many partitions each shard opens concurrently if the process may have `files_max`
+/// open files. `None` means no limit.
 fn opened_at_once(files_max: Option<u64>, shards: usize) -> usize {
     let fitting = files_max.map_or(u64::MAX, |files| files / (FILES_A_PARTITION * shards as u64));
     usize::try_from(fitting).unwrap_or(usize::MAX).clamp(1, OPENED_AT_ONCE_MAX)
 }
 
-/// Resolves a relative path against the present working directory. Symbolic links stay as they are.
+/// Resolves a relative path against the current working directory, without following symbolic
+/// links.
 fn absolute(directory: &Path) -> Result<PathBuf, DiskError> {
     if directory.is_absolute() {
         return Ok(directory.to_owned());
     }
-    // The empty path means the working directory, too.
+    // The empty path also means the working directory.
     std::path::absolute(Path::new(".").join(directory))
         .map_err(|source| DiskError::new(DiskOperation::Open, directory, None, source))
 }
@@ -201,8 +225,9 @@ fn bounded(mut config: EngineConfig) -> EngineConfig {
     config
 }
 
-/// Decides between the ring and blocking calls, and says loudly what will make either slow.
-fn choose(config: &EngineConfig) -> Result<bool, OpenError> {
+/// Returns whether to use io_uring, and logs a warning for each finding that will slow the engine
+/// down.
+fn choose_io(config: &EngineConfig) -> Result<bool, OpenError> {
     report_storage(&config.data_directory);
     if config.io == IoChoice::Blocking {
         return Ok(false);
@@ -211,20 +236,21 @@ fn choose(config: &EngineConfig) -> Result<bool, OpenError> {
     let findings = probe(&config.data_directory, arenas_bytes);
     let (missing, slow): (Vec<_>, Vec<_>) = findings.into_iter().partition(Finding::forbids_ring);
     for finding in slow {
-        tracing::warn!(%finding, "the engine opens, but this makes it slower");
+        tracing::warn!(%finding, "the engine will run, but with reduced performance");
     }
     if missing.is_empty() {
         return Ok(true);
     }
     let missing: Vec<_> = missing.iter().map(ToString::to_string).collect();
     if config.io == IoChoice::Auto {
-        tracing::warn!(?missing, "no io_uring here: using blocking I/O, which is slower");
+        tracing::warn!(?missing, "io_uring is unavailable: using blocking I/O, which is slower");
         return Ok(false);
     }
     Err(OpenError::ProbeFailed { missing })
 }
 
-/// Logs how the storage below the data directory weakens durability, whichever kind of I/O is used.
+/// Logs a warning for each way in which the data directory's storage weakens durability. This
+/// applies to both kinds of I/O.
 fn report_storage(directory: &std::path::Path) {
     let path = directory.display();
     match probe_storage(directory) {
@@ -234,11 +260,13 @@ fn report_storage(directory: &std::path::Path) {
                 tracing::warn!(%path, code, "the data directory {finding}; {advice}");
             }
         }
-        Err(error) => tracing::warn!(%path, %error, "the data directory's file system is unknown"),
+        Err(error) => {
+            tracing::warn!(%path, %error, "cannot probe the data directory's file system")
+        }
     }
 }
 
-/// Everything that exists before the shards do.
+/// The parts of an engine that are created before its shards start.
 struct Plan {
     config: EngineConfig,
     clock: Arc<dyn Clock>,
@@ -289,8 +317,8 @@ impl Plan {
         self.config.storage.unwrap_or(drawn)
     }
 
-    /// The source of new stream ids. Once the directory has had streams the time is mixed in, so
-    /// that a run with a fixed seed does not draw the ids of an earlier run.
+    /// Creates the generator of new stream ids. If the directory has had streams, the time is mixed
+    /// in, so that a fixed seed does not repeat the ids of an earlier start.
     fn stream_ids(&self, had_streams: bool) -> fastrand::Rng {
         let time = if had_streams { self.clock.wall().0 } else { 0 };
         fastrand::Rng::with_seed(self.seed ^ 0x4e41_4d45 ^ time.wrapping_mul(0x9e37_79b9_7f4a_7c15))
@@ -312,7 +340,8 @@ impl Plan {
         }
     }
 
-    /// Starts the threads one after the other until the first knows whose directory it is, then all.
+    /// Starts the first shard, waits until it has checked the directory's identity, then starts the
+    /// others and waits for all of them to recover.
     fn start_threads(
         &self,
         is_ring: bool,
@@ -328,7 +357,7 @@ impl Plan {
         let mut answers = vec![self.start_thread(0, identification, is_ring, lock, threads)?];
         let identity = match claim_answer.blocking_recv() {
             Ok(claimed) => claimed?,
-            // The thread could not even start; its own answer says why.
+            // The shard failed before it read the identity. Its start result has the reason.
             Err(_gone) => {
                 let answer = answers.remove(0).blocking_recv();
                 return Err(match answer {
@@ -373,7 +402,7 @@ impl Plan {
         let thread = std::thread::Builder::new()
             .name(format!("palisade-{index}"))
             .spawn(move || {
-                // Dropped last: until every shard has left, nobody else may open the directory.
+                // Dropped last, so the directory stays locked until every shard has exited.
                 let _lock = lock;
                 let _end = EndOnDrop(mailbox);
                 counters.note_core(is_pinned.then(|| pin_to_core(index, &directory)).flatten());
@@ -404,29 +433,30 @@ impl Plan {
         let mut journals = first.map(|shard| shard.stale_journals.clone()).unwrap_or_default();
         let mut ledgers = first.map(|shard| shard.stale_ledgers.clone()).unwrap_or_default();
         let mut lists = first.map(|shard| shard.stale_lists.clone()).unwrap_or_default();
-        // What earlier runs left besides partitions is needed again by copies whose files may come back, nobody can tell what of
-        // it, and by partitions that found no room for their checkpoint.
+        // Keep all earlier journals and promise batches if a replica is missing, because its files
+        // may come back and need any of them. Partitions that had no space for their checkpoint
+        // need them too.
         let keeps_all = opened.iter().any(|shard| !shard.missing.is_empty() || shard.has_unstored);
         let random = self.stream_ids(opened.iter().any(|shard| shard.had_streams));
         for shard in opened {
             records.extend(shard.records);
             catalog.note_deleted(shard.deleted);
-            shard.missing.iter().for_each(|id| catalog.miss(*id));
+            shard.missing.iter().for_each(|id| catalog.add_missing(*id));
             report.missing.extend(shard.missing);
             report.partitions.extend(shard.partitions);
             for (id, set_aside) in shard.refused {
-                catalog.refuse(id, set_aside);
+                catalog.add_offline(id, set_aside);
             }
             report.set_aside.extend(shard.set_aside);
             report.journal_faults.extend(shard.journal_faults);
-            // What was set aside may open the next time, and then needs what they hold: they stay where they are.
+            // An offline partition may open next time, so keep the journals that it needs.
             journals.retain(|journal| !shard.needed_journals.contains(journal));
         }
-        // Of several with one name the highest promise has it.
+        // If several partitions share a name, the one with the highest promise gets it.
         records.sort_by_key(|record| record.status.promised());
         records.into_iter().for_each(|record| catalog.insert(record));
         catalog.ambiguous_names().for_each(|error| tracing::error!("{error}"));
-        // A directory may be opened with another number of shards, and then several need the same journal.
+        // After a change in the number of shards, several shards can report the same journal.
         report
             .journal_faults
             .sort_by_key(|fault| (fault.journal, fault.positions.start, fault.kind));
@@ -436,7 +466,7 @@ impl Plan {
         }
         report.partitions.sort_by_key(|partition| partition.id);
         report.missing.sort_unstable();
-        // The same holds for promises, which a partition that was set aside may have given with others.
+        // Likewise, keep the promise batches: they may hold the promise of an offline partition.
         if !report.set_aside.is_empty() || keeps_all {
             ledgers.clear();
         }
@@ -449,7 +479,7 @@ impl Plan {
             let kept: BTreeSet<_> = faults.map(|fault| fault.journal).collect();
             let (damaged, whole) = journals.into_iter().partition(|id| kept.contains(id));
             let retire = Request::RetireJournals { damaged, whole, ledgers };
-            // A shard that has ended already leaves them to the next open.
+            // If the shard has already ended, the next open removes these files.
             let _ = self.shards[0].mailbox.send(retire);
         }
         let shared = EngineShared {
@@ -480,7 +510,7 @@ impl Plan {
             shard.mailbox.ask_to_close(None);
         }
         for thread in threads {
-            // A panic has been reported by the thread itself.
+            // The thread has already reported its own panic.
             drop(thread.join());
         }
     }
@@ -490,22 +520,23 @@ fn system_seed() -> u64 {
     fastrand::u64(..)
 }
 
-/// Where a shard says that it has opened. Taken by the shard when it runs, or by its thread if it never did.
+/// The sender of a shard's start result. The shard takes it when it runs, or its thread does if the
+/// shard never ran.
 type Started = Arc<Mutex<Option<oneshot::Sender<Opened>>>>;
 
 fn take(started: &Started) -> Option<oneshot::Sender<Opened>> {
     started.lock().unwrap_or_else(PoisonError::into_inner).take()
 }
 
-/// How a shard learns whose directory it works in.
+/// How a shard gets the identity of the data directory.
 enum Identification {
-    /// It has been claimed already.
+    /// The identity has already been checked.
     Known(Identity),
-    /// This shard claims it and tells the opener.
+    /// This shard checks or writes the identity, and sends it to the opening thread.
     Claim { config: Box<EngineConfig>, storage: StorageId, claimed: oneshot::Sender<Claimed> },
 }
 
-/// What one shard's thread runs.
+/// The main task of a shard's thread.
 struct ShardThread {
     setup: ShardSetup,
     identity: Identification,
@@ -521,7 +552,7 @@ impl ShardMain for ShardThread {
             Identification::Claim { config, storage, claimed } => {
                 let answer = claim(&environment.disk, &config, storage).await;
                 let identity = answer.as_ref().ok().copied();
-                // The opener waits for nothing else before this.
+                // The opening thread is waiting for this before it starts the other shards.
                 drop(claimed.send(answer));
                 let Some(identity) = identity else { return };
                 identity

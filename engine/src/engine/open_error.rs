@@ -1,4 +1,4 @@
-//! Why an engine does not open, with what to do about it.
+//! The errors of opening an engine, each with its remedy.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -10,31 +10,36 @@ use crate::io::StartError;
 use crate::io::disk::DiskError;
 use crate::partition::OpenLogError;
 
-/// Why an engine did not open. What it had recovered before that stays recovered; nothing is lost.
+/// An error from opening an engine. Partitions that were already recovered stay recovered, and no
+/// data is lost.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The kernel lacks something the ring needs.
+    /// io_uring is unavailable, or lacks a feature that the engine needs.
     #[error("io_uring cannot be used here: {}; or choose blocking I/O", missing.join("; "))]
     ProbeFailed {
-        /// Each missing thing, with what to do.
+        /// Each unmet requirement, with its remedy.
         missing: Vec<String>,
     },
     /// Another engine has the directory open.
-    #[error("{} is in use by another process or engine; stop it or choose another directory", path.display())]
+    #[error(
+        "{} is in use by another process or engine; stop it or choose another directory",
+        path.display()
+    )]
     Locked {
         /// The data directory.
         path: PathBuf,
     },
-    /// A file, or nothing that could be made, stands where a directory should be.
+    /// The path, or one of its ancestors, exists and is not a directory.
     #[error("{} is not a directory: {source}", path.display())]
     NotADirectory {
         /// The path.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: Arc<std::io::Error>,
     },
-    /// The directory is a standalone engine's and a coordinator was given, or the other way round.
+    /// The directory belongs to a standalone engine but a coordinator was configured, or the
+    /// reverse.
     #[error(
         "{} belongs to {}; open it that way or choose another directory",
         path.display(),
@@ -43,34 +48,38 @@ pub enum OpenError {
     OtherMode {
         /// The data directory.
         path: PathBuf,
-        /// Whether the directory is a cluster's.
+        /// Whether the directory belongs to a cluster.
         is_cluster: bool,
     },
     /// The directory belongs to another cluster or node.
     #[error(
-        "{} belongs to node {found_node} of cluster {found_cluster:032x}, not to node {node} of {cluster:032x}",
+        "{} belongs to node {found_node} of cluster {found_cluster:032x}, \
+         not to node {node} of {cluster:032x}",
         path.display()
     )]
     OtherCluster {
         /// The data directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The cluster that the directory belongs to.
         found_cluster: u128,
-        /// Whose it is.
+        /// The node that the directory belongs to.
         found_node: u32,
-        /// Who asked.
+        /// The configured cluster.
         cluster: u128,
-        /// Who asked.
+        /// The configured node.
         node: u32,
     },
-    /// The directory has another id than its coordinator knows: it was exchanged or restored.
-    #[error("{} is storage {found}, not {expected}; bring the right directory back", path.display())]
+    /// The directory's storage id is not the expected one: it was swapped or restored.
+    #[error(
+        "{} is storage {found}, not {expected}; put the original data directory back",
+        path.display()
+    )]
     OtherStorage {
         /// The data directory.
         path: PathBuf,
-        /// Its id.
+        /// The directory's storage id.
         found: StorageId,
-        /// The id that was asked for.
+        /// The configured storage id.
         expected: StorageId,
     },
     /// A newer release wrote the directory.
@@ -78,84 +87,97 @@ pub enum OpenError {
     NewerVersion {
         /// The file.
         path: PathBuf,
-        /// Found and supported version.
+        /// The version that was found and the newest supported one.
         source: FormatError,
     },
-    /// The block that says whose directory it is cannot be believed.
-    #[error("{}: {source}; restore it from a copy, the data beside it is untouched", path.display())]
+    /// The directory's identity file is damaged.
+    #[error("{}: {source}; restore it from a backup; the log data is untouched", path.display())]
     BadIdentity {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The decoding error.
         source: FormatError,
     },
     /// The directory's file system is read-only, or this user may not write there.
-    #[error("{source}; make the file system of {} writable, give this user the rights, or choose another directory", path.display())]
+    #[error(
+        "{source}; make the file system of {} writable, give this user write permission, \
+         or choose another directory",
+        path.display()
+    )]
     NotWritable {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: Arc<DiskError>,
     },
-    /// What partitions have promised cannot be read, so none of them may be believed.
-    #[error("{}: {source}; restore it from a copy, or give the node an empty directory", path.display())]
+    /// A file of promises is damaged, so no partition's promise can be trusted.
+    #[error(
+        "{}: {source}; restore it from a backup, or give the node an empty directory",
+        path.display()
+    )]
     BadPromises {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The decoding error.
         source: FormatError,
     },
-    /// Which copies the directory had cannot be read, so nobody would miss one.
-    #[error("{}: {source}; restore it from a copy, or give the node an empty directory", path.display())]
+    /// The directory's list of replicas is damaged, so a missing replica would go unnoticed.
+    #[error(
+        "{}: {source}; restore it from a backup, or give the node an empty directory",
+        path.display()
+    )]
     BadCopyList {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The decoding error.
         source: FormatError,
     },
-    /// The file system has no room for what an open must write.
-    #[error("{source}; make room beside {} or choose another directory", path.display())]
+    /// The file system has no space for the writes that opening needs.
+    #[error(
+        "{source}; free some space on the file system of {} or choose another directory",
+        path.display()
+    )]
     DiskFull {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: Arc<DiskError>,
     },
-    /// The process has no file descriptors left for what an open needs.
-    #[error("{source}; raise the limit on open files, or have this process keep fewer open")]
+    /// The process has too few file descriptors left to open the engine.
+    #[error("{source}; raise the limit on open files, or close other files in this process")]
     TooFewFiles {
-        /// What the system said.
+        /// The underlying error.
         source: Arc<DiskError>,
     },
-    /// The disk failed.
+    /// A disk operation failed.
     #[error("{0}")]
     Disk(#[from] Arc<DiskError>),
-    /// A partition had to be set aside.
-    #[error("{}: set aside", path.display())]
+    /// A partition could not be opened and was taken offline.
+    #[error("{}: the partition cannot be opened and is offline", path.display())]
     SetAside {
-        /// Where it lies.
+        /// The path of its files.
         path: PathBuf,
     },
-    /// The system has no memory for the arena or no threads.
+    /// A shard could not get its arena, ring or runtime from the system.
     #[error("starting shard {shard}: {source}")]
     Start {
-        /// Which shard.
+        /// The shard's index.
         shard: usize,
-        /// What the system said.
+        /// The underlying error.
         source: Arc<StartError>,
     },
-    /// The system gives no thread.
-    #[error("no thread for shard {shard}: {source}")]
+    /// A shard's thread could not be started.
+    #[error("cannot start the thread of shard {shard}: {source}")]
     Thread {
-        /// Which shard.
+        /// The shard's index.
         shard: usize,
-        /// What the system said.
+        /// The underlying error.
         source: Arc<std::io::Error>,
     },
     /// A shard ended while it was opening.
-    #[error("shard {shard} ended while it was opening; see the log of the process")]
+    #[error("shard {shard} ended while it was opening; see the process's log")]
     ShardEnded {
-        /// Which shard.
+        /// The shard's index.
         shard: usize,
     },
 }

@@ -1,4 +1,4 @@
-//! The handle of a partition: what callers on any thread hold.
+//! The handle through which callers on any thread use a partition.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,12 +22,21 @@ use crate::partition::{
 use crate::segment::PayloadCheck;
 use crate::shard::{Change, PartitionRecord, Request, Sent};
 
-/// How long a caller that met a full mailbox should wait: a few turns of a busy shard.
+/// How long a caller should wait after finding the mailbox full: a few loop iterations of a busy
+/// shard.
 pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 
-/// One partition of an open engine. `Clone` counts a reference; every clone may be used from any thread.
+/// A handle to one partition: an ordered log of records.
 ///
-/// A handle keeps the engine open.
+/// Get one from [`Engine::open_partition`](super::Engine::open_partition). A handle is cheap to
+/// clone, can be used from any thread, and keeps the engine open.
+///
+/// | task | methods |
+/// |---|---|
+/// | write | [`append`](Self::append), [`reserve`](Self::reserve) |
+/// | read | [`read`](Self::read), [`reader`](Self::reader), [`offset_at`](Self::offset_at) |
+/// | delete records | [`trim`](Self::trim), [`truncate`](Self::truncate) |
+/// | set retention | [`alter`](Self::alter) |
 #[derive(Clone)]
 pub struct Partition {
     pub(super) record: Arc<PartitionRecord>,
@@ -36,65 +45,147 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// The partition's id.
+    /// Returns the partition's id.
     #[must_use]
     pub fn id(&self) -> PartitionId {
         self.record.id
     }
 
-    /// The partition's name.
+    /// Returns the partition's name.
     #[must_use]
     pub fn name(&self) -> &PartitionName {
         &self.record.name
     }
 
-    /// The shard it belongs to.
+    /// Returns the shard that runs the partition.
     #[must_use]
     pub fn shard(&self) -> ShardIndex {
         self.shard.index
     }
 
-    /// The four watermarks, without asking the shard.
+    /// Returns the current watermarks, without waiting for the shard.
     #[must_use]
     pub fn watermarks(&self) -> Watermarks {
         self.record.status.watermarks.load()
     }
 
-    /// The epoch this run owns, if any.
+    /// Returns the epoch in which this node owns the partition, if it does.
     #[must_use]
     pub fn epoch(&self) -> Option<Epoch> {
         self.record.status.owned()
     }
 
-    /// The device error that stopped the partition, if one did. See
-    /// [`Engine::reopen_partition`](super::Engine::reopen_partition) for the way back.
+    /// Returns the I/O error that stopped the partition, if any.
+    /// [`Engine::reopen_partition`](super::Engine::reopen_partition) puts a stopped partition back
+    /// in service.
     #[must_use]
     pub fn stopped(&self) -> Option<Arc<DiskError>> {
         self.record.status.stopped().cloned()
     }
 
-    /// Appends one batch. The batch is submitted by this call, before the returned future is first polled:
-    /// the order of calls is the order of offsets. Dropping the future does not take the batch back.
+    /// Appends one batch atomically. The future resolves once the batch has reached the
+    /// [`Durability`](crate::Durability) in `options`.
     ///
-    /// The future resolves once the batch is as durable as `options` ask.
+    /// This call submits the batch, before the future is first polled, so offsets follow the order
+    /// of the calls. Dropping the future does not cancel the append. To get group commit, keep
+    /// several appends in flight.
     ///
     /// # Errors
     ///
-    /// Through the future. [`AppendError::Busy`]: try again; [`AppendError::Unknown`] and [`AppendError::ProducerForgotten`]: read to
-    /// find out; [`AppendError::AlreadyAppended`]: done; every other variant: the batch is not in the log.
+    /// The future resolves to an [`AppendError`]:
+    ///
+    /// - [`AppendError::Busy`]: backpressure; try again after `retry_after`.
+    /// - [`AppendError::Unknown`], [`AppendError::ProducerForgotten`]: the batch may be in the log;
+    ///   read to find out.
+    /// - [`AppendError::AlreadyAppended`]: an earlier attempt succeeded.
+    /// - Any other variant: the batch is not in the log.
+    ///
+    /// # Examples
+    ///
+    /// Keep two appends in flight:
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let mut batch = RecordBatch::builder();
+    /// batch.push(b"tea")?;
+    /// batch.push(b"cake")?;
+    ///
+    /// let first = orders.append(batch.finish(), AppendOptions::default());
+    /// let second = orders.append(RecordBatch::single(b"milk")?, AppendOptions::default());
+    ///
+    /// assert_eq!(first.await?.base_offset, Offset(0));
+    /// assert_eq!(second.await?.base_offset, Offset(2));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// With a [`Producer`](crate::Producer) the append is idempotent. A retry returns the offset of
+    /// the first attempt, even after a restart or a change of owner:
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let batch = RecordBatch::single(b"tea")?;
+    /// let producer = Producer { id: 42, epoch: 1, sequence: 0 };
+    /// let options = AppendOptions { producer, ..AppendOptions::default() };
+    ///
+    /// let first = orders.append(batch.clone(), AppendOptions { is_first_try: true, ..options });
+    /// let first = first.await?;
+    /// let retry = orders.append(batch, options).await?;
+    ///
+    /// assert_eq!(retry.base_offset, first.base_offset);
+    /// assert_eq!(orders.watermarks().log_end, Offset(1));
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn append(&self, batch: RecordBatch, options: AppendOptions) -> Append {
         self.append_batch(AppendBatch::Callers(batch), options)
     }
 
-    /// Lends `payload_bytes` of the shard's memory for one batch, to be filled by the caller, from a socket for example,
-    /// and then committed. A batch of 32 KiB or more is not copied again: the device reads it from there, and readers
-    /// at the tail are handed the same bytes.
+    /// Reserves `payload_bytes` of the shard's arena for a zero-copy append.
+    ///
+    /// The caller fills the [`Reservation`], for example from a socket, and commits it. A batch of
+    /// 32 KiB or more is never copied again: the device reads it from the reservation, and tail
+    /// readers share the same bytes.
     ///
     /// # Errors
     ///
-    /// [`AppendError::Busy`]: reservations hold their share of the memory
-    /// ([`reserved_percent_max`](crate::partition::ShardLimits::reserved_percent_max)), or there is none; try again.
-    /// [`AppendError::BatchTooLarge`], [`AppendError::Stopped`] and [`AppendError::Closed`] as of an append.
+    /// - [`AppendError::Busy`]: the arena is full, or reservations already hold their
+    ///   [share](crate::ShardLimits::reserved_percent_max) of it; try again.
+    /// - [`AppendError::BatchTooLarge`], [`AppendError::Stopped`], [`AppendError::Closed`]: as for
+    ///   an append.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// // Each record is a little-endian `u32` length followed by its bytes.
+    /// let record = b"hello";
+    /// let mut reservation = orders.reserve(4 + record.len()).await?;
+    /// let (length, bytes) = reservation.as_mut_slice().split_at_mut(4);
+    /// length.copy_from_slice(&u32::try_from(record.len())?.to_le_bytes());
+    /// bytes.copy_from_slice(record);
+    ///
+    /// let payload_crc = reservation.payload_crc();
+    /// let appended = reservation.commit(1, payload_crc, AppendOptions::default())?.await?;
+    /// assert_eq!(appended.records, 1);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn reserve(&self, payload_bytes: usize) -> Result<Reservation, AppendError> {
         let (reply, answer) = self.shard.reservations.pair();
         let slot = self.record.slot;
@@ -107,7 +198,7 @@ impl Partition {
         }
     }
 
-    /// Submits a batch, wherever it lies.
+    /// Submits a batch that is either in the caller's memory or in a reservation.
     pub(super) fn append_batch(&self, batch: AppendBatch, options: AppendOptions) -> Append {
         if batch.is_empty() {
             return Append::refused(AppendError::EmptyBatch);
@@ -120,24 +211,52 @@ impl Partition {
         }
     }
 
-    /// Reads whole committed batches from an offset on.
+    /// Reads whole committed batches, starting with the one that contains `read.from`.
+    ///
+    /// The first batch can start below that offset. [`reader`](Self::reader) is more convenient for
+    /// reading a whole log.
     ///
     /// # Errors
     ///
-    /// [`ReadError`]; after [`ReadError::BelowLogStart`] and [`ReadError::Corrupt`] go on at the offset named.
+    /// Returns a [`ReadError`]. After [`ReadError::BelowLogStart`] or [`ReadError::Corrupt`],
+    /// continue at the offset that the error names.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    ///
+    /// let answer = orders.read(Read::from(Offset(0))).await?;
+    /// let records: Vec<_> = answer.batches.iter().flatten().collect();
+    /// assert_eq!(records, [(Offset(0), &b"tea"[..])]);
+    ///
+    /// // At the end of the log, a read can wait for new records (a long poll).
+    /// let wait = Wait::UpTo(std::time::Duration::from_millis(10));
+    /// let answer = orders.read(Read { wait, ..Read::from(answer.next_offset) }).await?;
+    /// assert!(answer.batches.is_empty());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read(&self, read: Read) -> Result<ReadAnswer, ReadError> {
         self.finish_read(&mut self.start_read(read)).await
     }
 
-    /// Sends a read; it is under way before anybody waits for it.
+    /// Submits a read without waiting for it.
     pub(super) fn start_read(&self, read: Read) -> Asked {
         Asked { read, answer: self.ask_to_read(read, PayloadCheck::Later) }
     }
 
-    /// Waits for a read. May be called again after it was dropped in between.
+    /// Waits for a submitted read. If the future is dropped, the call can be repeated.
     pub(super) async fn finish_read(&self, asked: &mut Asked) -> Result<ReadAnswer, ReadError> {
         let read = asked.read;
-        // Payloads are compared here, on the caller's thread, rather than on the shard, where appends would wait.
+        // Payload checksums are verified on the caller's thread. On the shard they would delay
+        // appends.
         let unchecked = received(&mut asked.answer).await?;
         if !read.verification.checks_payloads(self.engine.config.verify_payloads) {
             return Ok(unchecked.answer);
@@ -145,7 +264,7 @@ impl Partition {
         if let Some(answer) = unchecked.check() {
             return Ok(answer);
         }
-        // The very first batch is damaged. The shard reads it from the disk once more, and says where.
+        // The first batch is damaged. The shard rereads it from disk and locates the damage.
         let again = Read { wait: Wait::No, ..read };
         let checked = received(&mut self.ask_to_read(again, PayloadCheck::Now)).await?;
         Ok(checked.answer)
@@ -160,13 +279,14 @@ impl Partition {
         }
     }
 
-    /// Maps the closed segment that holds `offset` on the calling thread; `None` when that record lies in the
-    /// segment that is being written, or in one that is damaged in part. See [`MappedSegment`] for what a map costs
-    /// and risks.
+    /// Memory-maps the closed segment that contains `offset`, on the calling thread.
+    ///
+    /// Returns `None` if the offset is in the active segment or in a partly damaged one. See
+    /// [`MappedSegment`] for the costs and risks of a map.
     ///
     /// # Errors
     ///
-    /// [`ReadError`], as of a read from `offset`.
+    /// Returns the same [`ReadError`] as a read from `offset`.
     pub async fn map_closed(
         &self,
         offset: Offset,
@@ -178,7 +298,7 @@ impl Partition {
             let Some(source) = self.find_closed(offset).await? else { return Ok(None) };
             match MappedSegment::open(source, checks_payloads) {
                 Ok(mapped) => return Ok(Some(mapped)),
-                // Trimmed before it was open: the shard will say so.
+                // The segment was trimmed before its file was opened. The next lookup reports that.
                 Err(error) if error.is_missing() && !is_last_try => is_last_try = true,
                 Err(error) => return Err(map_failed(error)),
             }
@@ -194,14 +314,36 @@ impl Partition {
         }
     }
 
-    /// Returns the offset of the first record appended at or after `time`; the committed end if there is none.
+    /// Returns the offset of the first record that was appended at or after `time`, or the
+    /// committed end if there is none.
     ///
-    /// Damaged records have no known time and are passed over, so the answer may be the end of a
-    /// damaged range.
+    /// The search uses the server's append time. Damaged records have no known time and are
+    /// skipped, so the result may be the end of a damaged range.
     ///
     /// # Errors
     ///
-    /// [`ReadError`].
+    /// Returns a [`ReadError`], as a read does.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let appended = orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    ///
+    /// // A `WallTime` counts microseconds since 1970.
+    /// let ten_minutes_ago = WallTime(engine.clock().wall().0 - 600_000_000);
+    /// assert_eq!(orders.offset_at(ten_minutes_ago).await?, Offset(0));
+    ///
+    /// let later = WallTime(appended.append_time.0 + 1);
+    /// assert_eq!(orders.offset_at(later).await?, orders.watermarks().committed);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn offset_at(&self, time: WallTime) -> Result<Offset, ReadError> {
         let (reply, answer) = oneshot::channel();
         let slot = self.record.slot;
@@ -211,71 +353,145 @@ impl Partition {
         }
     }
 
-    /// Starts reading batch by batch at `from`.
+    /// Returns a [`Reader`] that yields batches in order, starting with the one that contains
+    /// `from`.
     #[must_use]
     pub fn reader(&self, from: Offset) -> Reader {
         Reader::new(self.clone(), from)
     }
 
-    /// Drops the records below `to`. Returns the new log start.
+    /// Deletes the records below `to`, and returns the new log start.
+    ///
+    /// Disk space is freed in whole segments.
     ///
     /// # Errors
     ///
-    /// [`ChangeError::OutOfRange`]: `to` is above `committed`.
+    /// Returns a [`ChangeError`], which is [`ChangeError::OutOfRange`] if `to` is above
+    /// `committed`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// use palisade_engine::error::ReadError;
+    ///
+    /// for record in ["tea", "cake", "milk"] {
+    ///     let batch = RecordBatch::single(record.as_bytes())?;
+    ///     orders.append(batch, AppendOptions::default()).await?;
+    /// }
+    ///
+    /// assert_eq!(orders.trim(Offset(2)).await?, Offset(2));
+    ///
+    /// let read = orders.read(Read::from(Offset(0))).await;
+    /// assert!(matches!(read, Err(ReadError::BelowLogStart { log_start: Offset(2), .. })));
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn trim(&self, to: Offset) -> Result<Offset, ChangeError> {
         self.change(Change::Trim(to)).await
     }
 
-    /// Takes other settings from here on, durably. Segments that exist keep their size; retention follows when it is
-    /// looked at next. The same settings again cost nothing.
+    /// Durably replaces the partition's segment sizes and retention limits.
+    ///
+    /// Existing segments keep their size. New retention limits apply at the next periodic check, or
+    /// when you call [`apply_retention`](Self::apply_retention). Passing the current settings
+    /// writes nothing.
     ///
     /// # Errors
     ///
-    /// [`ChangeError`]: the settings may be forgotten by the next open; alter again.
+    /// After a [`ChangeError`] the new settings may not survive a restart; call again.
+    ///
+    /// # Examples
+    ///
+    /// Delete segments that are older than a week, or that are not needed to keep 10 GiB:
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let week = std::time::Duration::from_secs(7 * 24 * 3600);
+    /// let retention = RetentionLimits { bytes_max: Some(10 << 30), age_max: Some(week) };
+    /// orders.alter(PartitionSettings { retention, ..PartitionSettings::default() }).await?;
+    ///
+    /// // Nothing has expired yet, so the log start stays at 0.
+    /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    /// assert_eq!(orders.apply_retention().await?, Offset(0));
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn alter(&self, settings: PartitionSettings) -> Result<(), ChangeError> {
         self.change(Change::Alter(settings)).await.map(|_log_end| ())
     }
 
-    /// Drops the records from `to` on, durably. Returns the new log end.
+    /// Durably deletes the records from `to` onwards, and returns the new log end.
     ///
-    /// In a standalone engine the next append takes a new epoch, and a [`Reader`] that has passed
-    /// `to` gets [`ReadError::Truncated`]. Producers go on from their last batch below `to`; to
-    /// find it the log is read backwards, at worst all of it, while appends wait.
+    /// In a standalone engine the next append starts a new epoch, and a [`Reader`] that has passed
+    /// `to` gets [`ReadError::Truncated`]. Each producer continues from its last batch below `to`.
+    /// To find those batches the engine reads the log backwards, at worst all of it, while appends
+    /// wait.
     ///
     /// # Errors
     ///
-    /// [`ChangeError::OutOfRange`]: `to` is outside log start (under a coordinator: `committed`) to log end,
-    /// or in the middle of a batch.
+    /// Returns a [`ChangeError`], which is [`ChangeError::OutOfRange`] if `to` is inside a batch,
+    /// above the log end, or below the log start. Under a coordinator the lower bound is
+    /// `committed`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    /// let mistake = orders.append(RecordBatch::single(b"tae")?, AppendOptions::default()).await?;
+    ///
+    /// assert_eq!(orders.truncate(mistake.base_offset).await?, Offset(1));
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn truncate(&self, to: Offset) -> Result<Offset, ChangeError> {
         self.change(Change::Truncate(to)).await
     }
 
-    /// Closes the active segment; the next append begins a new one. Returns the log end.
+    /// Closes the active segment, so that the next append starts a new one. Returns the log end.
     ///
     /// # Errors
     ///
-    /// [`ChangeError`].
+    /// Returns a [`ChangeError`] if the segment could not be closed.
     pub async fn roll(&self) -> Result<Offset, ChangeError> {
         self.change(Change::Roll).await
     }
 
-    /// Lets expired segments go now. Returns the log start.
+    /// Deletes expired segments now instead of at the next periodic check, and returns the log
+    /// start. [`alter`](Self::alter) has an example.
     ///
     /// # Errors
     ///
-    /// [`ChangeError`].
+    /// Returns a [`ChangeError`] if the log could not be trimmed.
     pub async fn apply_retention(&self) -> Result<Offset, ChangeError> {
         self.change(Change::ApplyRetention).await
     }
 
-    /// Drains the partition and marks it clean on disk; this handle and its clones take nothing
-    /// more. [`Engine::open_partition`](super::Engine::open_partition) opens it again. Returns the
-    /// log end.
+    /// Drains the partition, marks it clean on disk, and returns the log end.
+    ///
+    /// This handle and its clones then reject all requests.
+    /// [`Engine::open_partition`](super::Engine::open_partition) opens the partition again.
     ///
     /// # Errors
     ///
-    /// [`ChangeError::Stopped`]: the device failed; the partition is closed, and its next open
-    /// walks the log.
+    /// [`ChangeError::Stopped`] means that the device failed. The partition is closed, and its next
+    /// open runs a recovery scan.
     pub async fn close_partition(&self) -> Result<Offset, ChangeError> {
         self.change(Change::Close).await
     }
@@ -290,7 +506,7 @@ impl Partition {
     }
 }
 
-/// A read that was sent.
+/// A read that has been submitted to the shard.
 #[derive(Debug)]
 pub(super) struct Asked {
     read: Read,
@@ -299,12 +515,12 @@ pub(super) struct Asked {
 
 type ReadReceiver = oneshot::Receiver<Result<UncheckedAnswer, ReadError>>;
 
-/// Waits for an answer; there is none to wait for when the mailbox was full.
+/// Waits for the shard's reply. `answer` is `None` if the mailbox was full.
 async fn received(answer: &mut Option<ReadReceiver>) -> Result<UncheckedAnswer, ReadError> {
     match answer {
         Some(receiver) => {
             let received = receiver.await;
-            // Nobody may wait for it a second time.
+            // A completed receiver must not be polled again.
             *answer = None;
             received.unwrap_or(Err(ReadError::Closed))
         }

@@ -1,4 +1,5 @@
-//! Spreads questions about promises over the shards, one message each, and puts the answers in order again.
+//! Fans promise and term requests out to the shards, with one message for each shard, and returns
+//! the results in request order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use crate::id::PartitionId;
 use crate::partition::{HeldTerm, PromiseError, PromiseRequest, Promised};
 use crate::shard::{PartitionRecord, PromiseAnswer, Request, Sent, shard_of};
 
-/// What one shard was asked, and the places of its answers in the whole.
+/// The requests for one shard, with their indexes in the caller's list.
 struct Asked<Q> {
     places: Vec<usize>,
     questions: Vec<Q>,
@@ -51,7 +52,7 @@ impl EngineShared {
             }
         }
         for (places, answer) in waiting {
-            // A shard that has ended leaves its places closed.
+            // If the shard has ended, its results stay `Closed`.
             for (place, answer) in places.into_iter().zip(answer.await.unwrap_or_default()) {
                 answers[place] = self.note_promised(answer);
             }
@@ -75,7 +76,7 @@ impl EngineShared {
             }
         }
         for (places, answer) in waiting {
-            // A shard that has ended says nothing.
+            // If the shard has ended, its results stay `None`.
             for (place, answer) in places.into_iter().zip(answer.await.unwrap_or_default()) {
                 answers[place] = answer;
             }
@@ -83,8 +84,8 @@ impl EngineShared {
         answers
     }
 
-    /// Enters a partition that is not known yet: it was made for this promise, or for one whose asker went away before the
-    /// answer came.
+    /// Adds the promising partition to the catalog if it is new. It was created for this promise,
+    /// or for an earlier one whose caller dropped its future.
     fn note_promised(&self, answer: PromiseAnswer) -> Result<Promised, PromiseError> {
         if let Some(record) = answer.record {
             self.enter_if_new(record);

@@ -1,4 +1,4 @@
-//! Reads a partition batch by batch.
+//! The sequential reader of a partition.
 
 use std::collections::VecDeque;
 
@@ -8,34 +8,58 @@ use crate::format::StoredBatch;
 use crate::id::Offset;
 use crate::partition::{CutWatch, Read, ReadAnswer, ReadError, Verification, Wait};
 
-/// Asks the shard for this much at a time.
+/// The size of each read that the reader submits.
 const READ_BYTES: usize = 1 << 20;
 
-/// Whether closed segments are mapped, and the one that is.
+/// Whether the reader maps closed segments, and the current map.
 #[derive(Debug)]
 enum Maps {
     Off,
-    /// Below `asked_until` nothing more can be mapped.
+    /// Below `asked_until` there is no further segment to map.
     On {
         mapped: Option<MappedSegment>,
         asked_until: Offset,
     },
 }
 
-/// Whether a reader can go on.
+/// Whether a reader can continue.
 #[derive(Clone, Copy, Debug)]
 enum Progress {
     Reading,
     /// The log was truncated to this offset, which the reader had passed.
     Truncated(Offset),
-    /// The reader has said that its partition is closed.
+    /// The reader has already returned [`ReadError::Closed`].
     Ended,
 }
 
-/// Hands out the batches of a partition in order, each once, and never one that a finished
-/// truncation has dropped.
+/// Reads a partition's committed batches in order. Create one with [`Partition::reader`].
 ///
-/// While more is known to be there, the next read is under way when the batches of one are handed out.
+/// A reader returns each batch once, and never returns a batch that a completed truncation has
+/// deleted. While more records are known to exist, it prefetches the next read as the caller
+/// consumes the current one.
+///
+/// # Examples
+///
+/// ```
+/// # use palisade_engine::*;
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let directory = tempfile::tempdir_in(".")?;
+/// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+/// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+/// # orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+/// let mut reader = orders.reader(orders.watermarks().log_start);
+/// while let Some(batch) = reader.next().await {
+///     for (offset, record) in &batch? {
+///         println!("{offset}: {}", String::from_utf8_lossy(record));
+///     }
+/// }
+/// assert_eq!(reader.next_offset(), orders.watermarks().committed);
+/// # Ok(())
+/// # }
+/// ```
+///
+/// Use [`tailing`](Self::tailing) to wait for new records at the end of the log.
 #[derive(Debug)]
 pub struct Reader {
     partition: Partition,
@@ -44,7 +68,7 @@ pub struct Reader {
     verification: Verification,
     maps: Maps,
     ready: VecDeque<StoredBatch>,
-    /// The read that goes on behind `ready`.
+    /// The prefetched read of the batches after `ready`.
     asked: Option<Asked>,
     cuts: CutWatch,
     progress: Progress,
@@ -69,43 +93,64 @@ impl Reader {
         }
     }
 
-    /// Reads closed segments from maps on the thread that calls [`next`](Self::next), which waits for the disk then.
-    /// See [`MappedSegment`] for what that costs and risks.
+    /// Makes the reader memory-map closed segments. The thread that calls [`next`](Self::next) then
+    /// blocks on page faults. See [`MappedSegment`] for the costs and risks.
     #[must_use]
     pub fn mapping_closed(mut self) -> Reader {
         self.maps = Maps::On { mapped: None, asked_until: Offset::ZERO };
         self
     }
 
-    /// Sets what is compared of batches that come from the disk.
+    /// Sets which checksums are verified on batches that are read from disk.
     #[must_use]
     pub fn verification(mut self, verification: Verification) -> Reader {
         self.verification = verification;
         self
     }
 
-    /// Waits at the end of the committed log for more, instead of ending there.
+    /// Makes the reader wait for new records at the end of the committed log instead of returning
+    /// `None`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let mut reader = orders.reader(orders.watermarks().committed).tailing();
+    /// let tail = tokio::spawn(async move { reader.next().await });
+    ///
+    /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    ///
+    /// let batch = tail.await?.ok_or("the partition was closed")??;
+    /// assert_eq!(batch.iter().next(), Some((Offset(0), &b"tea"[..])));
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn tailing(mut self) -> Reader {
         self.wait = Wait::Forever;
         self
     }
 
-    /// The offset of the next record it will hand out.
+    /// Returns the offset of the next record that the reader will return.
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.ready.front().map_or(self.next_offset, StoredBatch::base_offset)
     }
 
-    /// Moves to `offset`, for example behind a damaged range. Truncations before this call no
-    /// longer concern the reader.
+    /// Moves the reader to `offset`, for example past a damaged range. The reader no longer reports
+    /// truncations that happened before this call.
     pub fn seek(&mut self, offset: Offset) {
         self.cuts.take();
         self.progress = Progress::Reading;
         self.restart_at(offset);
     }
 
-    /// Forgets what was read ahead.
+    /// Discards the prefetched batches and continues at `offset`.
     fn restart_at(&mut self, offset: Offset) {
         self.ready.clear();
         self.asked = None;
@@ -115,10 +160,10 @@ impl Reader {
         }
     }
 
-    /// Returns the next batch, or `None` at the end of the committed log unless it is
-    /// [`tailing`](Reader::tailing). The first one may start below the offset asked for.
+    /// Returns the next batch, or `None` at the end of the committed log unless the reader is
+    /// [`tailing`](Reader::tailing). The first batch may start below the requested offset.
     ///
-    /// After an error the reader stands where it stood; [`seek`](Reader::seek) to go elsewhere.
+    /// An error does not move the reader; call [`seek`](Reader::seek) to continue elsewhere.
     /// [`ReadError::Truncated`] is repeated until then. [`ReadError::Closed`] is returned once, and
     /// `None` after it.
     pub async fn next(&mut self) -> Option<Result<StoredBatch, ReadError>> {
@@ -136,7 +181,7 @@ impl Reader {
             }
             let answer = self.read_more().await;
             if self.follow_cuts() {
-                // The answer may be from before the cut or after it.
+                // Discard the result, which may predate the truncation.
                 continue;
             }
             match answer {
@@ -162,7 +207,7 @@ impl Reader {
         }
     }
 
-    /// Takes note of truncations since the last look. Returns whether there were any.
+    /// Applies the truncations since the last call. Returns whether there were any.
     fn follow_cuts(&mut self) -> bool {
         let Some(to) = self.cuts.take() else { return false };
         let reached = self.next_offset();
@@ -183,7 +228,8 @@ impl Reader {
         if let Some(answer) = self.read_mapped().await? {
             return Ok(answer);
         }
-        // What was asked in advance is taken only if it brought something: anything else may be out of date.
+        // Use the prefetched read only if it returned batches. An error or an empty result may be
+        // stale.
         if let Some(asked) = &mut self.asked {
             let answer = self.partition.finish_read(asked).await;
             self.asked = None;
@@ -196,7 +242,8 @@ impl Reader {
         self.partition.read(self.next_read()).await
     }
 
-    /// Reads from a map of the segment at hand; `None` when that is not for a map.
+    /// Reads from a map of the current segment. Returns `None` if mapping is off or the segment
+    /// cannot be mapped.
     async fn read_mapped(&mut self) -> Result<Option<ReadAnswer>, ReadError> {
         let from = self.next_offset;
         let Maps::On { mapped, asked_until } = &mut self.maps else { return Ok(None) };

@@ -5,10 +5,11 @@ use crate::id::PartitionId;
 use crate::partition::ReplicaLag;
 
 impl Engine {
-    /// Lists the replicas that are not in sync with the partitions that this node owns.
+    /// Lists the out-of-sync replicas of the partitions that this node owns.
     ///
     /// A replica is in sync while it is connected and has synced everything that its owner had two
-    /// seconds ago. Each shard samples that twice a second, and this call asks no shard.
+    /// seconds ago. Each shard samples this twice a second, and this call does not wait for a
+    /// shard.
     #[must_use]
     pub fn lagging_replicas(&self) -> Vec<(PartitionId, ReplicaLag)> {
         self.shared.catalog(|catalog| {

@@ -1,6 +1,8 @@
-//! Where other replicas come in: one conversation a connection, each message handed to the shard of its partition.
+//! Serves inbound connections from other replicas, and routes each message to the shard of its
+//! partition.
 //!
-//! Owns no rule. It holds the engine weakly, so that a connection keeps nothing open.
+//! This file contains no protocol rules. It holds a weak reference to the engine, so a connection
+//! does not keep the engine open.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -26,37 +28,39 @@ use crate::replica::message::{Begin, Body, Hello, Message, Unable};
 use crate::replica::outbox::Outbox;
 use crate::shard::{Request, shard_of};
 
-/// How long to wait before a full mailbox is tried again: a few turns of a busy shard.
+/// How long to wait before retrying a full mailbox: a few loop iterations of a busy shard.
 const MAILBOX_PAUSE: Duration = Duration::from_micros(200);
 
-/// How long to pause after the system refused to accept.
+/// How long to pause after `accept` fails.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long a device that failed to make a copy is left alone.
+/// How long to back off after an I/O error prevented the creation of a replica.
 const MAKE_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
-/// Takes the connections of other replicas. `Clone` counts a reference; does not keep the engine open.
+/// Serves connections from other replicas. It is cheap to clone and does not keep the engine open.
 #[derive(Clone, Debug)]
 pub struct ReplicaPort {
     engine: Weak<EngineShared>,
     hello: Hello,
 }
 
-/// Why an engine does not listen for other replicas.
+/// An error from [`Engine::listen_for_replicas`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ListenError {
-    /// The address cannot be listened on.
+    /// The address could not be bound.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// The shard did not take the task.
+    /// The listener task could not be started on the shard.
     #[error(transparent)]
     Shard(#[from] SpawnError),
 }
 
 impl Engine {
-    /// What serves the connections of other replicas, for whoever listens. A connection is theirs if its first frame
-    /// [`is_hello`](crate::replica::is_hello).
+    /// Returns the handler of replica connections, for a process that runs its own listener.
+    ///
+    /// A connection comes from a replica if its first frame satisfies
+    /// [`is_hello`](crate::cluster::is_hello).
     #[must_use]
     pub fn replica_port(&self) -> ReplicaPort {
         let identity = &self.shared.identity;
@@ -68,12 +72,14 @@ impl Engine {
         ReplicaPort { engine: Arc::downgrade(&self.shared.engine), hello }
     }
 
-    /// Listens for other replicas on a port of its own, for an engine whose process has no other. Returns the address;
-    /// port 0 takes a free one. Ends with the engine.
+    /// Listens for other replicas on a dedicated port, and returns the bound address.
+    ///
+    /// Use this if the process has no listener of its own to share. Port 0 picks a free port. The
+    /// listener closes with the engine.
     ///
     /// # Errors
     ///
-    /// [`ListenError`]: the address cannot be listened on, or the shard takes no task now.
+    /// Returns a [`ListenError`] if the address cannot be bound or the shard cannot start the task.
     pub async fn listen_for_replicas(
         &self,
         address: SocketAddr,
@@ -89,11 +95,13 @@ impl Engine {
 }
 
 impl ReplicaPort {
-    /// Serves one connection until it ends. `first` is the frame it began with.
+    /// Serves one connection until it ends. `first` is the connection's first frame, which the
+    /// caller has already received.
     ///
     /// # Errors
     ///
-    /// [`LinkError`]: why it ended, unless the other side closed it.
+    /// Returns a [`LinkError`] if the connection ended for any reason other than the peer closing
+    /// it.
     pub async fn serve<C: Connection>(
         &self,
         runtime: Rc<dyn Runtime>,
@@ -113,7 +121,7 @@ impl ReplicaPort {
         ended
     }
 
-    /// Hands each message to the shard of its partition, in order; waits while a mailbox is full.
+    /// Routes each message to the shard of its partition, in order. Waits while a mailbox is full.
     async fn dispatch(
         &self,
         runtime: &Rc<dyn Runtime>,
@@ -129,7 +137,7 @@ impl ReplicaPort {
         for message in messages {
             let Message { partition, epoch, body } = message;
             match body {
-                Body::Begin(begin) => beginning.push(request(partition, epoch, *begin)),
+                Body::Begin(begin) => beginning.push(promise_request(partition, epoch, *begin)),
                 body => {
                     let shard = shard_of(&partition, engine.shards.len());
                     by_shard.entry(shard).or_default().push(Message { partition, epoch, body });
@@ -154,13 +162,13 @@ impl ReplicaPort {
     }
 }
 
-fn request(partition: PartitionId, epoch: Epoch, begin: Begin) -> PromiseRequest {
+fn promise_request(partition: PartitionId, epoch: Epoch, begin: Begin) -> PromiseRequest {
     let Begin { name, descriptor, settings } = begin;
     let settings = PartitionSettings::from_stored(settings);
     PromiseRequest { partition, name, epoch, descriptor, settings }
 }
 
-/// Has epochs promised, and answers each.
+/// Handles `Begin` messages: promises their epochs and replies to each.
 async fn begin(
     engine: Arc<EngineShared>,
     runtime: Rc<dyn Runtime>,
@@ -180,14 +188,15 @@ async fn begin(
                 Body::Refused { promised, descriptor }
             }
             Err(PromiseError::Busy { .. } | PromiseError::DiskFull) => Body::Unable(Unable::Busy),
-            // No copy has stopped, so none is listed as failed: an owner that gave up would leave the set short unnoticed.
+            // The replica does not exist, so nothing reports it as failed. Make the owner retry: if
+            // it gave up, the partition would be under-replicated unnoticed.
             Err(PromiseError::Stopped { error }) if !is_here(partition) => {
-                tracing::warn!(%partition, %epoch, %error, "a copy cannot be made now");
+                tracing::warn!(%partition, %epoch, %error, "cannot create the replica; will retry");
                 unmade.push(Message { partition, epoch, body: Body::Unable(Unable::Busy) });
                 continue;
             }
             Err(error) => {
-                tracing::warn!(%partition, %epoch, %error, "this replica takes no part in an epoch");
+                tracing::warn!(%partition, %epoch, %error, "this replica cannot join the epoch");
                 Body::Unable(Unable::Out)
             }
         };
@@ -200,7 +209,7 @@ async fn begin(
     }
 }
 
-/// A port of the engine's own.
+/// The task that accepts connections for [`Engine::listen_for_replicas`].
 #[derive(Debug)]
 pub(super) struct Listening {
     port: ReplicaPort,
@@ -224,11 +233,11 @@ impl ShardMain for Listening {
         while self.port.engine.strong_count() > 0 {
             match listener.accept().await {
                 Ok(connection) => {
-                    let task = meet(self.port.clone(), runtime.clone(), connection);
+                    let task = handshake_and_serve(self.port.clone(), runtime.clone(), connection);
                     runtime.spawn(Box::pin(task));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "no replica was accepted");
+                    tracing::warn!(%error, "cannot accept a connection from a replica");
                     runtime.sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -236,7 +245,11 @@ impl ShardMain for Listening {
     }
 }
 
-async fn meet<C: Connection>(port: ReplicaPort, runtime: Rc<dyn Runtime>, connection: C) {
+async fn handshake_and_serve<C: Connection>(
+    port: ReplicaPort,
+    runtime: Rc<dyn Runtime>,
+    connection: C,
+) {
     let greeting = pin!(connection.receive_up_to(HELLO_BYTES_MAX));
     let first = match select(greeting, runtime.sleep(GREETING_WAIT)).await {
         futures_util::future::Either::Left((Ok(Some(first)), _)) => first,
@@ -255,7 +268,7 @@ mod tests {
     use crate::id::NodeId;
     use crate::io::conformance;
 
-    /// A promise may be on its way to the disk for another node when the last handle goes.
+    /// A promise for another node may still be in flight when the last handle is dropped.
     #[test]
     fn directory_is_free_once_the_last_handle_is_dropped_whoever_is_being_answered() {
         let directory = conformance::scratch_directory();
@@ -265,7 +278,7 @@ mod tests {
             builder.coordinator(coordinator).open()
         };
         let engine = open().unwrap();
-        // What `dispatch` and `begin` hold meanwhile.
+        // This is the reference that `dispatch` and `begin` hold while they work.
         let answering = engine.replica_port().engine.upgrade().unwrap();
 
         drop(engine);

@@ -1,36 +1,21 @@
-//! Memory of a shard that a caller fills with one batch.
+//! A buffer in a shard's arena that the caller fills with one batch.
 
 use super::append_future::Append;
 use super::partition::Partition;
 use crate::format::BatchError;
 use crate::partition::{AppendBatch, AppendOptions, Reserved};
 
-/// Room for one batch in a shard's memory, from [`Partition::reserve`]. May be held across awaits and sent to other
-/// threads; while it is, it counts against the share that reservations may hold. Dropped, it gives the memory back.
+/// A buffer for one batch in a shard's arena. [`Partition::reserve`] returns one, and has an
+/// example.
 ///
-/// The payload is what [`RecordBatch::from_payload`](crate::format::RecordBatch::from_payload) takes: for each record a
-/// little-endian `u32` length and its bytes. Until it is written it holds whatever was there before, perhaps records of
-/// other partitions: show it to nobody.
+/// A reservation may be held across awaits and sent to other threads. It counts against the
+/// [share](crate::ShardLimits::reserved_percent_max) of the arena that reservations may hold, and
+/// dropping it releases the memory.
 ///
-/// ```
-/// # use palisade_engine::engine::Engine;
-/// # use palisade_engine::partition::AppendOptions;
-/// # let directory = std::env::temp_dir().join(format!("palisade-reserve-{}", std::process::id()));
-/// # let engine = Engine::builder(&directory).shards(1).io(palisade_engine::engine::IoChoice::Auto).open()?;
-/// # let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-/// # runtime.block_on(async {
-/// let partition = engine.open_partition(&"orders/0".parse()?).await?;
-/// let mut reservation = partition.reserve(4 + 5).await?;
-/// reservation.as_mut_slice().copy_from_slice(b"\x05\0\0\0hello");
-/// let payload_crc = reservation.payload_crc();
-/// let appended = reservation.commit(1, payload_crc, AppendOptions::default())?.await?;
-/// assert_eq!(appended.records, 1);
-/// # engine.close().await?;
-/// # std::fs::remove_dir_all(&directory)?;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// # })?;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
+/// The payload has the layout that [`RecordBatch::from_payload`](crate::RecordBatch::from_payload)
+/// takes: each record is a little-endian `u32` length followed by its bytes. **The buffer is not
+/// zeroed.** Until you overwrite it, it may contain records of other partitions, so do not expose
+/// it.
 #[derive(Debug)]
 #[must_use = "a reservation that is dropped appends nothing"]
 pub struct Reservation {
@@ -43,47 +28,51 @@ impl Reservation {
         Reservation { partition, reserved }
     }
 
-    /// The payload's bytes: what was asked for, or less after [`truncate`](Self::truncate).
+    /// Returns the payload's length in bytes: the reserved size, or less after
+    /// [`truncate`](Self::truncate).
     #[must_use]
     pub fn len(&self) -> usize {
         self.reserved.payload_bytes()
     }
 
-    /// Tells whether there is no room for a payload.
+    /// Returns whether the payload's length is 0.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The payload, to read.
+    /// Returns the payload.
     #[must_use]
     pub fn as_slice(&self) -> &[u8] {
         self.reserved.payload()
     }
 
-    /// The payload, to write.
+    /// Returns the payload for writing.
     pub fn as_mut_slice(&mut self) -> &mut [u8] {
         self.reserved.payload_mut()
     }
 
-    /// Keeps the first `bytes` of the payload: less came than was expected. A longer one changes nothing.
+    /// Shortens the payload to its first `bytes`, for when less data arrived than expected. Does
+    /// nothing if the payload is not longer than that.
     pub fn truncate(&mut self, bytes: usize) {
         self.reserved.truncate(bytes);
     }
 
-    /// Computes the checksum of the payload as it is, for who has received none with it.
+    /// Computes the CRC-32 of the current payload, for callers that did not receive a checksum with
+    /// it.
     #[must_use]
     pub fn payload_crc(&self) -> u32 {
         crc32fast::hash(self.as_slice())
     }
 
-    /// Appends the payload as one batch of `records`, as [`Partition::append`] does. The checks of the payload are made
-    /// on the calling thread.
+    /// Appends the payload as one batch of `records` records, like [`Partition::append`]. The
+    /// payload is validated on the calling thread.
     ///
     /// # Errors
     ///
-    /// [`BatchError`]: the payload does not hold exactly `records`, or changed on its way; its memory was given back.
-    /// What else can go wrong comes through the future; the memory is given back then, too.
+    /// Returns a [`BatchError`] if the payload does not contain exactly `records` records or does
+    /// not match `payload_crc`. The future reports all other errors. After any error the memory is
+    /// released.
     pub fn commit(
         self,
         records: u32,

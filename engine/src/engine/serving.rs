@@ -1,7 +1,7 @@
-//! Starts a [`ShardMain`] on a shard that runs already, with the shard's own seams.
+//! Starts a [`ShardMain`] on a running shard, with that shard's disk, transport and runtime.
 //!
-//! The shard keeps its environment without its type, so the task must be made for that type before
-//! it is sent.
+//! The shard stores its environment type-erased, so the task must be instantiated for that type
+//! before it is sent.
 
 use std::any::{Any, TypeId};
 use std::rc::Rc;
@@ -17,14 +17,14 @@ use crate::io::transport::Transport;
 use crate::io::{Environment, ShardMain};
 use crate::shard::Task;
 
-/// Makes the task that runs an `M` on one type of environment.
+/// Creates the task that runs an `M` on one type of environment.
 type MakeTask<M> = fn(M) -> Task;
 
-/// The type of the environments that the shards of an engine run on.
+/// The type of the environments that an engine's shards run on.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EnvironmentType {
     id: TypeId,
-    /// Made while the type is known, so that the engine's own server runs on every disk and
+    /// Instantiated while the type is known, so that the replica listener works on any disk and
     /// transport.
     listen: MakeTask<Listening>,
 }
@@ -34,7 +34,7 @@ impl EnvironmentType {
         EnvironmentType { id: TypeId::of::<Environment<D, T>>(), listen: task::<_, D, T> }
     }
 
-    /// The type of an engine that starts its own threads.
+    /// Returns the environment type of an engine that starts its own threads.
     pub(super) fn of_threads(is_ring: bool) -> EnvironmentType {
         match is_ring {
             true => EnvironmentType::of::<RingDisk, RingTransport>(),
@@ -42,7 +42,7 @@ impl EnvironmentType {
         }
     }
 
-    /// Returns how to run an `M` if the shards have this disk and transport.
+    /// Returns the task constructor for `M` if the shards use this disk and transport.
     pub(super) fn exactly<M, D, T>(self) -> Option<MakeTask<M>>
     where
         M: ShardMain + Send + 'static,
@@ -52,14 +52,14 @@ impl EnvironmentType {
         (self.id == TypeId::of::<Environment<D, T>>()).then_some(task::<M, D, T>)
     }
 
-    /// Returns how to run an `M` if the shards have a disk and transport of this crate.
+    /// Returns the task constructor for `M` if the shards use a disk and transport of this crate.
     pub(super) fn built_in<M: ShardMain + Send + 'static>(self) -> Option<MakeTask<M>> {
         self.exactly::<M, RingDisk, RingTransport>()
             .or(self.exactly::<M, BlockingDisk, TokioTransport>())
             .or(self.exactly::<M, SimulatedDisk, SimulatedTransport>())
     }
 
-    /// Makes the task that listens for other replicas.
+    /// Creates the task that listens for other replicas.
     pub(super) fn listening(self, listening: Listening) -> Task {
         (self.listen)(listening)
     }
@@ -75,7 +75,8 @@ fn task<M: ShardMain + Send + 'static, D: Disk, T: Transport>(main: M) -> Task {
     })
 }
 
-/// The shard's runtime for those who are not the shard: a mistake in one of their tasks ends no partition.
+/// The shard's runtime as callers' tasks see it. A panic in a task that they spawn does not end the
+/// shard.
 #[derive(Debug)]
 struct GuestRuntime(Rc<dyn Runtime>);
 

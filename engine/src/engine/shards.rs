@@ -1,4 +1,4 @@
-//! The handle of a shard: its mailbox, and the short cut for calls made on its own thread.
+//! The handle of a shard: its mailbox, and the direct path for calls from its own thread.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::partition::{Answers, AppendError, Appended, Reserved};
 use crate::shard::{Mailbox, Request, Sent, ShardKey, find_local};
 
-/// The number of a shard, from 0.
+/// The index of a shard, starting at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardIndex(pub usize);
 
@@ -16,20 +16,20 @@ impl fmt::Display for ShardIndex {
     }
 }
 
-/// Reaches one shard from any thread.
+/// Sends requests to one shard from any thread.
 #[derive(Clone, Debug)]
 pub(crate) struct ShardHandle {
     pub(crate) index: ShardIndex,
     pub(crate) key: ShardKey,
     pub(crate) mailbox: Arc<Mailbox>,
-    /// Places for the answers to appends.
+    /// The pool of reply slots for appends.
     pub(crate) appends: Answers<Result<Appended, AppendError>>,
-    /// Places for reservations.
+    /// The pool of reply slots for reservations.
     pub(crate) reservations: Answers<Result<Reserved, AppendError>>,
 }
 
 impl ShardHandle {
-    /// Hands over a request: directly on the shard's own thread, else through the mailbox.
+    /// Submits a request: directly on the shard's own thread, and otherwise through the mailbox.
     pub(crate) fn send(&self, request: Request) -> Sent {
         match find_local(self.key) {
             Some(shard) => {
@@ -40,8 +40,8 @@ impl ShardHandle {
         }
     }
 
-    /// As [`send`](Self::send), but gives the request back when there is no room.
-    #[expect(clippy::result_large_err, reason = "whoever meets a full mailbox tries again with it")]
+    /// Like [`send`](Self::send), but returns the request if the mailbox is full.
+    #[expect(clippy::result_large_err, reason = "the caller retries with the returned request")]
     pub(crate) fn offer(&self, request: Request) -> Result<(), Request> {
         match find_local(self.key) {
             Some(shard) => {

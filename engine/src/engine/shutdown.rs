@@ -1,4 +1,4 @@
-//! Closes an engine in order: every shard drains, marks its partitions clean, and its thread leaves.
+//! Graceful shutdown: each shard drains, marks its partitions clean, and exits its thread.
 
 use std::sync::PoisonError;
 
@@ -9,24 +9,26 @@ use super::{Engine, OpenEngine, Running};
 use crate::id::PartitionId;
 use crate::shard::{CloseError, ShardReport, find_local};
 
-/// What the engine did when it closed.
+/// The result of [`Engine::close`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CloseReport {
-    /// Partitions marked clean: the next open reads none of their data.
+    /// The number of partitions that were marked clean. The next open reads none of their data.
     pub clean: usize,
-    /// Partitions that could not be marked clean; the next open walks them.
+    /// The partitions that could not be marked clean. The next open runs a recovery scan on them.
     pub unclean: Vec<PartitionId>,
 }
 
 impl Engine {
-    /// Closes the engine: refuses what comes, drains what was admitted, writes clean checkpoints, ends the
-    /// threads, and unlocks the directory. Every pending future resolves.
+    /// Closes the engine gracefully: rejects new requests, drains the admitted ones, writes clean
+    /// checkpoints, joins the threads, and unlocks the directory. Every pending future resolves.
     ///
-    /// If this future is dropped the engine closes all the same, and the next call waits for that.
+    /// If this future is dropped, the engine still closes, and the next call waits for that.
     ///
     /// # Errors
     ///
-    /// [`CloseError`]: not all shards closed in order; the next open recovers what they left.
+    /// - [`CloseError::ShardEnded`]: a shard did not close gracefully. The next open recovers its
+    ///   partitions.
+    /// - [`CloseError::AlreadyClosing`]: another call is closing the engine or has closed it.
     pub async fn close(&self) -> Result<CloseReport, CloseError> {
         let mut closing = self.shared.closing.try_lock().or(Err(CloseError::AlreadyClosing))?;
         if !std::mem::replace(&mut closing.is_asked, true) {
@@ -54,7 +56,7 @@ impl Engine {
     }
 }
 
-/// How far [`Engine::close`] has come. It outlives the future, which a caller may drop.
+/// The progress of [`Engine::close`]. It is stored outside the future, which the caller may drop.
 #[derive(Debug, Default)]
 pub(super) struct Closing {
     is_asked: bool,
@@ -68,8 +70,10 @@ impl OpenEngine {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for the threads, which are leaving; the last one unlocks the directory. A shard cannot wait for itself:
-    /// called there, or on a thread that its runtime waits for, its thread ends once the caller has returned.
+    /// Joins the exiting shard threads. The last one unlocks the directory.
+    ///
+    /// A shard cannot wait for itself. On a shard, or on a thread that a shard's runtime waits for,
+    /// this returns at once and the shard exits afterwards.
     fn end(&self) {
         self.gate.events.close();
         let Running { threads } = std::mem::take(&mut *self.running());
@@ -80,7 +84,7 @@ impl OpenEngine {
         }
         for thread in threads {
             if thread.thread().id() != std::thread::current().id() && thread.join().is_err() {
-                tracing::error!("a shard ended by a panic");
+                tracing::error!("a shard thread panicked");
             }
         }
     }
@@ -116,7 +120,7 @@ mod tests {
         (engine, partition)
     }
 
-    /// A shard's own tasks are what others wait for: the completion of a write, say.
+    /// Callers depend on a shard's own tasks, such as the one that completes a write.
     #[test]
     fn panic_of_a_shards_own_task_ends_the_shard_and_answers_everybody() {
         let directory = conformance::scratch_directory();
@@ -127,7 +131,7 @@ mod tests {
             let environment =
                 environment.downcast_ref::<Environment<BlockingDisk, TokioTransport>>();
             let runtime = environment.unwrap().runtime.clone();
-            runtime.spawn(Box::pin(async { panic!("the shard's own mistake") }));
+            runtime.spawn(Box::pin(async { panic!("a bug in the shard") }));
             Box::pin(std::future::pending())
         };
         let (waited, ()) = block_on(futures_util::future::join(partition.read(tail), async {
@@ -162,7 +166,8 @@ mod tests {
         drop(open(directory.path()));
     }
 
-    /// A task may take what blocks, maps of closed segments say, to a thread of the runtime it runs on.
+    /// A task may move blocking work, such as reading mapped segments, to a blocking thread of the
+    /// shard's runtime.
     #[test]
     fn last_handle_may_go_on_a_thread_that_the_shard_waits_for() {
         let directory = conformance::scratch_directory();
@@ -180,7 +185,7 @@ mod tests {
         engine.spawn_on(ShardIndex(0), task).unwrap();
         drop((engine, release));
 
-        was_dropped.recv_timeout(Duration::from_secs(30)).expect("nobody waits for himself");
+        was_dropped.recv_timeout(Duration::from_secs(30)).expect("the drop does not deadlock");
         let began = SystemClock.now();
         while let Err(error) = Engine::builder(directory.path()).shards(1).open() {
             let waited = SystemClock.now().elapsed_for_holder(began);
@@ -194,8 +199,8 @@ mod tests {
         let directory = conformance::scratch_directory();
         let (engine, partition) = open(directory.path());
 
-        engine.spawn_on(ShardIndex(0), || async { panic!("the caller's mistake") }).unwrap();
-        let before_its_future = || -> std::future::Ready<()> { panic!("an earlier one") };
+        engine.spawn_on(ShardIndex(0), || async { panic!("a bug in the caller's task") }).unwrap();
+        let before_its_future = || -> std::future::Ready<()> { panic!("a bug in the closure") };
         engine.spawn_on(ShardIndex(0), before_its_future).unwrap();
 
         for _ in 0..3 {
@@ -203,7 +208,8 @@ mod tests {
             partition.append(batch, AppendOptions::default()).wait().unwrap();
         }
         assert_eq!(block_on(engine.close()).unwrap().clean, 1);
-        let late = engine.spawn_on(ShardIndex(0), || async { unreachable!("it is closed") });
+        let late =
+            engine.spawn_on(ShardIndex(0), || async { unreachable!("the engine is closed") });
         assert!(matches!(late, Err(SpawnError::Closed)), "{late:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! What a data directory holds, by its identity and its checkpoints alone.
+//! Lists the contents of a data directory from its identity and checkpoints alone.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -11,39 +11,40 @@ use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use crate::io::runtime::Runtime;
 use crate::partition::{CHECKPOINT, list_streams};
 
-/// A data directory as its checkpoints describe it.
+/// The contents of a data directory, according to its checkpoints.
 #[derive(Debug)]
 pub struct DirectoryContents {
-    /// Whose directory it is.
+    /// The cluster, node and storage id that the directory belongs to.
     pub identity: Identity,
-    /// Its partitions, by name; those whose checkpoint cannot be read come last.
+    /// The partitions, sorted by name. Those with an unreadable checkpoint come last.
     pub partitions: Vec<PartitionContents>,
 }
 
-/// One partition's directory.
+/// One partition in a data directory.
 #[derive(Debug)]
 pub struct PartitionContents {
-    /// The directory of its files.
+    /// The partition's directory.
     pub path: PathBuf,
-    /// Its checkpoint, or why none can be believed.
+    /// The decoded checkpoint, or why it is unreadable. The field is hidden because it exposes the
+    /// on-disk format.
     #[doc(hidden)]
     pub checkpoint: Result<BelievedCheckpoint, CheckpointError>,
 }
 
-/// Why a partition's checkpoint is unknown.
+/// An error from reading a partition's checkpoint.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckpointError {
-    /// No slot of it can be believed.
+    /// Neither slot of the checkpoint is valid.
     #[error(transparent)]
     Slots(#[from] SlotsError),
-    /// The disk refused.
+    /// A disk operation failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
 }
 
 impl PartitionContents {
-    /// The partition's name, if its checkpoint can be read.
+    /// Returns the partition's name, if its checkpoint is readable.
     #[must_use]
     pub fn name(&self) -> Option<PartitionName> {
         let checkpoint = &self.checkpoint.as_ref().ok()?.checkpoint;
@@ -53,7 +54,7 @@ impl PartitionContents {
         })
     }
 
-    /// The checkpoint's file.
+    /// Returns the path of the checkpoint file.
     #[must_use]
     pub fn checkpoint_path(&self) -> PathBuf {
         self.path.join(CHECKPOINT)
@@ -103,9 +104,11 @@ pub(super) async fn contents_of<D: Disk>(
     Ok(DirectoryContents { identity, partitions })
 }
 
-/// Finds one partition by name, or by its id written as a name, with its checkpoint. Of several with one name, which a
-/// cluster's directory may hold after a stream was deleted and created again, it is the one with
-/// the highest promise. In a standalone directory such a name is refused.
+/// Finds a partition by its name, or by its id written as a name.
+///
+/// A cluster node can hold several partitions with one name after a stream was deleted and created
+/// again; the one with the highest promise is returned. In a standalone directory an ambiguous name
+/// is an error.
 pub(super) fn find<'a>(
     contents: &'a DirectoryContents,
     directory: &Path,
@@ -128,8 +131,8 @@ pub(super) fn find<'a>(
     })
 }
 
-/// The directories of the partitions that share `name` in a standalone directory; empty if at most
-/// one has it.
+/// Returns the directories of the partitions that share `name` in a standalone directory. The list
+/// is empty if the name is unambiguous.
 pub(super) fn namesakes(contents: &DirectoryContents, name: &PartitionName) -> Vec<PathBuf> {
     let partitions = &contents.partitions;
     let first = partitions.partition_point(|it| it.name().is_some_and(|other| other < *name));
@@ -139,7 +142,7 @@ pub(super) fn namesakes(contents: &DirectoryContents, name: &PartitionName) -> V
     if is_refused { paths } else { Vec::new() }
 }
 
-/// Reads a small file whole, in pieces the arena can lend.
+/// Reads a whole small file, in chunks that fit the arena.
 async fn read_file<D: Disk>(disk: &D, path: &Path) -> Result<Vec<u8>, DiskError> {
     const PIECE_BYTES: usize = 1 << 20;
     let file = disk.open(path, OpenMode::Read).await?;

@@ -1,4 +1,4 @@
-//! One thing that is not as it should be, with the file and the place in it.
+//! The faults that verification reports, each with its file and byte range.
 
 use std::fmt;
 use std::ops::Range;
@@ -7,80 +7,84 @@ use std::path::PathBuf;
 use crate::id::{Offset, Position};
 use crate::journal::{JournalFault, JournalFaultKind};
 
-/// What was found, and where.
+/// A fault that [`verify`](super::verify()) found, and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     /// The file.
     pub path: PathBuf,
-    /// The bytes, where the fault has a place.
+    /// The affected bytes, if the fault has a position in the file.
     pub positions: Option<Range<Position>>,
-    /// What it is.
+    /// The kind of fault.
     pub kind: FaultKind,
 }
 
-/// The kinds of faults.
+/// The kind of a [`Fault`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FaultKind {
-    /// Records that had been durable do not pass their checks.
+    /// Records that were durable fail their checksums.
     Corrupt {
         /// Their offsets.
         offsets: Range<Offset>,
     },
-    /// The file ends before records that had been durable.
+    /// The file is truncated and lacks records that were durable.
     CutShort {
-        /// The records that are gone.
+        /// The offsets of the lost records.
         offsets: Range<Offset>,
     },
-    /// The journal is damaged where records may have lain that nothing else knows of. Nobody can tell how many, if any.
+    /// The journal is damaged where it may have held the only copy of some records. It is unknown
+    /// how many were lost, if any.
     EndInDoubt {
-        /// The first of them.
+        /// The offset of the first record that may be lost.
         end: Offset,
     },
-    /// A journal that a partition needs is not as it was written. What that costs, the partitions say.
+    /// A journal that a partition needs has a fault. The partitions' reports list any records that
+    /// were lost as a result.
     Journal {
-        /// What is wrong with it.
+        /// What is wrong with the file.
         fault: JournalFaultKind,
     },
-    /// A journal that a partition needs cannot be read: what it holds of them is unknown.
+    /// A journal that a partition needs cannot be read, so its records are unknown.
     JournalUnreadable {
-        /// Why.
+        /// The error message.
         reason: String,
     },
-    /// A segment file that the checkpoint names cannot be read to its end, or is not what its name says.
+    /// A segment file that the checkpoint lists cannot be read to its end, or its header does not
+    /// match its name.
     SegmentUnreadable {
-        /// Why.
+        /// The error message.
         reason: String,
     },
     /// The groups of a closed segment do not end where the checkpoint says.
     EndDiffers {
-        /// Where the checkpoint says it ends.
+        /// The end offset according to the checkpoint.
         expected: Offset,
-        /// Where the groups end.
+        /// The end offset of the groups.
         found: Offset,
     },
-    /// No slot of the checkpoint can be believed.
+    /// Neither slot of the checkpoint is valid.
     CheckpointUnreadable {
-        /// Why.
+        /// The error message.
         reason: String,
     },
-    /// One slot of the checkpoint is damaged; the other is in force.
+    /// One slot of the checkpoint is damaged, and the other one is used.
     CheckpointSlot {
-        /// Why.
+        /// The error message.
         reason: String,
     },
-    /// A cluster node's copy that was here is gone, with its promise.
+    /// The files of a replica that this cluster node had are gone, including its promise.
     Missing,
-    /// The lists of the node's copies cannot be read: nobody would miss one.
+    /// The node's list of replicas cannot be read, so a missing replica would go unnoticed.
     CopyListUnreadable {
-        /// Why.
+        /// The error message.
         reason: String,
     },
-    /// Bytes of writes that were in flight when the engine ended; recovery drops them.
+    /// A torn tail: bytes of writes that were in flight when the engine stopped. Recovery discards
+    /// them.
     Torn,
-    /// The index at the end of a closed segment is missing or damaged; it is rebuilt when needed.
+    /// The index at the end of a closed segment is missing or damaged. It is rebuilt when needed.
     Footer,
-    /// A file that no checkpoint names.
+    /// An orphaned file that no checkpoint lists.
     UnknownFile,
     /// Another partition of a standalone directory has the same name, so the engine opens neither
     /// by that name.
@@ -91,8 +95,8 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// Tells whether records or promises are lost or in danger. The other kinds are what crashes leave, and
-    /// recovery deals with them.
+    /// Returns whether records or promises are lost or at risk. The other kinds are normal after a
+    /// crash, and recovery handles them.
     #[must_use]
     pub fn is_damage(&self) -> bool {
         match self {
@@ -112,7 +116,7 @@ impl FaultKind {
         }
     }
 
-    /// A word for scripts.
+    /// Returns a stable identifier of the kind, for scripts.
     #[must_use]
     pub fn word(&self) -> &'static str {
         match self {
@@ -167,23 +171,23 @@ impl fmt::Display for FaultKind {
             FaultKind::JournalUnreadable { reason } => write!(f, "journal unreadable: {reason}"),
             FaultKind::SegmentUnreadable { reason } => write!(f, "segment unreadable: {reason}"),
             FaultKind::EndDiffers { expected, found } => {
-                write!(f, "ends at offset {found}, its checkpoint says {expected}")
+                write!(f, "ends at offset {found}, but its checkpoint says {expected}")
             }
             FaultKind::CheckpointUnreadable { reason } => {
                 write!(f, "checkpoint unreadable: {reason}")
             }
             FaultKind::CheckpointSlot { reason } => {
-                write!(f, "one slot is damaged, the other is in force: {reason}")
+                write!(f, "one slot is damaged, the other is used: {reason}")
             }
             FaultKind::Missing => {
-                write!(f, "gone; this node had a copy here, which takes no part until it is back")
+                write!(f, "gone; this node's replica is offline until the directory is restored")
             }
             FaultKind::CopyListUnreadable { reason } => {
-                write!(f, "list of copies unreadable: {reason}")
+                write!(f, "replica list unreadable: {reason}")
             }
             FaultKind::Torn => write!(f, "torn tail of writes in flight; recovery drops it"),
             FaultKind::Footer => write!(f, "no valid index; it is rebuilt when needed"),
-            FaultKind::UnknownFile => write!(f, "no checkpoint names this file; left alone"),
+            FaultKind::UnknownFile => write!(f, "no checkpoint names this file; it is ignored"),
             FaultKind::DuplicateName { other } => {
                 write!(f, "{} has the same name; move one of them out of streams/", other.display())
             }

@@ -1,6 +1,8 @@
-//! Lists and reads the records that replicas kept aside before they dropped them from their logs.
+//! Lists and reads the records that a replica saved before it truncated them after an unclean
+//! election.
 //!
-//! Takes no lock: the files never change once they have their names, so an engine may be running.
+//! Takes no lock. The files are immutable once they have their final names, so an engine may be
+//! running.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -15,39 +17,41 @@ use crate::id::{BLOCK_BYTES, Offset, PartitionName, Position};
 use crate::io::open_regular;
 use crate::partition::{SET_ASIDE, parse_kept_name};
 
-/// Records that a replica dropped from its log after an accepted loss. They may have been
-/// acknowledged. The file stays until an operator removes it.
+/// A file of records that a replica truncated from its log after an unclean election, in which an
+/// operator accepted the loss of data.
+///
+/// The records may have been acknowledged. The file stays until an operator removes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeptFile {
-    /// Where it lies.
+    /// The file's path.
     pub path: PathBuf,
     /// The partition that held the records.
     pub partition: PartitionName,
-    /// The offset at which the dropped part of the log began.
+    /// The offset at which the log was truncated.
     pub start: Offset,
 }
 
-/// Why kept records could not be listed or read.
+/// An error from listing or reading kept records.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeptError {
-    /// The system refused.
+    /// An I/O operation failed.
     #[error("{}: {source}", path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A batch is damaged or cut short. The batches in front of it are good.
+    /// A batch is damaged or incomplete. The batches before it are valid.
     #[error("{} at byte {position}: {source}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where the batch begins.
+        /// The position of the batch.
         position: Position,
-        /// What is wrong with it.
+        /// What is wrong with the file.
         source: FormatError,
     },
 }
@@ -56,11 +60,11 @@ fn io_error(path: &Path) -> impl Fn(io::Error) -> KeptError {
     move |source| KeptError::Io { path: path.to_owned(), source }
 }
 
-/// Lists the files of kept records in a data directory, in the order of their names.
+/// Lists the files of kept records in a data directory, sorted by name.
 ///
 /// # Errors
 ///
-/// [`KeptError::Io`]: it is no data directory, or cannot be listed.
+/// Returns [`KeptError::Io`] if `directory` is not a data directory or cannot be listed.
 pub fn kept_files(directory: &Path) -> Result<Vec<KeptFile>, KeptError> {
     let identity = directory.join(IDENTITY);
     std::fs::metadata(&identity).map_err(io_error(&identity))?;
@@ -78,7 +82,8 @@ pub fn kept_files(directory: &Path) -> Result<Vec<KeptFile>, KeptError> {
 }
 
 impl KeptFile {
-    /// Recognises a file of kept records by its name, wherever it lies; `None` for any other name.
+    /// Recognises a file of kept records by its name, in any directory. Returns `None` for any
+    /// other name.
     #[must_use]
     pub fn at(path: &Path) -> Option<KeptFile> {
         let (partition, start) = parse_kept_name(path.file_name()?.to_str()?)?;
@@ -86,11 +91,11 @@ impl KeptFile {
     }
 
     /// Opens the file to read its batches in order. Records that were already damaged in the log
-    /// are not in it.
+    /// are not in the file.
     ///
     /// # Errors
     ///
-    /// [`KeptError::Io`]: it cannot be opened.
+    /// Returns [`KeptError::Io`] if the file cannot be opened.
     pub fn batches(&self) -> Result<KeptBatches, KeptError> {
         let file = open_regular(&self.path, OFlags::RDONLY).map_err(io_error(&self.path))?;
         let length_bytes = file.metadata().map_err(io_error(&self.path))?.len();
@@ -99,7 +104,8 @@ impl KeptFile {
     }
 }
 
-/// The batches of a [`KeptFile`], each with its checksums compared. Ends after the first error.
+/// An iterator over the batches of a [`KeptFile`]. It verifies each batch's checksums, and ends
+/// after the first error.
 #[derive(Debug)]
 pub struct KeptBatches {
     path: PathBuf,

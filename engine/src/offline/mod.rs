@@ -1,6 +1,39 @@
-//! Looks at a data directory while no engine runs on it: what it holds, whether it is whole, and its records.
+//! Inspects, verifies and reads a data directory that no engine has open.
 //!
-//! Changes nothing. What recovery would do to a directory, only opening it does.
+//! These functions block, need no asynchronous runtime, and never modify the directory. In
+//! particular they do not run recovery; only opening an engine does.
+//!
+//! # Examples
+//!
+//! ```
+//! # use palisade_engine::*;
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let directory = tempfile::tempdir_in(".")?;
+//! # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+//! # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+//! # orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+//! # engine.close().await?;
+//! # let directory = directory.path();
+//! use std::ops::ControlFlow;
+//!
+//! use palisade_engine::offline;
+//!
+//! // The directory holds one record in orders/0, and its engine is closed.
+//! let name = "orders/0".parse()?;
+//! assert_eq!(offline::inspect(directory)?.partitions.len(), 1);
+//! assert!(!offline::verify(directory, None)?.has_damage());
+//!
+//! let outcome = offline::read(directory, &name, None, |batch| {
+//!     for (offset, record) in batch {
+//!         println!("{offset}: {}", String::from_utf8_lossy(record));
+//!     }
+//!     ControlFlow::Continue(())
+//! })?;
+//! assert_eq!(outcome.end, Offset(1));
+//! # Ok(())
+//! # }
+//! ```
 
 mod contents;
 mod fault;
@@ -29,11 +62,12 @@ pub use crate::segment::{OpenSegmentError, ScanError, SegmentReadError};
 
 use std::path::Path;
 
-/// Reads the identity of a data directory and the checkpoints of its partitions, and no log data.
+/// Reads the identity of a data directory and the checkpoints of its partitions, but no log data.
 ///
 /// # Errors
 ///
-/// [`OfflineError`]: not a data directory, in use, or not readable.
+/// Returns an [`OfflineError`] if `directory` is not a data directory, is in use, or cannot be
+/// read.
 pub fn inspect(directory: &Path) -> Result<DirectoryContents, OfflineError> {
     session::run(directory, contents::Inspect)
 }

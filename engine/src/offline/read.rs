@@ -1,4 +1,4 @@
-//! Reads the records of a partition in order, checking every byte it passes.
+//! Reads the records of a partition in order, verifying every checksum.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -20,28 +20,28 @@ use crate::segment::{
     open_segment,
 };
 
-/// Bytes read at once.
+/// The size of each read.
 const READ_BYTES: usize = 1 << 20;
 
-/// Where a read ended.
+/// The offset range of the partition that [`read`] has read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadOutcome {
-    /// The first offset the partition still holds.
+    /// The first offset that the partition still holds.
     pub log_start: Offset,
-    /// The end of what it holds.
+    /// The offset after the partition's last record.
     pub end: Offset,
 }
 
-/// Hands the batches of a partition from `from` (the log start if `None`) to `visit`, in order, until it breaks.
-/// The first may start below `from`.
+/// Calls `visit` with each batch of a partition in order, until it returns `Break`.
 ///
-/// What a crash left in memory only is made durable before it is handed out, so that what was read once is
-/// there the next time.
+/// Reading starts with the batch that contains `from`, or at the log start if `from` is `None`.
+/// Data that a crash left only in the page cache is synced before it is visited, so a record that
+/// was read once survives a power cut.
 ///
 /// # Errors
 ///
-/// [`OfflineError`]: what was handed out before it is good. A damaged range names its file and offsets; go
-/// on behind it.
+/// The batches that were visited before an [`OfflineError`] are valid. An error about a damaged
+/// range names its file and offsets; continue after them.
 pub fn read(
     directory: &Path,
     name: &PartitionName,
@@ -75,7 +75,7 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         let checkpoint = &believed.checkpoint;
         let segments = segments_of(&disk, &partition.path, checkpoint).await?;
         let stored = segments.last().map_or(checkpoint.next_offset, |segment| segment.end.offset);
-        // What only the journal holds.
+        // Includes the records that are only in the journal.
         let mark = journal_of(checkpoint);
         let replayed = match mark {
             Some(mark) => Some(replay_durably(&disk, runtime.as_ref(), directory, mark).await?),
@@ -130,7 +130,7 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
     }
 }
 
-/// Reads a journal, and makes durable what was read.
+/// Reads a journal and syncs it, so that the records that were read are durable.
 async fn replay_durably<D: Disk>(
     disk: &D,
     runtime: &dyn Runtime,

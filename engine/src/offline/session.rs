@@ -1,4 +1,5 @@
-//! One look at a data directory: the lock, a thread with a blocking disk, and the errors of both.
+//! Runs one offline task on a data directory: takes the shared lock and starts a thread with a
+//! blocking disk. Also defines the errors of offline tasks.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -19,10 +20,10 @@ use crate::io::{Environment, ShardMain, StartError, ThreadOptions, open_regular}
 use crate::journal::ReplayError;
 use crate::segment::{OpenSegmentError, ScanError, SegmentReadError};
 
-/// Room for the largest group twice, and for the pieces a walk reads.
+/// Enough for two groups of the maximum size, and for the chunks that a scan reads.
 const ARENA_BYTES: usize = 64 << 20;
 
-/// Why a data directory could not be looked at.
+/// An error from inspecting, verifying or reading a data directory.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OfflineError {
@@ -32,18 +33,18 @@ pub enum OfflineError {
         /// The directory.
         path: PathBuf,
     },
-    /// An engine runs on it; stop that first.
+    /// An engine has the directory open; stop it first.
     #[error("{} is in use by a running engine; stop it first", path.display())]
     Locked {
         /// The directory.
         path: PathBuf,
     },
-    /// The identity does not decode.
+    /// The identity file cannot be decoded.
     #[error("{}: {source}", path.display())]
     Identity {
         /// The identity file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the file.
         source: FormatError,
     },
     /// No such partition.
@@ -51,26 +52,27 @@ pub enum OfflineError {
     UnknownPartition {
         /// The directory.
         path: PathBuf,
-        /// What was asked for.
+        /// The requested name.
         name: PartitionName,
     },
     /// Several partitions of a standalone directory have the name.
     #[error(
-        "{} partitions are named {name}: {}; name one as STREAM-ID/INDEX, or move all but one out of streams/",
+        "{} partitions are named {name}: {}; name one as STREAM-ID/INDEX, \
+         or move all but one out of streams/",
         paths.len(), paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
     )]
     AmbiguousName {
-        /// What was asked for.
+        /// The requested name.
         name: PartitionName,
         /// Their directories.
         paths: Vec<PathBuf>,
     },
-    /// The checkpoint of the partition that was asked for does not decode.
+    /// The checkpoint of the requested partition cannot be decoded.
     #[error("{}: {reason}", path.display())]
     Checkpoint {
         /// The checkpoint file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the file.
         reason: String,
     },
     /// The offset is below the first one the partition still holds.
@@ -78,34 +80,35 @@ pub enum OfflineError {
     BelowLogStart {
         /// The partition.
         name: PartitionName,
-        /// What was asked for.
+        /// The requested offset.
         from: u64,
-        /// Read from here.
+        /// The first offset that can be read.
         log_start: u64,
     },
-    /// The offset is above the end.
+    /// The offset is above the log end.
     #[error("{name} ends at offset {end}; {from} was asked for")]
     BeyondEnd {
         /// The partition.
         name: PartitionName,
-        /// What was asked for.
+        /// The requested offset.
         from: u64,
-        /// Where it ends.
+        /// The log end.
         end: u64,
     },
-    /// All records up to `end` have been handed out. Behind them lay more, perhaps, in a journal that is damaged.
+    /// All records below `end` have been visited. A damaged journal may have held more.
     #[error(
-        "{name} ends at offset {end}, but {} is damaged at bytes {} to {}: what lay behind may be lost",
+        "{name} ends at offset {end}, but {} is damaged at bytes {} to {}: \
+         later records may be lost",
         path.display(), positions.start, positions.end
     )]
     EndInDoubt {
         /// The partition.
         name: PartitionName,
-        /// Where it ends.
+        /// The log end.
         end: u64,
         /// The journal.
         path: PathBuf,
-        /// The damaged place; empty for a file that is gone.
+        /// The damaged bytes; empty if the file is missing.
         positions: Range<Position>,
     },
     /// A newer release wrote a file; use that release.
@@ -113,19 +116,19 @@ pub enum OfflineError {
     NewerVersion {
         /// The file.
         path: PathBuf,
-        /// The versions.
+        /// The version that was found and the newest supported one.
         source: FormatError,
     },
-    /// A segment file is missing or not what its name says.
+    /// A segment file is missing, or its header does not match its name.
     #[error(transparent)]
     Segment(#[from] OpenSegmentError),
-    /// A segment could not be walked.
+    /// A segment could not be scanned.
     #[error(transparent)]
     Scan(#[from] ScanError),
-    /// A segment could not be read; damaged ranges name where to go on.
+    /// A segment could not be read. The error for a damaged range says where to continue.
     #[error(transparent)]
     Read(#[from] SegmentReadError),
-    /// The disk refused.
+    /// A disk operation failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The directory could not be opened or locked.
@@ -133,23 +136,23 @@ pub enum OfflineError {
     Io {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// The thread could not be set up.
+    /// The helper thread's runtime could not be set up.
     #[error(transparent)]
     Start(#[from] StartError),
 }
 
 impl OfflineError {
-    /// What the disk refused to read, or the segment that is not what its name says: this one place is unknown, and what
-    /// lies beside it need not be.
+    /// Returns whether the error affects only one file (an I/O error or an invalid segment), so
+    /// that verification can continue with the others.
     pub(super) fn is_of_one_place(&self) -> bool {
         let is_other = matches!(self, OfflineError::Segment(OpenSegmentError::ArenaFull { .. }));
         self.disk_error().is_some() || (matches!(self, OfflineError::Segment(_)) && !is_other)
     }
 
-    /// What the disk said, if it was the disk.
+    /// Returns the underlying disk error, if there is one.
     pub(super) fn disk_error(&self) -> Option<&DiskError> {
         match self {
             OfflineError::Disk(error)
@@ -169,7 +172,7 @@ impl From<ReplayError> for OfflineError {
     }
 }
 
-/// What is done with a directory once it is locked.
+/// The work to do on a directory once it is locked.
 pub(super) trait Task {
     type Output;
 
@@ -181,8 +184,8 @@ pub(super) trait Task {
     ) -> impl Future<Output = Result<Self::Output, OfflineError>>;
 }
 
-/// Locks the directory against engines and runs the task on a thread of its own, which may block where the
-/// caller's may not.
+/// Locks the directory against engines and runs the task on a separate thread, because the caller's
+/// runtime may forbid blocking.
 pub(super) fn run<T>(directory: &Path, task: T) -> Result<T::Output, OfflineError>
 where
     T: Task + Send + 'static,
@@ -201,7 +204,7 @@ fn run_here<T: Task + 'static>(directory: &Path, task: T) -> Result<T::Output, O
     outcome.take().expect("the runtime ran the task to its end")
 }
 
-/// Where the task leaves what it came to.
+/// The slot in which the task stores its result.
 type Outcome<T> = Rc<RefCell<Option<Result<T, OfflineError>>>>;
 
 struct TaskMain<T: Task> {
@@ -217,7 +220,8 @@ impl<T: Task> ShardMain for TaskMain<T> {
     }
 }
 
-/// A shared lock: several may look at once, an engine keeps all of them out.
+/// Takes a shared lock. Several offline tasks can hold it at once, but not while an engine has the
+/// directory open.
 fn lock(directory: &Path) -> Result<LockedFile, OfflineError> {
     let path = directory.join(crate::engine::IDENTITY);
     let file = open_regular(&path, OFlags::RDONLY).map_err(|source| match source.kind() {

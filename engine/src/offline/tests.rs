@@ -1,4 +1,4 @@
-//! Looks at the directory of a simulated machine: places its device refuses to read, and what a crash left.
+//! Tests the offline functions on a simulated machine, with read errors and after crashes.
 
 use std::cell::RefCell;
 use std::ops::ControlFlow;
@@ -68,7 +68,7 @@ impl World {
         self.runtime.block_on(looked)
     }
 
-    /// The records of a partition.
+    /// Reads all records of a partition.
     fn read(&self, index: u32) -> Vec<Bytes> {
         let records: Rc<RefCell<Vec<Bytes>>> = Rc::default();
         let taken = records.clone();
@@ -122,7 +122,7 @@ fn place_the_disk_refuses_to_read_is_named_and_the_walk_goes_on() {
     assert!(struck >= 6, "{struck}");
 }
 
-/// Most often it has no groups yet, and recovery does not look at its header either.
+/// The preallocated segment usually has no groups yet, and recovery ignores its header too.
 #[test]
 fn damaged_header_of_the_segment_made_in_advance_hides_nothing() {
     let world = World::new(2);
@@ -136,7 +136,13 @@ fn damaged_header_of_the_segment_made_in_advance_hides_nothing() {
     world.runtime.run_for(Duration::from_secs(1));
     let contents = world.look(Inspect).unwrap();
     let found = &contents.partitions[0];
-    let next = found.checkpoint.as_ref().unwrap().checkpoint.next.expect("it was made in advance");
+    let next = found
+        .checkpoint
+        .as_ref()
+        .unwrap()
+        .checkpoint
+        .next
+        .expect("the next segment is preallocated");
     let path = segment_path(&found.path, next.segment);
     world.machine.storage().corrupt(&path, Position::ZERO, &[0xff; 64]).unwrap();
 
@@ -146,7 +152,8 @@ fn damaged_header_of_the_segment_made_in_advance_hides_nothing() {
     assert!(!report.has_damage(), "{report:?}");
 }
 
-/// The engine goes by the groups, whoever looks at the directory later by the header.
+/// Recovery relies on the groups, but the offline functions rely on the header, so recovery must
+/// rebuild it.
 #[test]
 fn damaged_header_of_the_active_segment_is_whole_after_recovery() {
     let world = World::new(3);
@@ -159,7 +166,7 @@ fn damaged_header_of_the_active_segment_is_whole_after_recovery() {
     world.runtime.run_for(Duration::from_secs(1));
     let contents = world.look(Inspect).unwrap();
     let found = &contents.partitions[0];
-    let active = found.checkpoint.as_ref().unwrap().checkpoint.active.expect("it has records");
+    let active = found.checkpoint.as_ref().unwrap().checkpoint.active.expect("the log has records");
     let path = segment_path(&found.path, active.segment);
     let storage = world.machine.storage();
     let flipped = storage.read_file(&path).unwrap()[30] ^ 1;
@@ -167,7 +174,7 @@ fn damaged_header_of_the_active_segment_is_whole_after_recovery() {
     assert!(world.look(Verify { only: None }).unwrap().has_damage());
 
     let (engine, partitions) = world.open(1);
-    let recovery = engine.report().partitions[0].recovery.clone().expect("it was killed");
+    let recovery = engine.report().partitions[0].recovery.clone().expect("the process was killed");
     drop(partitions);
     world.runtime.block_on(engine.close()).unwrap();
 
@@ -177,7 +184,7 @@ fn damaged_header_of_the_active_segment_is_whole_after_recovery() {
     assert!(!report.has_damage(), "{report:?}");
 }
 
-/// Both slots are filled whenever the file has its name, so an empty one was wiped.
+/// Both slots are written before the file gets its name, so an empty slot has been wiped.
 #[test]
 fn wiped_slot_of_a_checkpoint_is_damage() {
     for half in [0, 1] {
@@ -199,7 +206,7 @@ fn wiped_slot_of_a_checkpoint_is_damage() {
     }
 }
 
-/// What a killed process had handed to the system may only be in its memory.
+/// The writes of a killed process may still be only in the page cache.
 #[test]
 fn records_read_from_a_journal_survive_a_power_cut() {
     let mut journaled = 0;
@@ -231,7 +238,7 @@ fn records_read_from_a_journal_survive_a_power_cut() {
     assert!(journaled > 0);
 }
 
-/// All others of its group are given to readers.
+/// Readers still get all other records of the group.
 #[test]
 fn damaged_record_is_named_and_not_the_group_around_it() {
     let world = World::new(6);

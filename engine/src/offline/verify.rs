@@ -1,4 +1,4 @@
-//! Walks every byte of a data directory that belongs to a log, and names what is not as it should be.
+//! Scans all log data in a data directory and reports every fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -25,32 +25,32 @@ use crate::segment::{
 };
 use crate::shard::{CopyListError, listed_copies};
 
-/// What is read at a time where single batches are looked at.
+/// The size of each read when a damaged range is checked batch by batch.
 const READ_BYTES: usize = 1 << 20;
 
-/// What a walk over a directory found.
+/// The result of [`verify`].
 #[derive(Debug, Default)]
 pub struct VerifyReport {
-    /// One entry a partition, by name.
+    /// One report for each partition, sorted by name.
     pub partitions: Vec<PartitionReport>,
-    /// What is not as it should be in the journals that these partitions need.
+    /// The faults in the journals that these partitions need.
     pub journal_faults: Vec<Fault>,
 }
 
-/// What a walk over one partition found.
+/// The result of verifying one partition.
 #[derive(Debug)]
 pub struct PartitionReport {
-    /// The directory of its files.
+    /// The partition's directory.
     pub path: PathBuf,
-    /// Its name, unless its checkpoint is unreadable.
+    /// The partition's name, unless its checkpoint is unreadable.
     pub name: Option<PartitionName>,
-    /// Segment files walked.
+    /// The number of segment files scanned.
     pub segments: u64,
-    /// Bytes of groups walked.
+    /// The bytes of groups scanned.
     pub bytes: u64,
-    /// Records that passed every check.
+    /// The number of records that passed every check.
     pub records: u64,
-    /// What is not as it should be, in the order of the files.
+    /// The faults, in file order.
     pub faults: Vec<Fault>,
 }
 
@@ -61,7 +61,7 @@ impl PartitionReport {
 }
 
 impl VerifyReport {
-    /// Tells whether records or promises are lost or in danger anywhere.
+    /// Returns whether any records or promises are lost or at risk.
     #[must_use]
     pub fn has_damage(&self) -> bool {
         self.partitions
@@ -72,11 +72,13 @@ impl VerifyReport {
     }
 }
 
-/// Walks all partitions of a data directory, or the one that is named. Changes nothing.
+/// Verifies the checksums of all partitions in a data directory, or of the one named by `only`.
+/// Modifies nothing.
 ///
 /// # Errors
 ///
-/// [`OfflineError`]: the walk did not come to its end; faults of the log, unreadable places included, are in the report.
+/// Returns an [`OfflineError`] if the scan could not be completed. Faults in the log, including
+/// unreadable ranges, are not errors: they are listed in the report.
 pub fn verify(
     directory: &Path,
     only: Option<&PartitionName>,
@@ -139,12 +141,13 @@ impl Task for Verify {
     }
 }
 
-/// The journal that may hold what the segments do not: none after an orderly close.
+/// Returns the journal that may hold records which the segments lack. There is none after a clean
+/// shutdown.
 pub(super) fn journal_of(checkpoint: &Checkpoint) -> Option<JournalMark> {
     checkpoint.journal.filter(|_| !checkpoint.clean)
 }
 
-/// One entry for each copy that a cluster node had and that is not among those found.
+/// Returns a report for each replica that is in the node's list of replicas but not in `found`.
 async fn missing_copies<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -242,7 +245,8 @@ impl<D: Disk> PartitionWalk<'_, D> {
         report.corrupt = self.refine(checkpoint, closed.segment, &file, report.corrupt).await;
         self.take(&path, FIRST_GROUP_POSITION, &report, closed.base_offset);
         let is_cut = matches!(report.tail, Tail::CutShort { .. });
-        // A log that was cut inside a group ends before it: the rest of that group is no part of it.
+        // A log that was truncated inside a group ends before the group does, so only an end below
+        // the checkpoint's is a fault.
         if end < closed.end_offset && !is_cut && report.corrupt.is_empty() {
             let kind = FaultKind::EndDiffers { expected: closed.end_offset, found: end };
             self.fault(path.clone(), None, kind);
@@ -254,7 +258,8 @@ impl<D: Disk> PartitionWalk<'_, D> {
         Ok(())
     }
 
-    /// The part the checkpoint vouches for first, then what came after it.
+    /// Verifies the active segment: first the part that the checkpoint records as durable, then the
+    /// tail after it.
     async fn active(
         &mut self,
         checkpoint: &Checkpoint,
@@ -293,7 +298,7 @@ impl<D: Disk> PartitionWalk<'_, D> {
         Ok(())
     }
 
-    /// What only the journal holds.
+    /// Includes the records that are only in the journal.
     async fn journal(
         &mut self,
         checkpoint: &Checkpoint,
@@ -306,7 +311,7 @@ impl<D: Disk> PartitionWalk<'_, D> {
             return Ok(());
         };
         let segments = match segments_of(self.disk, self.directory, checkpoint).await {
-            // The segment was reported as unreadable; where the log ends is unknown.
+            // The segment has already been reported as unreadable, and the log end is unknown.
             Err(error) if error.is_of_one_place() => return Ok(()),
             segments => segments?,
         };
@@ -324,7 +329,7 @@ impl<D: Disk> PartitionWalk<'_, D> {
                 }
             }
         }
-        // One that is shorter than what had been durable has been named with its offsets.
+        // A file that lacks durable records has already been reported, with their offsets.
         let is_named = |place: &DamagedPlace| {
             let is_cut = |fault: &Fault| matches!(fault.kind, FaultKind::CutShort { .. });
             self.report.faults.iter().any(|fault| fault.path == place.path && is_cut(fault))
@@ -361,8 +366,8 @@ impl<D: Disk> PartitionWalk<'_, D> {
         Ok(scan_segment(self.disk, file, range, |_| {}).await?)
     }
 
-    /// Names the batches that cannot be read in place of the groups they are in: readers get all others. What recovery has put
-    /// under quarantine is refused as a whole.
+    /// Narrows damaged groups down to their unreadable batches, because readers still get the other
+    /// batches. A range that recovery has quarantined stays unreadable as a whole.
     async fn refine(
         &self,
         checkpoint: &Checkpoint,
@@ -388,7 +393,7 @@ impl<D: Disk> PartitionWalk<'_, D> {
         refined
     }
 
-    /// Enters what one walk found.
+    /// Adds the result of one scan to the report.
     fn take(&mut self, path: &Path, start: Position, report: &ScanReport, base: Offset) {
         self.report.bytes += report.end.position.0.saturating_sub(start.0);
         let mut records = report.end.offset.0.saturating_sub(base.0);
@@ -413,7 +418,7 @@ impl<D: Disk> PartitionWalk<'_, D> {
         }
     }
 
-    /// Enters a segment that could not be walked to its end.
+    /// Reports a segment that could not be scanned to its end, so that verification can continue.
     fn go_on_behind(
         &mut self,
         path: PathBuf,
@@ -438,8 +443,8 @@ impl<D: Disk> PartitionWalk<'_, D> {
     }
 }
 
-/// The batches of a damaged range that cannot be read. `None` if nothing of that kind is found in it: then the groups do not
-/// fit together.
+/// Returns the unreadable batches in a damaged range. `None` means that no single batch is at
+/// fault: the groups do not chain together.
 async fn unreadable_in<D: Disk>(
     reader: &SegmentReader<D>,
     range: &CorruptRange,
@@ -465,20 +470,21 @@ async fn unreadable_in<D: Disk>(
                 read.from = offsets.end;
                 found.push(CorruptRange { positions, offsets });
             }
-            // Nothing further, or the disk refuses: what the walk has said stands.
+            // The read made no progress or failed, so keep the scan's result.
             Ok(_) | Err(_) => return None,
         }
     }
     (!found.is_empty()).then_some(found)
 }
 
-/// Where the disk refused.
+/// Returns the file and position of a disk error.
 fn place_of(refused: &DiskError) -> (PathBuf, Option<Range<Position>>) {
     let positions = refused.position.map(|position| position..position);
     (refused.path.clone(), positions)
 }
 
-/// The segment before may be trimmed, so the first group's own word is taken for the chain in front of it.
+/// Returns a scan range that starts at the segment's first group. The previous segment may have
+/// been trimmed, so the first group's chain value is trusted.
 fn from_first_group(
     segment: SegmentId,
     base_offset: Offset,

@@ -1,5 +1,5 @@
-//! Which segments of a partition hold readable records, and where each ends. After a crash the end of the last
-//! one is found by the same walk that recovery makes, without writing anything.
+//! Finds the segments of a partition that hold readable records, and where each ends. After a crash
+//! it runs the same scan as recovery to find the log end, but writes nothing.
 
 use std::path::Path;
 
@@ -20,16 +20,16 @@ pub(super) struct WalkedSegment {
     pub(super) segment: SegmentId,
     pub(super) base_offset: Offset,
     pub(super) end: SegmentEnd,
-    /// Where its file was cut behind the engine's back.
+    /// The missing range, if another program has truncated the file.
     pub(super) gap: Option<DamagedPlace>,
 }
 
-/// What the walk behind the checkpoint's durable place found in one segment.
+/// The result of scanning one segment beyond the checkpoint's durable point.
 pub(super) struct TailWalk {
     pub(super) segment: SegmentId,
     pub(super) base_offset: Offset,
     pub(super) report: ScanReport,
-    /// What its file lacks.
+    /// The number of bytes that are missing from the end of the file.
     missing_bytes: u64,
 }
 
@@ -46,8 +46,8 @@ impl TailWalk {
     }
 }
 
-/// Walks what was written after the checkpoint: the active segment from its durable place, and the next one if
-/// its first group follows. Nothing is walked after an orderly close.
+/// Scans the data that was written after the checkpoint: the active segment from its durable point,
+/// and the next segment if its first group continues the log. Scans nothing after a clean shutdown.
 pub(super) async fn walk_tail<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -58,7 +58,8 @@ pub(super) async fn walk_tail<D: Disk>(
     };
     let next = match checkpoint.next {
         None => None,
-        // By its groups alone, as recovery does: most often it holds none, and then its header is nobody's concern.
+        // Ignore the header, as recovery does. The next segment usually has no groups, and then its
+        // header does not matter.
         Some(next) => match disk.open(&segment_path(directory, next.segment), OpenMode::Read).await
         {
             Ok(file) => {
@@ -92,7 +93,7 @@ pub(super) async fn walk_tail<D: Disk>(
     if let Some((next, file, claim)) = next {
         let range = first_groups(next, end, is_chain_known, claim.own);
         let report = scan_segment(disk, &file, range, |_| {}).await?;
-        // As recovery decides whether there is something.
+        // Recovery uses the same test for whether the segment is in use.
         if report.groups > 0 || !report.corrupt.is_empty() {
             let (segment, base_offset) = (next.segment, end.offset);
             walks.push(TailWalk { segment, base_offset, report, missing_bytes: 0 });
@@ -101,7 +102,7 @@ pub(super) async fn walk_tail<D: Disk>(
     Ok(walks)
 }
 
-/// The segments of the log in order, with their ends.
+/// Returns the segments of the log in order, with their ends.
 pub(super) async fn segments_of<D: Disk>(
     disk: &D,
     directory: &Path,
