@@ -1,4 +1,4 @@
-//! Lending the arena's memory takes none from the heap, so that an append in steady state takes none either.
+//! Allocating from the arena does not touch the heap, so an append in steady state does not either.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -9,20 +9,21 @@ thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// The system's allocator, counting what each thread asks of it.
+/// The system allocator, with a count of each thread's allocations.
 struct Counting;
 
-// SAFETY: every call goes to the system's allocator unchanged; counting in a `const` thread local neither
-// allocates nor unwinds.
+// SAFETY: every call goes to the system's allocator unchanged; counting in a `const` thread local
+// neither allocates nor unwinds.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
-        // SAFETY: the caller keeps the rules of `alloc`, which are the system allocator's.
+        // SAFETY: the caller upholds the contract of `alloc`, which is the same for `System`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        // SAFETY: `pointer` came from `alloc` above, that is from the system's allocator, with this layout.
+        // SAFETY: `pointer` came from `alloc` above, that is from the system's allocator, with this
+        // layout.
         unsafe { System.dealloc(pointer, layout) }
     }
 }

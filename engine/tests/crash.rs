@@ -1,8 +1,10 @@
-//! The whole engine on a simulated machine: crashes of process and power at random operations.
+//! Runs the whole engine on a simulated machine, with process kills and power cuts at random
+//! operations.
 //!
-//! After each crash the log holds every acknowledged record, at its offset, and otherwise only records that
-//! were appended there. What was read once stays. Every failure prints its seed.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+//! After each crash the log must hold every acknowledged record at its offset, and otherwise only
+//! records that were appended at their offsets. A record that was read once must stay. Every
+//! failure prints its seed.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -20,15 +22,16 @@ use palisade_engine::partition::{
 };
 use palisade_engine::{EngineConfig, Partition};
 
-/// Virtual time in which a run must have come to its end.
+/// The virtual time within which a run must finish.
 const RUN_MAX: Duration = Duration::from_secs(600);
 
-/// What may lie at each offset, and what must.
+/// The records that must be at each offset, and those that may be.
 #[derive(Default)]
 struct Model {
     must: BTreeMap<u64, Vec<u8>>,
     may: BTreeMap<u64, Vec<Vec<u8>>>,
-    /// The highest offset a trim was asked for: between the last trim that was done and it, all is possible.
+    /// The highest offset of any requested trim. The log start may be anywhere between the last
+    /// completed trim and this offset.
     trimmed_max: u64,
     start: u64,
 }
@@ -36,7 +39,7 @@ struct Model {
 fn config(seed: u64) -> EngineConfig {
     let mut config = EngineConfig::new("/data");
     config.arena_bytes = 8 << 20;
-    // Small, so that a short run goes round it.
+    // Small enough that a short run wraps around the journal.
     config.limits.journal_bytes = 256 << 10;
     config.seed = Some(seed);
     config.settings = PartitionSettings {
@@ -60,7 +63,7 @@ async fn read_all(log: &Partition, from: u64) -> BTreeMap<u64, Vec<u8>> {
             return all;
         }
         for batch in &answer.batches {
-            // The first batch may begin below what was asked for.
+            // The first batch may start below `from`.
             for (offset, record) in batch.iter().filter(|(offset, _)| offset.0 >= from) {
                 assert!(all.insert(offset.0, record.to_vec()).is_none(), "offset {offset} twice");
             }
@@ -69,7 +72,7 @@ async fn read_all(log: &Partition, from: u64) -> BTreeMap<u64, Vec<u8>> {
     }
 }
 
-/// One partition, what is known of it, and the appends that have not been answered.
+/// One partition with its model and its pending appends.
 struct Worked<'a> {
     log: Partition,
     model: &'a mut Model,
@@ -77,7 +80,7 @@ struct Worked<'a> {
 }
 
 impl Worked<'_> {
-    /// Compares with the model what was found. What was served stays.
+    /// Compares the log with the model. The records that were read must stay from now on.
     async fn check(&mut self) {
         let (log, model) = (&self.log, &mut *self.model);
         let start = log.watermarks().log_start.0;
@@ -89,7 +92,7 @@ impl Worked<'_> {
             assert_eq!(found.get(offset), Some(record), "acknowledged record {offset}");
         }
         for (place, (offset, record)) in found.iter().enumerate() {
-            assert_eq!(*offset, start + place as u64, "a gap");
+            assert_eq!(*offset, start + place as u64, "the log has a gap");
             assert!(model.may[offset].contains(record), "record {offset} was never appended there");
         }
         model.must = found;
@@ -130,7 +133,7 @@ impl Worked<'_> {
             return;
         };
         self.settle().await;
-        // A cut is allowed between batches only; most places are refused.
+        // Truncation is allowed only between batches, so most offsets are rejected.
         let to = random.u64(self.model.start..=cut);
         let must = self.model.must.split_off(&to);
         match self.log.truncate(Offset(to)).await {
@@ -145,7 +148,7 @@ impl Worked<'_> {
     }
 }
 
-/// Opens, compares with the models, then works until the crash point ends everything.
+/// Opens the engine, checks it against the models, then runs a workload until the crash.
 async fn run_until_crash(
     machine: &SimulatedMachine,
     models: &mut [Model],
@@ -199,7 +202,7 @@ async fn settle(appends: &mut Vec<(palisade_engine::engine::Append, Vec<u8>)>, m
     }
 }
 
-/// Returns the most frames the journal took in a run.
+/// Runs one seed through twelve crashes. Returns the highest number of journal frames in any run.
 fn survive(seed: u64, partitions: usize) -> u64 {
     let runtime = SimulatedRuntime::new(seed);
     let machine = SimulatedMachine::alone(&runtime);
@@ -216,7 +219,7 @@ fn survive(seed: u64, partitions: usize) -> u64 {
             let run = pin!(run_until_crash(&machine, &mut models, &mut random, run_seed, &frames));
             match select(select(run, crashed), late).await {
                 Either::Left(_) => {}
-                Either::Right(_) => panic!("no end in sight after {RUN_MAX:?}"),
+                Either::Right(_) => panic!("the run did not finish within {RUN_MAX:?}"),
             }
         });
         machine.storage().cancel_crash();
@@ -261,11 +264,12 @@ fn acknowledged_records_of_many_partitions_survive_every_crash() {
     assert!(frames > 0, "the journal was never used");
 }
 
-/// What a producer has sent to one partition: batches of one record, which is the batch's sequence.
+/// The batches that a producer has sent to one partition. Each has one record, which holds the
+/// batch's sequence number.
 #[derive(Default)]
 struct Sent {
     next: u64,
-    /// Sent and never answered: to be sent again.
+    /// The sequences that were sent but not acknowledged, and must be retried.
     unanswered: std::collections::VecDeque<u64>,
 }
 
@@ -311,7 +315,7 @@ async fn produce_until_crash(
             let producer = Producer { id: 77, epoch: 1, sequence };
             let record = RecordBatch::single(&sequence.to_le_bytes()).unwrap();
             let options = AppendOptions { producer, ..AppendOptions::default() };
-            // Sometimes at once again, as a client that is too eager.
+            // Sometimes send a duplicate immediately, like a client that retries too early.
             if random.u8(..) < 40 {
                 answers.push((index, None, logs[index].append(record.clone(), options)));
             }
@@ -331,7 +335,7 @@ async fn produce_until_crash(
     }
 }
 
-/// Each sequence lies at the offset of the same number: none is missing, none is there twice.
+/// Each sequence number must be at the equal offset, so none is missing or duplicated.
 #[test]
 fn retried_batches_are_in_the_log_once() {
     for seed in 0..40 {

@@ -1,5 +1,5 @@
-//! The whole engine on a simulated machine whose device fails, fills up or takes too long.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+//! Runs the whole engine on a simulated machine whose device fails, fills up or stalls.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::time::Duration;
 
@@ -81,7 +81,8 @@ fn first_device_error_ends_the_appends_and_not_the_reads() {
     });
 }
 
-// L17: full in the middle of appends; refused before an offset, and back by itself.
+// L17: the disk fills up during appends. They are rejected before they get an offset, and resume
+// once there is space.
 #[test]
 fn full_disk_refuses_before_an_offset_and_resumes_by_itself() {
     let runtime = SimulatedRuntime::new(2);

@@ -1,8 +1,12 @@
-//! Golden files: one of each structure and version, kept for good. Each is decoded to the value it was written
-//! from, and that value encodes to the very same bytes.
+//! Golden files: one for each structure and format version, kept permanently. Each file must decode
+//! to the value that it was written from, and that value must encode to the same bytes.
 //!
-//! A change of the format adds files of the new version; `PALISADE_WRITE_GOLDEN=1 cargo test -p palisade-engine
-//! --test golden` writes those that are missing, and never touches one that exists.
+//! A format change adds files for the new version. This command writes the missing files, and never
+//! changes an existing one:
+//!
+//! ```sh
+//! PALISADE_WRITE_GOLDEN=1 cargo test -p palisade-engine --test golden
+//! ```
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -25,7 +29,7 @@ use palisade_engine::id::{
 };
 use palisade_engine::io::clock::WallTime;
 
-/// The chain behind the segment's seed and one crc, computed apart from this crate.
+/// The chain value after the segment's seed and one CRC, computed independently of this crate.
 const GOLDEN_CHAIN: u64 = 0xc897_7871_6a08_4bc3;
 
 const JOURNAL: JournalId = JournalId(0x0f0e_0d0c_0b0a_0908);
@@ -220,7 +224,7 @@ fn checkpoint(sequence: u64) -> Checkpoint {
     }
 }
 
-/// What earlier versions had no fields for.
+/// Earlier versions lack some fields, which decode to their defaults.
 fn checkpoint_v1(sequence: u64) -> Checkpoint {
     Checkpoint { journal: None, ..checkpoint_v2(sequence) }
 }
@@ -352,7 +356,7 @@ fn golden_segment_decodes() {
     let bytes = golden("group.v1.bin");
     let (header, _) = GroupHeader::decode(&bytes).unwrap();
     assert_eq!(header, group_header(GROUP_HEADER_BYTES + batch().len() + marker().len()));
-    // The chain decides which groups are believed; it is part of the format.
+    // The chain decides which groups are valid, so it is part of the format.
     assert_eq!(header.chain, Chain(GOLDEN_CHAIN));
 
     assert_eq!(SegmentHeader::decode(&golden("segment_header.v1.bin")).unwrap(), segment_header());
@@ -377,7 +381,7 @@ fn golden_checkpoint_and_identity_decode() {
         file[slot_bytes..][..golden("checkpoint.v4.bin").len()],
         golden("checkpoint.v4.bin")
     );
-    // The other slot has the same under the next sequence.
+    // The other slot holds the same state with the next sequence number.
     assert_eq!(believe_slots(&file).unwrap().checkpoint, checkpoint(8));
 }
 

@@ -1,4 +1,4 @@
-//! Appends come back: from memory, from disk, and after a reopen.
+//! Appended records can be read back from memory, from disk, and after a reopen.
 
 use palisade_engine::engine::{Engine, IoChoice};
 use palisade_engine::id::Offset;
@@ -93,7 +93,8 @@ fn reader_at_the_tail_is_woken_by_an_append() {
     assert_eq!(records(&answer.unwrap().batches), vec![(0, b"late".to_vec())]);
 }
 
-// It takes some turns while a short write is on its way. Did it take one after the other, they would be ten thousands.
+// The shard polls while a short write is in flight. If it kept polling, its loop would run tens of
+// thousands of times.
 #[test]
 fn shard_sleeps_again_soon_after_a_lone_append() {
     let directory = scratch();

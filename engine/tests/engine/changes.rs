@@ -1,4 +1,4 @@
-//! Rolls, trims, cuts, retention and closing, each over a reopen.
+//! Roll, trim, truncate, retention and close, also across a reopen.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use palisade_engine::partition::{
 
 use crate::support::{batch, config, open, partition, read_all, scratch, wait};
 
-/// Appends batches of 10 records of 1 KiB each, retrying what is refused for the moment.
+/// Appends batches of 10 records of 1,000 bytes, and retries on `Busy`.
 fn fill(log: &Partition, batches: usize) {
     wait(async {
         for _ in 0..batches {

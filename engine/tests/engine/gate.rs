@@ -1,4 +1,4 @@
-//! The lease gate, driven by hand.
+//! Grants, revocations and leases, with the test acting as the coordinator.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The engine as its users see it, on real disks: every test in a directory of its own.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+//! Tests of the engine's public API on real disks. Each test has its own directory.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod append_read;
 mod changes;

@@ -1,4 +1,4 @@
-//! Promises asked through the gate: durable with their descriptor, and what they say of the log.
+//! Promises through the gate: they are durable with their descriptor, and report the log's end.
 
 use palisade_engine::engine::{Coordinator, Engine, IoChoice};
 use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
@@ -31,7 +31,7 @@ fn partition_name(index: u32) -> PartitionName {
     PartitionName { index: PartitionIndex(index), ..name("orders/0") }
 }
 
-/// This engine alone.
+/// Returns a descriptor whose only replica is this engine.
 fn descriptor(engine: &Engine, term: u32) -> Descriptor {
     let member = Member { node: node(3), storage: engine.storage() };
     Descriptor {
@@ -71,11 +71,11 @@ fn promise_outlives_the_run_with_its_descriptor() {
     let engine = open(directory.path());
 
     let Err(PromiseError::Refused { promised, descriptor: known }) = promise(&engine, 4) else {
-        panic!("a promise fell");
+        panic!("a lower term was promised");
     };
     assert_eq!(promised, Epoch::promise_of(5));
     assert_eq!(known.as_deref(), Some(&descriptor(&engine, 5)));
-    // The same again is no news.
+    // Repeating a promise is idempotent.
     assert_eq!(promise(&engine, 5).unwrap().last, LogPoint::START);
 }
 
@@ -157,7 +157,8 @@ fn many_promises_are_answered_in_order_each_for_itself() {
     assert_eq!(engine.find(&partition_name(0)).unwrap().id(), stranger);
 }
 
-/// The answer goes to nobody, the partition is there all the same: it is in the list once somebody asks again.
+/// The first caller drops its future, but the partition is still created. The next request must add
+/// it to the catalog.
 #[test]
 fn partition_made_for_an_asker_who_went_away_is_known_to_the_next() {
     let directory = scratch();

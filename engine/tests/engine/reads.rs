@@ -1,4 +1,5 @@
-//! Reads as a caller sees them: whose memory they come in, scans, maps, checks switched off, slow readers, times.
+//! Reads: zero-copy sharing, read-ahead, memory maps, checksum verification, slow readers and
+//! lookups by time.
 
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
@@ -34,7 +35,7 @@ fn fill(log: &Partition, batches: u64) {
     }
 }
 
-/// Appends as a caller must who may meet a limit.
+/// Appends a batch, and backs off and retries on `Busy`.
 fn append(log: &Partition, batch: &RecordBatch) {
     for _ in 0..1_000 {
         match wait(log.append(batch.clone(), AppendOptions::default())) {
@@ -46,10 +47,10 @@ fn append(log: &Partition, batch: &RecordBatch) {
             Err(error) => panic!("{error}"),
         }
     }
-    panic!("appends do not go on");
+    panic!("the append is still rejected as busy");
 }
 
-/// An engine of one shard over a log that lies on disk alone.
+/// Returns a reopened engine with one shard, whose log is on disk but not in the tail cache.
 fn reopened(directory: &std::path::Path, batches: u64) -> (Engine, Partition) {
     let mut config = config(directory, IoChoice::Auto);
     config.shards = 1;
@@ -77,7 +78,7 @@ fn scan(log: &Partition, bytes_max: usize) -> Vec<StoredBatch> {
         let read = Read { bytes_max, ..Read::from(from) };
         let answer = wait(log.read(read)).unwrap();
         assert!(answer.next_offset > from);
-        // Copies: what is kept must not hold the engine's memory.
+        // Copy the batches, so that keeping them does not pin the arena.
         all.extend(answer.batches.iter().map(StoredBatch::copied));
         from = answer.next_offset;
     }
@@ -155,15 +156,15 @@ fn cut_takes_what_was_read_ahead_along() {
     }
 
     wait(log.truncate(from)).unwrap();
-    let content: Vec<_> = (0..RECORDS_A_BATCH).map(|_| b"after the cut".to_vec()).collect();
+    let content: Vec<_> = (0..RECORDS_A_BATCH).map(|_| b"after truncation".to_vec()).collect();
     wait(log.append(batch(&content), AppendOptions::default())).unwrap();
 
     let answer = wait(log.read(Read::from(from))).unwrap();
     assert_eq!(answer.next_offset, log.watermarks().committed);
-    assert!(records(&answer.batches).iter().all(|(_, content)| content == b"after the cut"));
+    assert!(records(&answer.batches).iter().all(|(_, content)| content == b"after truncation"));
 }
 
-// The reader keeps every answer while five times the arena is appended.
+// The reader keeps every batch while five times the arena's size is appended.
 #[test]
 fn reader_that_never_lets_go_does_not_stop_appends() {
     let directory = scratch();
@@ -189,7 +190,7 @@ fn reader_that_never_lets_go_does_not_stop_appends() {
     let before = engine.metrics().shards[0].copied_reads;
     fill(&log, 8);
     wait(log.read(Read::from(from))).unwrap();
-    assert_eq!(engine.metrics().shards[0].copied_reads, before, "it is lent again");
+    assert_eq!(engine.metrics().shards[0].copied_reads, before, "reads are zero-copy again");
 }
 
 #[test]
@@ -206,7 +207,8 @@ fn damaged_payload_is_named_whichever_way_it_is_met() {
         other => panic!("{other}"),
     };
 
-    // In a scan: everything before it, then the damage by name, then everything behind it.
+    // A sequential reader gets the batches before the damage, then an error that names it, then the
+    // batches after it.
     let mut reader = log.reader(Offset(0));
     let mut before = Vec::new();
     let error = loop {
@@ -220,7 +222,7 @@ fn damaged_payload_is_named_whichever_way_it_is_met() {
     reader.seek(behind);
     assert_eq!(wait(reader.next()).unwrap().unwrap().base_offset(), behind);
 
-    // By a map.
+    // A mapped read reports the same range.
     let mapped = wait(log.map_closed(first, Verification::Full)).unwrap();
     if let Some(mapped) = &mapped {
         assert_named(mapped.read(first, 1 << 20).unwrap_err());
@@ -228,7 +230,7 @@ fn damaged_payload_is_named_whichever_way_it_is_met() {
     }
     assert!(mapped.is_some());
 
-    // Without verification it is handed out as it is, unless the engine is told otherwise for a read.
+    // Without verification the damaged batch is returned, unless the read asks for verification.
     let mut unchecked = config(directory.path(), IoChoice::Auto);
     unchecked.verify_payloads = false;
     drop((log, reader, _engine));
@@ -260,7 +262,7 @@ fn closed_segments_are_read_from_maps_and_the_rest_from_the_shard() {
     assert!(wait(log.map_closed(Offset(end), Verification::Full)).unwrap().is_none());
 }
 
-/// Where memory is short a read gets less than it asked for, and never passes anything over.
+/// When memory is short, a read returns less than it asked for but never skips a record.
 #[test]
 fn scan_comes_whole_in_the_least_memory() {
     let directory = scratch();
@@ -277,7 +279,7 @@ fn scan_comes_whole_in_the_least_memory() {
     }
 }
 
-/// Trying again would not help, and is not what the caller is told to do.
+/// A retry would not help, so the error must not be `Busy`.
 #[test]
 fn group_longer_than_the_memory_of_this_run_is_refused_for_what_it_is() {
     let directory = scratch();
@@ -372,7 +374,7 @@ fn time_look_ups_are_exact_when_footers_are_damaged() {
     assert_time_look_ups(&log);
 }
 
-// In virtual time, which stands still between appends: several batches of one time.
+// Virtual time does not advance between appends, so several batches get the same time.
 #[test]
 fn first_of_the_batches_of_one_time_is_found() {
     simulated(|log, runtime, _| async move {
@@ -395,8 +397,8 @@ fn first_of_the_batches_of_one_time_is_found() {
     });
 }
 
-// One copy in and none out. The bytes lie in the arena, in one place however often they are
-// read, and reading takes no memory of it.
+// An append copies the bytes once, into the arena. Every read returns that same memory and
+// allocates nothing from the arena.
 #[test]
 fn tail_reads_are_the_very_bytes_of_the_arena() {
     simulated(|log, _, arena| async move {
@@ -417,7 +419,7 @@ fn tail_reads_are_the_very_bytes_of_the_arena() {
     });
 }
 
-// In virtual time, in which only waiting takes any.
+// Virtual time advances only while the reader waits for the disk.
 #[test]
 fn reader_in_order_waits_for_no_segment_but_the_first() {
     let runtime = SimulatedRuntime::new(1);
@@ -455,7 +457,7 @@ fn reader_in_order_waits_for_no_segment_but_the_first() {
     });
 }
 
-/// Runs on a simulated machine, where the arena can be looked into.
+/// Runs `work` on a simulated machine, with access to the arena.
 fn simulated<F: Future<Output = ()>>(work: impl FnOnce(Partition, Rc<dyn Runtime>, Arena) -> F) {
     let runtime = SimulatedRuntime::new(1);
     let machine = SimulatedMachine::alone(&runtime);
@@ -472,7 +474,7 @@ fn simulated<F: Future<Output = ()>>(work: impl FnOnce(Partition, Rc<dyn Runtime
     });
 }
 
-/// Compares look-ups at, before and after the time of every batch with a plain search.
+/// Compares lookups at, before and after each batch's time with a linear search.
 fn assert_time_look_ups(log: &Partition) {
     let end = log.watermarks().committed;
     let batches = scan(log, 1 << 20);

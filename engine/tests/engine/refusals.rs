@@ -1,4 +1,4 @@
-//! What is refused, and that nothing is lost by it.
+//! Invalid requests are rejected without changing the log.
 
 use palisade_engine::engine::{Coordinator, Engine, IoChoice, OpenError};
 use palisade_engine::format::{BATCH_BYTES_MAX, RecordBatch};
@@ -40,7 +40,7 @@ fn records_of_zero_bytes_are_records() {
     assert_eq!(read_all(&log, 0), vec![(0, vec![]), (1, b"x".to_vec()), (2, vec![])]);
 }
 
-// L27: larger than a segment, and larger than what the arena can hold.
+// L27: a batch that is larger than a segment, and one that is too large for the arena.
 #[test]
 fn batch_longer_than_a_segment_is_stored_and_one_longer_than_the_arena_is_refused() {
     let directory = scratch();

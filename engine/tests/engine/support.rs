@@ -1,4 +1,4 @@
-//! What the engine's tests share: a scratch directory on the real file system, and small builders.
+//! Shared helpers: a scratch directory on the real file system, and small builders.
 
 use std::path::Path;
 
@@ -17,7 +17,7 @@ pub(crate) fn scratch() -> tempfile::TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
-/// A small engine: two shards, small segments so that logs roll.
+/// Configures a small engine with two shards, and with small segments so that logs roll.
 pub(crate) fn config(directory: &Path, io: IoChoice) -> EngineConfig {
     let mut config = EngineConfig::new(directory);
     config.shards = 2;
@@ -56,7 +56,7 @@ pub(crate) fn records(batches: &[StoredBatch]) -> Vec<(u64, Vec<u8>)> {
     all.map(|(offset, record)| (offset.0, record.to_vec())).collect()
 }
 
-/// Everything committed from `from` on.
+/// Reads all committed records from `from` onwards.
 pub(crate) fn read_all(partition: &Partition, from: u64) -> Vec<(u64, Vec<u8>)> {
     wait(async {
         let mut all = Vec::new();
