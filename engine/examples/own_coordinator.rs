@@ -1,14 +1,18 @@
-//! The lease gate driven by hand: what a coordinator of your own has to say, and what the engine answers.
+//! A minimal coordinator. It grants a partition, renews and drops the lease, and revokes the grant,
+//! and shows after each step whether the engine accepts an append.
 //!
+//! ```sh
 //! cargo run -p palisade-engine --example own_coordinator -- /tmp/coordinated
+//! ```
 
 use std::time::Duration;
 
-use palisade_engine::Partition;
-use palisade_engine::engine::{Coordinator, Engine, IoChoice, Lease};
-use palisade_engine::format::{Descriptor, Member, Policy, RecordBatch, ReplicaSet};
-use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
-use palisade_engine::partition::{AppendOptions, Grant, PartitionSettings, PartitionSpec};
+use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Lease, Member, Policy, ReplicaSet};
+use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
+use palisade_engine::{
+    AppendOptions, Engine, Epoch, IoChoice, Partition, PartitionId, PartitionSettings,
+    PartitionSpec, RecordBatch,
+};
 
 type Error = Box<dyn std::error::Error>;
 
@@ -25,14 +29,15 @@ fn main() -> Result<(), Error> {
 }
 
 async fn coordinate(engine: &Engine, node: NodeId) -> Result<(), Error> {
-    // Only the coordinator names partitions; their ids are never used again.
+    // The coordinator chooses partition ids, and must never reuse one.
     let id = PartitionId { stream: StreamId(1), index: PartitionIndex(0) };
     let settings = PartitionSettings::default();
     let spec = PartitionSpec { id, name: "orders/0".parse()?, settings };
     let log = engine.create_partition(spec).await?;
-    say("before any grant", &log).await;
+    try_append("before any grant", &log).await;
 
-    // A term above every promise this copy has made. A real coordinator commits it before it grants it.
+    // Take a term above every promise of this replica. A real coordinator stores the term
+    // durably before it grants it.
     let term = engine.partitions()[0].promised.term() + 1;
     let epoch = Epoch::named(term, node);
     let policy = Policy::FailClosed;
@@ -50,29 +55,29 @@ async fn coordinate(engine: &Engine, node: NodeId) -> Result<(), Error> {
     let gate = engine.gate();
     let granted = gate.grant(grant).await?;
     println!("granted epoch {epoch}, records from offset {}", granted.start);
-    say("granted, but without a lease", &log).await;
+    try_append("granted, but without a lease", &log).await;
 
-    // The clocks are read before the request for the lease is sent: the deadline counts from then.
+    // Read the clock before requesting the lease: the deadline counts from this reading.
     let sent = engine.clock().now();
     gate.applied(1, index);
     let renewal = gate.renew(Lease { sent, duration: Duration::from_secs(4), lineage: 1, index });
     println!("renewed: {renewal:?}, {:?}", gate.status().lease);
-    say("with a lease", &log).await;
+    try_append("with a lease", &log).await;
 
     gate.drop_lease();
-    say("lease dropped", &log).await;
+    try_append("lease dropped", &log).await;
 
     let log_end = gate.revoke(id, epoch).await?;
     println!("released at {log_end}: nothing more is acknowledged in {epoch}");
-    say("released", &log).await;
+    try_append("released", &log).await;
     engine.close().await?;
     Ok(())
 }
 
-async fn say(when: &str, log: &Partition) {
+async fn try_append(when: &str, log: &Partition) {
     let batch = RecordBatch::single(b"a record").expect("a short record");
     match log.append(batch, AppendOptions::default()).await {
         Ok(appended) => println!("{when}: appended at {}", appended.base_offset),
-        Err(refused) => println!("{when}: refused: {refused}"),
+        Err(error) => println!("{when}: rejected: {error}"),
     }
 }

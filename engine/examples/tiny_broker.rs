@@ -1,15 +1,15 @@
-//! A TCP line broker on the engine, no sidecar: `PUT text` appends and answers the offset once it is synced,
-//! `GET offset` answers the records from there on, a line each, then an empty line.
+//! A line-based TCP broker on a standalone engine.
 //!
+//! - `PUT text` appends a record, and replies with its offset once it is synced.
+//! - `GET offset` replies with the records from that offset, one a line, then an empty line.
+//!
+//! ```sh
 //! cargo run -p palisade-engine --example tiny_broker -- /tmp/broker 127.0.0.1:7001
+//! ```
 
 use std::net::SocketAddr;
 
-use palisade_engine::Partition;
-use palisade_engine::engine::{Engine, IoChoice};
-use palisade_engine::format::RecordBatch;
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{AppendOptions, Read};
+use palisade_engine::{AppendOptions, Engine, IoChoice, Offset, Partition, Read, RecordBatch};
 use tokio_uring::net::{TcpListener, TcpStream};
 
 type Error = Box<dyn std::error::Error>;
@@ -25,7 +25,7 @@ fn main() -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     let log = runtime.block_on(engine.open_partition(&"lines/0".parse()?))?;
     println!("lines/0 ends at {}; listening on {address}", log.watermarks().log_end);
-    // Connections live on the partition's own shard: calls to it need no hop between threads.
+    // Serve connections on the partition's own shard, so that calls to it never cross threads.
     let (ended, wait) = std::sync::mpsc::channel();
     engine.spawn_on(log.shard(), move || async move {
         if let Err(error) = accept(address, log).await {
