@@ -1,52 +1,63 @@
-//! Palisade's engine: the partition logs of one machine, on io_uring, written only by their rightful owner.
+//! An embeddable, durable partition log for Linux, built on io_uring with one thread per core.
 //!
-//! Opened on a directory, it hands out partitions: ordered logs of records, appended in batches, durable when
-//! acknowledged, read by offset, by time and at the tail. Used alone it owns every partition it creates; under a
-//! coordinator it serves only what it has been granted ([`engine::Gate`]).
+//! An [`Engine`] owns a data directory of [`Partition`]s. Each partition is an ordered log of byte
+//! records, like a Kafka partition: you append records in batches, and read them by offset, by time
+//! or at the tail. By default an append is acknowledged only after it has been synced to disk.
 //!
 //! ```
-//! use palisade_engine::engine::{Engine, IoChoice};
-//! use palisade_engine::format::RecordBatch;
-//! use palisade_engine::id::Offset;
-//! use palisade_engine::partition::AppendOptions;
+//! use palisade_engine::{AppendOptions, Engine, IoChoice, Offset, RecordBatch};
 //!
-//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let scratch = tempfile::tempdir_in(".")?;
-//! # let directory = scratch.path().join("data");
-//! // One pinned thread; the ring where the kernel has it, blocking calls elsewhere.
-//! let engine = Engine::builder(directory).shards(1).io(IoChoice::Auto).open()?;
-//!
-//! // Any executor will do: the engine's futures need none of their own.
-//! let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-//! runtime.block_on(async {
+//! #[tokio::main(flavor = "current_thread")]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let directory = tempfile::tempdir_in(".")?;
+//!     // `Auto` uses io_uring if it is available, and blocking I/O otherwise.
+//!     let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
 //!     let orders = engine.open_partition(&"orders/0".parse()?).await?;
 //!
-//!     // A batch is appended whole or not at all. By default it is synced when this resolves.
+//!     // A batch is appended atomically, and is durable when the future resolves.
 //!     let mut batch = RecordBatch::builder();
 //!     batch.push(b"one cup of tea")?;
 //!     batch.push(b"one slice of cake")?;
 //!     let appended = orders.append(batch.finish(), AppendOptions::default()).await?;
 //!     assert_eq!(appended.base_offset, Offset(0));
 //!
-//!     // Records come back as they went in, sharing the log's memory.
+//!     // Read up to the end of the log. With `.tailing()` the reader would wait for more.
 //!     let mut reader = orders.reader(Offset(0));
 //!     while let Some(batch) = reader.next().await {
 //!         for (offset, record) in &batch? {
 //!             println!("{offset}: {}", String::from_utf8_lossy(record));
 //!         }
 //!     }
+//!
+//!     // Delete the records that have been consumed.
+//!     orders.trim(reader.next_offset()).await?;
 //!     engine.close().await?;
 //!     Ok(())
-//! })
-//! # }
+//! }
 //! ```
 //!
-//! A program that embeds the log needs what is exported here, and for the rest [`engine`],
-//! [`partition`] and [`id`]. [`offline`] reads a directory that no engine has open. The other
-//! modules serve coordinators, tools and simulations. The futures run on any executor; this example
-//! also uses the crates `tokio` and `tempfile`.
+//! The engine's futures run on any executor. This example also needs the crates `tempfile` and
+//! `tokio` (with the features `rt` and `macros`).
 //!
-//! Imports point down: `engine > shard > partition > replica, segment > format, io`. All `unsafe` lives in `io`.
+//! # Where to look
+//!
+//! | task | start at |
+//! |---|---|
+//! | open and configure an engine | [`Engine`], [`EngineBuilder`], [`ShardLimits`] |
+//! | open or create a partition | [`Engine::open_partition`] |
+//! | append | [`Partition::append`], [`RecordBatch`], [`Durability`] |
+//! | retry without duplicates | [`Partition::append`] with a [`Producer`] |
+//! | append without a copy | [`Partition::reserve`] |
+//! | read, or follow the tail | [`Partition::read`], [`Reader`], [`Reader::tailing`] |
+//! | seek by time | [`Partition::offset_at`] |
+//! | delete old records | [`Partition::trim`], [`Partition::alter`] with [`RetentionLimits`] |
+//! | handle errors | [`error`] |
+//! | export metrics | [`status`] |
+//! | replicate and fence partitions under a coordinator | [`cluster`] |
+//! | verify or read a directory without an engine | [`offline`] |
+//! | supply a custom disk or transport (advanced) | [`Engine::open_on`], [`io`] |
+//!
+//! `docs/EMBEDDING.md` in the repository is the guide to durability, producers, errors and limits.
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -101,8 +112,13 @@ pub use partition::{
     Wait, Watermarks,
 };
 
-// The README's example is a doc test of this crate.
+// The examples in the README and in the embedding guide are doctests of this crate.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 #[derive(Debug)]
 struct Readme;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/EMBEDDING.md")]
+#[derive(Debug)]
+struct Embedding;
