@@ -32,7 +32,7 @@ unsafe impl GlobalAlloc for Counting {
 static COUNTING: Counting = Counting;
 
 #[test]
-fn extents_are_lent_shared_and_freed_without_the_heap() {
+fn extents_are_allocated_shared_and_freed_without_the_heap() {
     let arena = Arena::new(1 << 20);
     let mut held: [Option<SharedExtent>; 8] = std::array::from_fn(|_| None);
     let before = ALLOCATIONS.get();

@@ -73,13 +73,13 @@ async fn read_all(log: &Partition, from: u64) -> BTreeMap<u64, Vec<u8>> {
 }
 
 /// One partition with its model and its pending appends.
-struct Worked<'a> {
+struct Workload<'a> {
     log: Partition,
     model: &'a mut Model,
     appends: Vec<(palisade_engine::engine::Append, Vec<u8>)>,
 }
 
-impl Worked<'_> {
+impl Workload<'_> {
     /// Compares the log with the model. The records that were read must stay from now on.
     async fn check(&mut self) {
         let (log, model) = (&self.log, &mut *self.model);
@@ -118,7 +118,7 @@ impl Worked<'_> {
     }
 
     async fn trim(&mut self, random: &mut fastrand::Rng) {
-        self.settle().await;
+        self.await_appends().await;
         let to = random.u64(self.model.start..=self.log.watermarks().committed.0);
         self.model.trimmed_max = self.model.trimmed_max.max(to);
         self.log.trim(Offset(to)).await.unwrap();
@@ -132,7 +132,7 @@ impl Worked<'_> {
         else {
             return;
         };
-        self.settle().await;
+        self.await_appends().await;
         // Truncation is allowed only between batches, so most offsets are rejected.
         let to = random.u64(self.model.start..=cut);
         let must = self.model.must.split_off(&to);
@@ -143,8 +143,8 @@ impl Worked<'_> {
         }
     }
 
-    async fn settle(&mut self) {
-        settle(&mut self.appends, self.model).await;
+    async fn await_appends(&mut self) {
+        await_appends(&mut self.appends, self.model).await;
     }
 }
 
@@ -160,34 +160,37 @@ async fn run_until_crash(
     let mut all = Vec::new();
     for (index, model) in models.iter_mut().enumerate() {
         let log = engine.open_partition(&format!("orders/{index}").parse().unwrap()).await.unwrap();
-        let mut worked = Worked { log, model, appends: Vec::new() };
-        worked.check().await;
-        all.push(worked);
+        let mut workload = Workload { log, model, appends: Vec::new() };
+        workload.check().await;
+        all.push(workload);
     }
     for round in 0..40 * all.len() {
         let one = random.usize(..all.len());
-        let worked = &mut all[one];
-        worked.append(random);
+        let workload = &mut all[one];
+        workload.append(random);
         if random.u8(..) < 96 {
             frames.set(frames.get().max(engine.metrics().shards[0].journal_frames));
-            worked.settle().await;
+            workload.await_appends().await;
         }
         if round % 17 == 16 && random.bool() {
-            worked.trim(random).await;
+            workload.trim(random).await;
         }
         if random.u8(..) < 5 {
-            worked.truncate(random).await;
+            workload.truncate(random).await;
         }
     }
-    for worked in &mut all {
-        worked.settle().await;
+    for workload in &mut all {
+        workload.await_appends().await;
     }
     if random.bool() {
         engine.close().await.unwrap();
     }
 }
 
-async fn settle(appends: &mut Vec<(palisade_engine::engine::Append, Vec<u8>)>, model: &mut Model) {
+async fn await_appends(
+    appends: &mut Vec<(palisade_engine::engine::Append, Vec<u8>)>,
+    model: &mut Model,
+) {
     for (append, tag) in appends.drain(..) {
         match append.await {
             Ok(appended) => {

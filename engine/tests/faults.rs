@@ -51,7 +51,7 @@ async fn count(log: &Partition) -> u64 {
 
 // L22: one write fails, later ones would succeed.
 #[test]
-fn first_device_error_ends_the_appends_and_not_the_reads() {
+fn first_device_error_stops_appends_but_not_reads() {
     let runtime = SimulatedRuntime::new(1);
     let machine = SimulatedMachine::alone(&runtime);
     runtime.block_on(async {
@@ -84,7 +84,7 @@ fn first_device_error_ends_the_appends_and_not_the_reads() {
 // L17: the disk fills up during appends. They are rejected before they get an offset, and resume
 // once there is space.
 #[test]
-fn full_disk_refuses_before_an_offset_and_resumes_by_itself() {
+fn full_disk_rejects_appends_until_there_is_space_again() {
     let runtime = SimulatedRuntime::new(2);
     let machine = SimulatedMachine::alone(&runtime);
     let runtime_of_machine = machine.environment(8 << 20).runtime;

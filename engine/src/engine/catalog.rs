@@ -62,7 +62,7 @@ impl Catalog {
         if has_newer || record.status.is_deleted() {
             return;
         }
-        self.note_name(&record.name, record.id);
+        self.register_name(&record.name, record.id);
         self.missing.remove(&record.id);
         self.by_id.insert(record.id, record);
     }
@@ -81,7 +81,7 @@ impl Catalog {
     }
 
     /// Records the partitions that were deleted before this start.
-    pub(super) fn note_deleted(&mut self, ids: Vec<PartitionId>) {
+    pub(super) fn add_deleted(&mut self, ids: Vec<PartitionId>) {
         self.deleted.extend(ids);
     }
 
@@ -104,7 +104,7 @@ impl Catalog {
             Some(id) => id,
             None => {
                 let stream = self.usable_stream(name);
-                self.check_set_aside(name, stream.is_none())?;
+                self.check_offline_names(name, stream.is_none())?;
                 PartitionId { stream: stream.unwrap_or(fresh), index: name.index }
             }
         };
@@ -132,8 +132,8 @@ impl Catalog {
                 return Err(CreateError::NameTaken { name: name.clone(), id: other });
             }
             // For the id of an offline partition, the shard returns a more precise error.
-            if !self.is_refused(&id) {
-                self.check_set_aside(name, false)?;
+            if !self.is_offline(&id) {
+                self.check_offline_names(name, false)?;
             }
         }
         Ok(self.reserve(name, id))
@@ -210,7 +210,7 @@ impl Catalog {
     }
 
     fn reserve(&mut self, name: &PartitionName, id: PartitionId) -> Entry {
-        self.note_name(name, id);
+        self.register_name(name, id);
         let creation = || Creation { name: name.clone(), requests: 0 };
         self.creating.entry(id).or_insert_with(creation).requests += 1;
         Entry::Reserved(id)
@@ -218,7 +218,7 @@ impl Catalog {
 
     /// Registers `id` under its name and stream. The stream id stays registered if the creation
     /// fails, so that the next attempt finds any files that this one left behind.
-    fn note_name(&mut self, name: &PartitionName, id: PartitionId) {
+    fn register_name(&mut self, name: &PartitionName, id: PartitionId) {
         push_new(self.streams.entry(name.stream.clone()).or_default(), id.stream);
         push_new(self.names.entry(name.clone()).or_default(), id);
     }
@@ -245,7 +245,7 @@ impl Catalog {
         noted.copied().filter(|id| self.name_of(id).is_some())
     }
 
-    fn is_refused(&self, id: &PartitionId) -> bool {
+    fn is_offline(&self, id: &PartitionId) -> bool {
         self.offline.iter().any(|(offline, _)| offline == id)
     }
 
@@ -257,7 +257,7 @@ impl Catalog {
             !self.by_id.contains_key(&id)
                 && !self.creating.contains_key(&id)
                 && !self.deleted.contains(&id)
-                && !self.is_refused(&id)
+                && !self.is_offline(&id)
         };
         self.streams.get(&name.stream)?.iter().copied().find(is_unused)
     }
@@ -280,7 +280,7 @@ impl Catalog {
     /// A partition that has lost its checkpoint has also lost its name, which can then only be
     /// inferred from the other partitions of its stream. If there are none, it could be any
     /// partition with its index that would need a fresh stream id.
-    fn check_set_aside(&self, name: &PartitionName, is_fresh: bool) -> Result<(), CreateError> {
+    fn check_offline_names(&self, name: &PartitionName, is_fresh: bool) -> Result<(), CreateError> {
         let may_have_it = |(id, set_aside): &&(PartitionId, SetAside)| match &set_aside.partition {
             Some(known) => known == name,
             None => {

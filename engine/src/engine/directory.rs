@@ -267,7 +267,7 @@ mod tests {
 
     // Like squashfs and erofs, procfs does not support fsync on its directories.
     #[test]
-    fn directories_above_that_take_no_sync_are_passed_over() {
+    fn ancestors_that_do_not_support_fsync_are_skipped() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let arena = crate::io::arena::Arena::map(BLOCK_BYTES).unwrap();
         let disk = crate::io::blocking::BlockingDisk::new(arena);
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duplicate_in_a_process_being_started_keeps_no_lock() {
+    fn duplicated_descriptor_does_not_keep_the_lock() {
         let scratch = tempfile::tempdir_in(".").unwrap();
         let open = || File::create(scratch.path().join("lock")).unwrap();
         let held = LockedFile(open());

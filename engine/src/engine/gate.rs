@@ -24,7 +24,7 @@ use crate::shard::{Request, Sent};
 
 /// A shard's loop runs at least ten times a second. A shard whose loop has not run for this long is
 /// stalled.
-const STILL_AFTER: Duration = Duration::from_secs(1);
+const STALLED_AFTER: Duration = Duration::from_secs(1);
 
 /// A node's lease, as confirmed by the coordinator. One lease covers all grants of the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -196,7 +196,7 @@ impl Gate {
         match self.engine.shard_of(&id).send(request) {
             Sent::Taken => {
                 let removed = answer.await.unwrap_or(Err(PromiseError::Closed))?;
-                self.engine.enter_if_new(removed);
+                self.engine.register_if_new(removed);
                 Ok(())
             }
             Sent::Full => Err(PromiseError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
@@ -302,7 +302,7 @@ impl Gate {
     #[must_use]
     pub fn stands_still(&self, partition: &PartitionId) -> bool {
         let ShardIndex(shard) = self.shard_of(partition);
-        self.engine.counters[shard].stands_still(self.engine.clock.now(), STILL_AFTER)
+        self.engine.counters[shard].stands_still(self.engine.clock.now(), STALLED_AFTER)
     }
 
     /// Returns the shard that a partition maps to, even if the partition is not on this node.

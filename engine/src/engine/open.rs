@@ -57,7 +57,7 @@ const SIMULATED_AT_ONCE: usize = 64;
 
 /// File descriptors budgeted for each partition that is being opened. Its recovery holds up to
 /// three, and the rest of the process needs some too.
-const FILES_A_PARTITION: u64 = 8;
+const FILES_PER_PARTITION: u64 = 8;
 
 /// The next key that identifies a shard among all engines of the process.
 static NEXT_KEY: AtomicU64 = AtomicU64::new(1);
@@ -196,7 +196,7 @@ impl Engine {
 /// Returns how many partitions each shard opens concurrently if the process may have `files_max`
 /// open files. `None` means no limit.
 fn opened_at_once(files_max: Option<u64>, shards: usize) -> usize {
-    let fitting = files_max.map_or(u64::MAX, |files| files / (FILES_A_PARTITION * shards as u64));
+    let fitting = files_max.map_or(u64::MAX, |files| files / (FILES_PER_PARTITION * shards as u64));
     usize::try_from(fitting).unwrap_or(usize::MAX).clamp(1, OPENED_AT_ONCE_MAX)
 }
 
@@ -440,7 +440,7 @@ impl Plan {
         let random = self.stream_ids(opened.iter().any(|shard| shard.had_streams));
         for shard in opened {
             records.extend(shard.records);
-            catalog.note_deleted(shard.deleted);
+            catalog.add_deleted(shard.deleted);
             shard.missing.iter().for_each(|id| catalog.add_missing(*id));
             report.missing.extend(shard.missing);
             report.partitions.extend(shard.partitions);

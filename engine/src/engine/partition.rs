@@ -248,16 +248,19 @@ impl Partition {
     }
 
     /// Submits a read without waiting for it.
-    pub(super) fn start_read(&self, read: Read) -> Asked {
-        Asked { read, answer: self.ask_to_read(read, PayloadCheck::Later) }
+    pub(super) fn start_read(&self, read: Read) -> PendingRead {
+        PendingRead { read, answer: self.submit_read(read, PayloadCheck::Later) }
     }
 
     /// Waits for a submitted read. If the future is dropped, the call can be repeated.
-    pub(super) async fn finish_read(&self, asked: &mut Asked) -> Result<ReadAnswer, ReadError> {
-        let read = asked.read;
+    pub(super) async fn finish_read(
+        &self,
+        pending: &mut PendingRead,
+    ) -> Result<ReadAnswer, ReadError> {
+        let read = pending.read;
         // Payload checksums are verified on the caller's thread. On the shard they would delay
         // appends.
-        let unchecked = received(&mut asked.answer).await?;
+        let unchecked = received(&mut pending.answer).await?;
         if !read.verification.checks_payloads(self.engine.config.verify_payloads) {
             return Ok(unchecked.answer);
         }
@@ -266,11 +269,11 @@ impl Partition {
         }
         // The first batch is damaged. The shard rereads it from disk and locates the damage.
         let again = Read { wait: Wait::No, ..read };
-        let checked = received(&mut self.ask_to_read(again, PayloadCheck::Now)).await?;
+        let checked = received(&mut self.submit_read(again, PayloadCheck::Now)).await?;
         Ok(checked.answer)
     }
 
-    fn ask_to_read(&self, read: Read, payloads: PayloadCheck) -> Option<ReadReceiver> {
+    fn submit_read(&self, read: Read, payloads: PayloadCheck) -> Option<ReadReceiver> {
         let (reply, answer) = oneshot::channel();
         let slot = self.record.slot;
         match self.shard.send(Request::Read { slot, read, payloads, reply }) {
@@ -508,7 +511,7 @@ impl Partition {
 
 /// A read that has been submitted to the shard.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct PendingRead {
     read: Read,
     answer: Option<ReadReceiver>,
 }

@@ -13,14 +13,14 @@ use crate::partition::{HeldTerm, PromiseError, PromiseRequest, Promised};
 use crate::shard::{PartitionRecord, PromiseAnswer, Request, Sent, shard_of};
 
 /// The requests for one shard, with their indexes in the caller's list.
-struct Asked<Q> {
-    places: Vec<usize>,
-    questions: Vec<Q>,
+struct ShardRequests<Q> {
+    indexes: Vec<usize>,
+    items: Vec<Q>,
 }
 
-impl<Q> Default for Asked<Q> {
-    fn default() -> Asked<Q> {
-        Asked { places: Vec::new(), questions: Vec::new() }
+impl<Q> Default for ShardRequests<Q> {
+    fn default() -> ShardRequests<Q> {
+        ShardRequests { indexes: Vec::new(), items: Vec::new() }
     }
 }
 
@@ -34,27 +34,28 @@ impl EngineShared {
         if self.config.coordinator.is_none() {
             return requests.iter().map(|_| Err(PromiseError::Standalone)).collect();
         }
-        let mut asked: BTreeMap<usize, Asked<PromiseRequest>> = BTreeMap::new();
-        for (place, request) in requests.into_iter().enumerate() {
-            let shard = asked.entry(shard_of(&request.partition, self.shards.len())).or_default();
-            shard.places.push(place);
-            shard.questions.push(request);
+        let mut by_shard: BTreeMap<usize, ShardRequests<PromiseRequest>> = BTreeMap::new();
+        for (index, request) in requests.into_iter().enumerate() {
+            let shard =
+                by_shard.entry(shard_of(&request.partition, self.shards.len())).or_default();
+            shard.indexes.push(index);
+            shard.items.push(request);
         }
         let mut waiting = Vec::new();
-        for (shard, Asked { places, questions: requests }) in asked {
+        for (shard, ShardRequests { indexes, items: requests }) in by_shard {
             let (reply, answer) = oneshot::channel();
             match self.shards[shard].send(Request::Promise { requests, reply }) {
-                Sent::Taken => waiting.push((places, answer)),
+                Sent::Taken => waiting.push((indexes, answer)),
                 Sent::Full => {
                     let busy = PromiseError::Busy { retry_after: MAILBOX_RETRY_AFTER };
-                    places.into_iter().for_each(|place| answers[place] = Err(busy.clone()));
+                    indexes.into_iter().for_each(|index| answers[index] = Err(busy.clone()));
                 }
             }
         }
-        for (places, answer) in waiting {
+        for (indexes, answer) in waiting {
             // If the shard has ended, its results stay `Closed`.
-            for (place, answer) in places.into_iter().zip(answer.await.unwrap_or_default()) {
-                answers[place] = self.note_promised(answer);
+            for (index, answer) in indexes.into_iter().zip(answer.await.unwrap_or_default()) {
+                answers[index] = self.register_promised(answer);
             }
         }
         answers
@@ -62,23 +63,23 @@ impl EngineShared {
 
     pub(super) async fn terms(&self, partitions: Vec<PartitionId>) -> Vec<Option<HeldTerm>> {
         let mut answers = vec![None; partitions.len()];
-        let mut asked: BTreeMap<usize, Asked<PartitionId>> = BTreeMap::new();
-        for (place, id) in partitions.into_iter().enumerate() {
-            let shard = asked.entry(shard_of(&id, self.shards.len())).or_default();
-            shard.places.push(place);
-            shard.questions.push(id);
+        let mut by_shard: BTreeMap<usize, ShardRequests<PartitionId>> = BTreeMap::new();
+        for (index, id) in partitions.into_iter().enumerate() {
+            let shard = by_shard.entry(shard_of(&id, self.shards.len())).or_default();
+            shard.indexes.push(index);
+            shard.items.push(id);
         }
         let mut waiting = Vec::new();
-        for (shard, Asked { places, questions: partitions }) in asked {
+        for (shard, ShardRequests { indexes, items: partitions }) in by_shard {
             let (reply, answer) = oneshot::channel();
             if let Sent::Taken = self.shards[shard].send(Request::Terms { partitions, reply }) {
-                waiting.push((places, answer));
+                waiting.push((indexes, answer));
             }
         }
-        for (places, answer) in waiting {
+        for (indexes, answer) in waiting {
             // If the shard has ended, its results stay `None`.
-            for (place, answer) in places.into_iter().zip(answer.await.unwrap_or_default()) {
-                answers[place] = answer;
+            for (index, answer) in indexes.into_iter().zip(answer.await.unwrap_or_default()) {
+                answers[index] = answer;
             }
         }
         answers
@@ -86,14 +87,14 @@ impl EngineShared {
 
     /// Adds the promising partition to the catalog if it is new. It was created for this promise,
     /// or for an earlier one whose caller dropped its future.
-    fn note_promised(&self, answer: PromiseAnswer) -> Result<Promised, PromiseError> {
+    fn register_promised(&self, answer: PromiseAnswer) -> Result<Promised, PromiseError> {
         if let Some(record) = answer.record {
-            self.enter_if_new(record);
+            self.register_if_new(record);
         }
         answer.promised
     }
 
-    pub(super) fn enter_if_new(&self, record: Arc<PartitionRecord>) {
+    pub(super) fn register_if_new(&self, record: Arc<PartitionRecord>) {
         let is_known = self.catalog(|catalog| catalog.get(&record.id).is_some());
         if !record.status.is_closed() && !is_known {
             self.catalog_mut(|catalog| catalog.insert(record));

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::mapped::MappedSegment;
-use super::partition::{Asked, Partition};
+use super::partition::{Partition, PendingRead};
 use crate::format::StoredBatch;
 use crate::id::Offset;
 use crate::partition::{CutWatch, Read, ReadAnswer, ReadError, Verification, Wait};
@@ -15,10 +15,10 @@ const READ_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 enum Maps {
     Off,
-    /// Below `asked_until` there is no further segment to map.
+    /// Below `unmappable_until` there is no further segment to map.
     On {
         mapped: Option<MappedSegment>,
-        asked_until: Offset,
+        unmappable_until: Offset,
     },
 }
 
@@ -69,7 +69,7 @@ pub struct Reader {
     maps: Maps,
     ready: VecDeque<StoredBatch>,
     /// The prefetched read of the batches after `ready`.
-    asked: Option<Asked>,
+    pending: Option<PendingRead>,
     cuts: CutWatch,
     progress: Progress,
 }
@@ -87,7 +87,7 @@ impl Reader {
             verification,
             maps,
             ready,
-            asked: None,
+            pending: None,
             cuts,
             progress,
         }
@@ -97,7 +97,7 @@ impl Reader {
     /// blocks on page faults. See [`MappedSegment`] for the costs and risks.
     #[must_use]
     pub fn mapping_closed(mut self) -> Reader {
-        self.maps = Maps::On { mapped: None, asked_until: Offset::ZERO };
+        self.maps = Maps::On { mapped: None, unmappable_until: Offset::ZERO };
         self
     }
 
@@ -153,10 +153,10 @@ impl Reader {
     /// Discards the prefetched batches and continues at `offset`.
     fn restart_at(&mut self, offset: Offset) {
         self.ready.clear();
-        self.asked = None;
+        self.pending = None;
         self.next_offset = offset;
         if matches!(self.maps, Maps::On { .. }) {
-            self.maps = Maps::On { mapped: None, asked_until: Offset::ZERO };
+            self.maps = Maps::On { mapped: None, unmappable_until: Offset::ZERO };
         }
     }
 
@@ -167,7 +167,7 @@ impl Reader {
     /// [`ReadError::Truncated`] is repeated until then. [`ReadError::Closed`] is returned once, and
     /// `None` after it.
     pub async fn next(&mut self) -> Option<Result<StoredBatch, ReadError>> {
-        self.follow_cuts();
+        self.apply_truncations();
         loop {
             match self.progress {
                 Progress::Reading => {}
@@ -180,7 +180,7 @@ impl Reader {
                 return Some(Ok(batch));
             }
             let answer = self.read_more().await;
-            if self.follow_cuts() {
+            if self.apply_truncations() {
                 // Discard the result, which may predate the truncation.
                 continue;
             }
@@ -194,7 +194,7 @@ impl Reader {
                     self.next_offset = answer.next_offset;
                     let has_more = answer.next_offset < answer.watermarks.committed;
                     if has_more && !answer.batches.is_empty() && !self.has_map() {
-                        self.asked = Some(self.partition.start_read(self.next_read()));
+                        self.pending = Some(self.partition.start_read(self.next_read()));
                     }
                     self.ready.extend(answer.batches);
                 }
@@ -208,7 +208,7 @@ impl Reader {
     }
 
     /// Applies the truncations since the last call. Returns whether there were any.
-    fn follow_cuts(&mut self) -> bool {
+    fn apply_truncations(&mut self) -> bool {
         let Some(to) = self.cuts.take() else { return false };
         let reached = self.next_offset();
         self.restart_at(reached);
@@ -230,9 +230,9 @@ impl Reader {
         }
         // Use the prefetched read only if it returned batches. An error or an empty result may be
         // stale.
-        if let Some(asked) = &mut self.asked {
-            let answer = self.partition.finish_read(asked).await;
-            self.asked = None;
+        if let Some(pending) = &mut self.pending {
+            let answer = self.partition.finish_read(pending).await;
+            self.pending = None;
             if let Ok(answer) = answer
                 && !answer.batches.is_empty()
             {
@@ -246,18 +246,18 @@ impl Reader {
     /// cannot be mapped.
     async fn read_mapped(&mut self) -> Result<Option<ReadAnswer>, ReadError> {
         let from = self.next_offset;
-        let Maps::On { mapped, asked_until } = &mut self.maps else { return Ok(None) };
+        let Maps::On { mapped, unmappable_until } = &mut self.maps else { return Ok(None) };
         if mapped.as_ref().is_none_or(|mapped| !mapped.offsets().contains(&from)) {
             *mapped = None;
-            if from < *asked_until || self.asked.is_some() {
+            if from < *unmappable_until || self.pending.is_some() {
                 return Ok(None);
             }
             let watermarks = self.partition.watermarks();
             *mapped = self.partition.map_closed(from, self.verification).await?;
-            *asked_until = watermarks.committed;
+            *unmappable_until = watermarks.committed;
         }
         let Some(mapped) = mapped else { return Ok(None) };
-        *asked_until = Offset::ZERO;
+        *unmappable_until = Offset::ZERO;
         let (batches, next_offset) = mapped.read(from, READ_BYTES)?;
         let watermarks = self.partition.watermarks();
         Ok(Some(ReadAnswer { batches, next_offset, watermarks }))

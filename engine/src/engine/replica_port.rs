@@ -35,7 +35,7 @@ const MAILBOX_PAUSE: Duration = Duration::from_micros(200);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long to back off after an I/O error prevented the creation of a replica.
-const MAKE_AGAIN_AFTER: Duration = Duration::from_secs(5);
+const CREATE_RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// Serves connections from other replicas. It is cheap to clone and does not keep the engine open.
 #[derive(Clone, Debug)]
@@ -178,7 +178,7 @@ async fn begin(
     let asked: Vec<_> = requests.iter().map(|asked| (asked.partition, asked.epoch)).collect();
     let answers = engine.promise(requests).await;
     let is_here = |id| engine.catalog(|catalog| catalog.get(&id).is_some());
-    let mut unmade = Vec::new();
+    let mut not_created = Vec::new();
     for ((partition, epoch), answer) in asked.into_iter().zip(answers) {
         let body = match answer {
             Ok(Promised { last, committed, log_start, has_lost_end, .. }) => {
@@ -192,7 +192,7 @@ async fn begin(
             // it gave up, the partition would be under-replicated unnoticed.
             Err(PromiseError::Stopped { error }) if !is_here(partition) => {
                 tracing::warn!(%partition, %epoch, %error, "cannot create the replica; will retry");
-                unmade.push(Message { partition, epoch, body: Body::Unable(Unable::Busy) });
+                not_created.push(Message { partition, epoch, body: Body::Unable(Unable::Busy) });
                 continue;
             }
             Err(error) => {
@@ -203,9 +203,9 @@ async fn begin(
         outbox.send(Message { partition, epoch, body });
     }
     drop(engine);
-    if !unmade.is_empty() {
-        runtime.sleep(MAKE_AGAIN_AFTER).await;
-        unmade.into_iter().for_each(|message| outbox.send(message));
+    if !not_created.is_empty() {
+        runtime.sleep(CREATE_RETRY_AFTER).await;
+        not_created.into_iter().for_each(|message| outbox.send(message));
     }
 }
 
@@ -270,7 +270,7 @@ mod tests {
 
     /// A promise for another node may still be in flight when the last handle is dropped.
     #[test]
-    fn directory_is_free_once_the_last_handle_is_dropped_whoever_is_being_answered() {
+    fn last_handle_unlocks_the_directory_while_a_replica_request_is_pending() {
         let directory = conformance::scratch_directory();
         let coordinator = Coordinator { node: NodeId::STANDALONE, cluster: 7 };
         let open = || {

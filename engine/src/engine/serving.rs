@@ -69,7 +69,7 @@ fn task<M: ShardMain + Send + 'static, D: Disk, T: Transport>(main: M) -> Task {
     Box::new(move |environment: &dyn Any| {
         let environment: &Environment<D, T> =
             environment.downcast_ref().expect("the task was made for the type of its shard");
-        let runtime = Rc::new(GuestRuntime(environment.runtime.clone()));
+        let runtime = Rc::new(CallerRuntime(environment.runtime.clone()));
         let environment = Environment { runtime, ..environment.clone() };
         Box::pin(async { main.run(environment).await })
     })
@@ -78,9 +78,9 @@ fn task<M: ShardMain + Send + 'static, D: Disk, T: Transport>(main: M) -> Task {
 /// The shard's runtime as callers' tasks see it. A panic in a task that they spawn does not end the
 /// shard.
 #[derive(Debug)]
-struct GuestRuntime(Rc<dyn Runtime>);
+struct CallerRuntime(Rc<dyn Runtime>);
 
-impl Runtime for GuestRuntime {
+impl Runtime for CallerRuntime {
     fn spawn(&self, task: LocalFuture<()>) {
         self.0.spawn_guest(task);
     }

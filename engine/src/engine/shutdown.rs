@@ -31,7 +31,7 @@ impl Engine {
     /// - [`CloseError::AlreadyClosing`]: another call is closing the engine or has closed it.
     pub async fn close(&self) -> Result<CloseReport, CloseError> {
         let mut closing = self.shared.closing.try_lock().or(Err(CloseError::AlreadyClosing))?;
-        if !std::mem::replace(&mut closing.is_asked, true) {
+        if !std::mem::replace(&mut closing.is_requested, true) {
             for shard in &self.shared.shards {
                 let (reply, answer) = oneshot::channel();
                 shard.mailbox.ask_to_close(Some(reply));
@@ -59,7 +59,7 @@ impl Engine {
 /// The progress of [`Engine::close`]. It is stored outside the future, which the caller may drop.
 #[derive(Debug, Default)]
 pub(super) struct Closing {
-    is_asked: bool,
+    is_requested: bool,
     unanswered: Vec<oneshot::Receiver<Result<ShardReport, CloseError>>>,
     report: CloseReport,
     failed: Option<CloseError>,
@@ -122,7 +122,7 @@ mod tests {
 
     /// Callers depend on a shard's own tasks, such as the one that completes a write.
     #[test]
-    fn panic_of_a_shards_own_task_ends_the_shard_and_answers_everybody() {
+    fn panic_in_an_internal_task_ends_the_shard_and_fails_all_requests() {
         let directory = conformance::scratch_directory();
         let (engine, partition) = open(directory.path());
         let tail = Read { wait: Wait::Forever, ..Read::from(partition.watermarks().log_end) };
@@ -169,7 +169,7 @@ mod tests {
     /// A task may move blocking work, such as reading mapped segments, to a blocking thread of the
     /// shard's runtime.
     #[test]
-    fn last_handle_may_go_on_a_thread_that_the_shard_waits_for() {
+    fn last_handle_can_be_dropped_on_a_thread_that_the_shard_waits_for() {
         let directory = conformance::scratch_directory();
         let (engine, partition) = open(directory.path());
         let (dropped, was_dropped) = std::sync::mpsc::channel();

@@ -114,9 +114,9 @@ pub(super) fn find<'a>(
     directory: &Path,
     name: &PartitionName,
 ) -> Result<&'a PartitionContents, OfflineError> {
-    let namesakes = namesakes(contents, name);
-    if !namesakes.is_empty() {
-        return Err(OfflineError::AmbiguousName { name: name.clone(), paths: namesakes });
+    let duplicates_of = duplicates_of(contents, name);
+    if !duplicates_of.is_empty() {
+        return Err(OfflineError::AmbiguousName { name: name.clone(), paths: duplicates_of });
     }
     let promise_of = |partition: &&PartitionContents| {
         let checkpoint = &partition.checkpoint.as_ref().ok()?.checkpoint;
@@ -133,7 +133,7 @@ pub(super) fn find<'a>(
 
 /// Returns the directories of the partitions that share `name` in a standalone directory. The list
 /// is empty if the name is unambiguous.
-pub(super) fn namesakes(contents: &DirectoryContents, name: &PartitionName) -> Vec<PathBuf> {
+pub(super) fn duplicates_of(contents: &DirectoryContents, name: &PartitionName) -> Vec<PathBuf> {
     let partitions = &contents.partitions;
     let first = partitions.partition_point(|it| it.name().is_some_and(|other| other < *name));
     let named = partitions[first..].iter().take_while(|it| it.name().as_ref() == Some(name));
@@ -144,19 +144,19 @@ pub(super) fn namesakes(contents: &DirectoryContents, name: &PartitionName) -> V
 
 /// Reads a whole small file, in chunks that fit the arena.
 async fn read_file<D: Disk>(disk: &D, path: &Path) -> Result<Vec<u8>, DiskError> {
-    const PIECE_BYTES: usize = 1 << 20;
+    const CHUNK_BYTES: usize = 1 << 20;
     let file = disk.open(path, OpenMode::Read).await?;
     let mut bytes = Vec::new();
     loop {
-        let room = disk.arena().allocate(PIECE_BYTES).ok_or_else(|| DiskError {
+        let buffer = disk.arena().allocate(CHUNK_BYTES).ok_or_else(|| DiskError {
             operation: DiskOperation::Read,
             path: path.to_owned(),
             position: None,
             source: std::io::ErrorKind::OutOfMemory.into(),
         })?;
-        let piece = file.read(room, Position(bytes.len() as u64)).await?;
-        bytes.extend_from_slice(piece.as_slice());
-        if piece.len() < PIECE_BYTES || !bytes.len().is_multiple_of(BLOCK_BYTES) {
+        let chunk = file.read(buffer, Position(bytes.len() as u64)).await?;
+        bytes.extend_from_slice(chunk.as_slice());
+        if chunk.len() < CHUNK_BYTES || !bytes.len().is_multiple_of(BLOCK_BYTES) {
             return Ok(bytes);
         }
     }

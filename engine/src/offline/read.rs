@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::contents::{contents_of, find};
 use super::session::{self, OfflineError, Task};
 use super::verify::journal_of;
-use super::walk::{WalkedSegment, segments_of};
+use super::walk::{LogSegment, segments_of};
 use crate::format::{Checkpoint, JournalMark, StoredBatch};
 use crate::id::{Offset, PartitionName};
 use crate::io::disk::{Disk, DiskFile, OpenMode};
@@ -150,7 +150,7 @@ async fn read_segment<D: Disk>(
     disk: &D,
     directory: &Path,
     checkpoint: &Checkpoint,
-    segment: &WalkedSegment,
+    segment: &LogSegment,
     from: Offset,
     visit: &mut impl FnMut(&StoredBatch) -> ControlFlow<()>,
 ) -> Result<ControlFlow<()>, OfflineError> {

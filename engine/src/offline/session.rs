@@ -147,7 +147,7 @@ pub enum OfflineError {
 impl OfflineError {
     /// Returns whether the error affects only one file (an I/O error or an invalid segment), so
     /// that verification can continue with the others.
-    pub(super) fn is_of_one_place(&self) -> bool {
+    pub(super) fn is_limited_to_one_file(&self) -> bool {
         let is_other = matches!(self, OfflineError::Segment(OpenSegmentError::ArenaFull { .. }));
         self.disk_error().is_some() || (matches!(self, OfflineError::Segment(_)) && !is_other)
     }

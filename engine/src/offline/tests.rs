@@ -62,7 +62,7 @@ impl World {
         self.runtime.block_on(partition.append(batch, AppendOptions::default())).unwrap();
     }
 
-    fn look<T: Task>(&self, task: T) -> Result<T::Output, OfflineError> {
+    fn run_task<T: Task>(&self, task: T) -> Result<T::Output, OfflineError> {
         let environment = self.machine.environment(32 << 20);
         let looked = task.run(environment.disk, environment.runtime, Path::new(DIRECTORY));
         self.runtime.block_on(looked)
@@ -77,7 +77,7 @@ impl World {
             taken.borrow_mut().extend(copies);
             ControlFlow::Continue(())
         };
-        self.look(ReadTask { name: name(index), from: None, visit }).unwrap();
+        self.run_task(ReadTask { name: name(index), from: None, visit }).unwrap();
         records.take()
     }
 }
@@ -87,7 +87,7 @@ fn name(index: u32) -> PartitionName {
 }
 
 #[test]
-fn place_the_disk_refuses_to_read_is_named_and_the_walk_goes_on() {
+fn read_error_is_reported_and_verification_continues() {
     let world = World::new(1);
     let (engine, partitions) = world.open(2);
     for partition in &partitions {
@@ -97,7 +97,7 @@ fn place_the_disk_refuses_to_read_is_named_and_the_walk_goes_on() {
         }
     }
     world.runtime.block_on(engine.close()).unwrap();
-    let whole = world.look(Verify { only: None }).unwrap();
+    let whole = world.run_task(Verify { only: None }).unwrap();
     assert!(!whole.has_damage(), "{whole:?}");
 
     let mut struck = 0;
@@ -105,7 +105,7 @@ fn place_the_disk_refuses_to_read_is_named_and_the_walk_goes_on() {
         let refused = Fault::new(DiskOperation::Read, Strike::Io).with_extension("segment");
         world.machine.storage().inject(refused.after(spared));
 
-        let report = world.look(Verify { only: None }).unwrap();
+        let report = world.run_task(Verify { only: None }).unwrap();
 
         world.machine.storage().clear_faults();
         let faults: Vec<_> = report.partitions.iter().flat_map(|found| &found.faults).collect();
@@ -124,7 +124,7 @@ fn place_the_disk_refuses_to_read_is_named_and_the_walk_goes_on() {
 
 /// The preallocated segment usually has no groups yet, and recovery ignores its header too.
 #[test]
-fn damaged_header_of_the_segment_made_in_advance_hides_nothing() {
+fn damaged_header_of_the_preallocated_segment_hides_no_records() {
     let world = World::new(2);
     let (engine, partitions) = world.open(1);
     for _ in 0..3 {
@@ -134,7 +134,7 @@ fn damaged_header_of_the_segment_made_in_advance_hides_nothing() {
     world.machine.kill_process();
     drop((engine, partitions));
     world.runtime.run_for(Duration::from_secs(1));
-    let contents = world.look(Inspect).unwrap();
+    let contents = world.run_task(Inspect).unwrap();
     let found = &contents.partitions[0];
     let next = found
         .checkpoint
@@ -147,7 +147,7 @@ fn damaged_header_of_the_segment_made_in_advance_hides_nothing() {
     world.machine.storage().corrupt(&path, Position::ZERO, &[0xff; 64]).unwrap();
 
     assert_eq!(world.read(0).len(), 3);
-    let report = world.look(Verify { only: None }).unwrap();
+    let report = world.run_task(Verify { only: None }).unwrap();
     assert_eq!(report.partitions[0].records, 3);
     assert!(!report.has_damage(), "{report:?}");
 }
@@ -155,7 +155,7 @@ fn damaged_header_of_the_segment_made_in_advance_hides_nothing() {
 /// Recovery relies on the groups, but the offline functions rely on the header, so recovery must
 /// rebuild it.
 #[test]
-fn damaged_header_of_the_active_segment_is_whole_after_recovery() {
+fn recovery_rebuilds_a_damaged_header_of_the_active_segment() {
     let world = World::new(3);
     let (engine, partitions) = world.open(1);
     for _ in 0..3 {
@@ -164,14 +164,14 @@ fn damaged_header_of_the_active_segment_is_whole_after_recovery() {
     world.machine.kill_process();
     drop((engine, partitions));
     world.runtime.run_for(Duration::from_secs(1));
-    let contents = world.look(Inspect).unwrap();
+    let contents = world.run_task(Inspect).unwrap();
     let found = &contents.partitions[0];
     let active = found.checkpoint.as_ref().unwrap().checkpoint.active.expect("the log has records");
     let path = segment_path(&found.path, active.segment);
     let storage = world.machine.storage();
     let flipped = storage.read_file(&path).unwrap()[30] ^ 1;
     storage.corrupt(&path, Position(30), &[flipped]).unwrap();
-    assert!(world.look(Verify { only: None }).unwrap().has_damage());
+    assert!(world.run_task(Verify { only: None }).unwrap().has_damage());
 
     let (engine, partitions) = world.open(1);
     let recovery = engine.report().partitions[0].recovery.clone().expect("the process was killed");
@@ -180,7 +180,7 @@ fn damaged_header_of_the_active_segment_is_whole_after_recovery() {
 
     assert_eq!(recovery.mended_headers, 1);
     assert_eq!(world.read(0).len(), 3);
-    let report = world.look(Verify { only: None }).unwrap();
+    let report = world.run_task(Verify { only: None }).unwrap();
     assert!(!report.has_damage(), "{report:?}");
 }
 
@@ -192,15 +192,15 @@ fn wiped_slot_of_a_checkpoint_is_damage() {
         let (engine, partitions) = world.open(1);
         drop(partitions);
         world.runtime.block_on(engine.close()).unwrap();
-        let path = world.look(Inspect).unwrap().partitions[0].checkpoint_path();
+        let path = world.run_task(Inspect).unwrap().partitions[0].checkpoint_path();
         let storage = world.machine.storage();
         let slot_bytes = storage.read_file(&path).unwrap().len() / 2;
         let position = Position((half * slot_bytes) as u64);
-        assert!(!world.look(Verify { only: None }).unwrap().has_damage());
+        assert!(!world.run_task(Verify { only: None }).unwrap().has_damage());
 
         storage.corrupt(&path, position, &vec![0; slot_bytes]).unwrap();
 
-        let report = world.look(Verify { only: None }).unwrap();
+        let report = world.run_task(Verify { only: None }).unwrap();
         let kinds: Vec<_> = report.partitions[0].faults.iter().map(|fault| &fault.kind).collect();
         assert!(matches!(kinds[..], [FaultKind::CheckpointSlot { .. }]), "{kinds:?}");
     }
@@ -240,7 +240,7 @@ fn records_read_from_a_journal_survive_a_power_cut() {
 
 /// Readers still get all other records of the group.
 #[test]
-fn damaged_record_is_named_and_not_the_group_around_it() {
+fn only_the_damaged_record_of_a_group_is_reported() {
     let world = World::new(6);
     let (engine, partitions) = world.open(1);
     let records: Vec<_> = (0..20u8).map(|number| vec![number; 100]).collect();
@@ -263,7 +263,7 @@ fn damaged_record_is_named_and_not_the_group_around_it() {
     let (path, at) = segments.filter_map(|path| Some((path, holds(&path)?))).next().unwrap();
     storage.corrupt(path, Position(at as u64), &[0xff]).unwrap();
 
-    let report = world.look(Verify { only: None }).unwrap();
+    let report = world.run_task(Verify { only: None }).unwrap();
 
     let [partition] = &report.partitions[..] else { panic!("{report:?}") };
     let [fault] = &partition.faults[..] else { panic!("{report:?}") };

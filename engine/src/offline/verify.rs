@@ -5,10 +5,10 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::contents::{PartitionContents, contents_of, find, namesakes};
+use super::contents::{PartitionContents, contents_of, duplicates_of, find};
 use super::fault::{Fault, FaultKind};
 use super::session::{self, OfflineError, Task};
-use super::walk::{segments_of, walk_tail};
+use super::walk::{scan_tail, segments_of};
 use crate::format::{
     ActiveSegment, BelievedCheckpoint, Chain, Checkpoint, ClosedSegment, DurableMark,
     FIRST_GROUP_POSITION, JournalMark, SegmentPoint,
@@ -116,7 +116,7 @@ impl Task for Verify {
                     journals.insert(journal, replayed);
                 }
                 Err(ReplayError::Disk(refused)) => {
-                    let (path, positions) = place_of(&refused);
+                    let (path, positions) = location_of(&refused);
                     let kind = FaultKind::JournalUnreadable { reason: refused.to_string() };
                     report.journal_faults.push(Fault { path, positions, kind });
                 }
@@ -126,7 +126,7 @@ impl Task for Verify {
         for partition in chosen {
             let mut walked = verify_partition(&disk, partition, &journals).await?;
             let named =
-                partition.name().map(|name| namesakes(&contents, &name)).unwrap_or_default();
+                partition.name().map(|name| duplicates_of(&contents, &name)).unwrap_or_default();
             if let Some(other) = named.into_iter().find(|other| *other != partition.path) {
                 let (path, kind) = (partition.path.clone(), FaultKind::DuplicateName { other });
                 walked.faults.push(Fault { path, positions: None, kind });
@@ -175,7 +175,7 @@ async fn verify_partition<D: Disk>(
     partition: &PartitionContents,
     journals: &BTreeMap<JournalId, Replay>,
 ) -> Result<PartitionReport, OfflineError> {
-    let mut walk = PartitionWalk {
+    let mut walk = PartitionVerifier {
         disk,
         directory: &partition.path,
         report: PartitionReport::new(partition.path.clone(), partition.name()),
@@ -189,12 +189,12 @@ async fn verify_partition<D: Disk>(
             for closed in &checkpoint.closed {
                 let path = segment_path(&partition.path, closed.segment);
                 let walked = walk.closed(checkpoint, closed).await;
-                walk.go_on_behind(path, walked)?;
+                walk.report_if_unreadable(path, walked)?;
             }
             if let Some(active) = &checkpoint.active {
                 let path = segment_path(&partition.path, active.segment);
                 let walked = walk.active(checkpoint, active).await;
-                walk.go_on_behind(path, walked)?;
+                walk.report_if_unreadable(path, walked)?;
             }
             walk.journal(checkpoint, journals).await?;
             walk.unknown_files(checkpoint).await?;
@@ -211,13 +211,13 @@ async fn verify_partition<D: Disk>(
     Ok(walk.report)
 }
 
-struct PartitionWalk<'a, D> {
+struct PartitionVerifier<'a, D> {
     disk: &'a D,
     directory: &'a Path,
     report: PartitionReport,
 }
 
-impl<D: Disk> PartitionWalk<'_, D> {
+impl<D: Disk> PartitionVerifier<'_, D> {
     async fn closed(
         &mut self,
         checkpoint: &Checkpoint,
@@ -244,10 +244,10 @@ impl<D: Disk> PartitionWalk<'_, D> {
         let end = report.end.offset;
         report.corrupt = self.refine(checkpoint, closed.segment, &file, report.corrupt).await;
         self.take(&path, FIRST_GROUP_POSITION, &report, closed.base_offset);
-        let is_cut = matches!(report.tail, Tail::CutShort { .. });
+        let is_truncated = matches!(report.tail, Tail::CutShort { .. });
         // A log that was truncated inside a group ends before the group does, so only an end below
         // the checkpoint's is a fault.
-        if end < closed.end_offset && !is_cut && report.corrupt.is_empty() {
+        if end < closed.end_offset && !is_truncated && report.corrupt.is_empty() {
             let kind = FaultKind::EndDiffers { expected: closed.end_offset, found: end };
             self.fault(path.clone(), None, kind);
         }
@@ -284,7 +284,7 @@ impl<D: Disk> PartitionWalk<'_, D> {
             report.corrupt = self.refine(checkpoint, active.segment, &file, report.corrupt).await;
             self.take(&path, FIRST_GROUP_POSITION, &report, active.base_offset);
         }
-        for walk in walk_tail(self.disk, self.directory, checkpoint).await? {
+        for walk in scan_tail(self.disk, self.directory, checkpoint).await? {
             let is_active = walk.segment == active.segment;
             let (start, base) = if is_active {
                 (active.durable.position, active.durable.offset)
@@ -312,7 +312,7 @@ impl<D: Disk> PartitionWalk<'_, D> {
         };
         let segments = match segments_of(self.disk, self.directory, checkpoint).await {
             // The segment has already been reported as unreadable, and the log end is unknown.
-            Err(error) if error.is_of_one_place() => return Ok(()),
+            Err(error) if error.is_limited_to_one_file() => return Ok(()),
             segments => segments?,
         };
         let stored = segments.last().map_or(checkpoint.next_offset, |segment| segment.end.offset);
@@ -330,11 +330,11 @@ impl<D: Disk> PartitionWalk<'_, D> {
             }
         }
         // A file that lacks durable records has already been reported, with their offsets.
-        let is_named = |place: &DamagedPlace| {
-            let is_cut = |fault: &Fault| matches!(fault.kind, FaultKind::CutShort { .. });
-            self.report.faults.iter().any(|fault| fault.path == place.path && is_cut(fault))
+        let is_reported = |place: &DamagedPlace| {
+            let is_truncated = |fault: &Fault| matches!(fault.kind, FaultKind::CutShort { .. });
+            self.report.faults.iter().any(|fault| fault.path == place.path && is_truncated(fault))
         };
-        if let Some(place) = behind.doubt.filter(|place| !is_named(place)) {
+        if let Some(place) = behind.doubt.filter(|place| !is_reported(place)) {
             let kind = FaultKind::EndInDoubt { end: behind.end };
             self.fault(place.path, Some(place.positions), kind);
         }
@@ -419,16 +419,16 @@ impl<D: Disk> PartitionWalk<'_, D> {
     }
 
     /// Reports a segment that could not be scanned to its end, so that verification can continue.
-    fn go_on_behind(
+    fn report_if_unreadable(
         &mut self,
         path: PathBuf,
         walked: Result<(), OfflineError>,
     ) -> Result<(), OfflineError> {
         match walked {
-            Err(error) if error.is_of_one_place() => {
+            Err(error) if error.is_limited_to_one_file() => {
                 let kind = FaultKind::SegmentUnreadable { reason: error.to_string() };
                 let (path, positions) = match error.disk_error() {
-                    Some(refused) => place_of(refused),
+                    Some(refused) => location_of(refused),
                     None => (path, None),
                 };
                 self.fault(path, positions, kind);
@@ -478,7 +478,7 @@ async fn unreadable_in<D: Disk>(
 }
 
 /// Returns the file and position of a disk error.
-fn place_of(refused: &DiskError) -> (PathBuf, Option<Range<Position>>) {
+fn location_of(refused: &DiskError) -> (PathBuf, Option<Range<Position>>) {
     let positions = refused.position.map(|position| position..position);
     (refused.path.clone(), positions)
 }

@@ -16,7 +16,7 @@ use crate::segment::{
 };
 
 /// A segment and the part of it that belongs to the log.
-pub(super) struct WalkedSegment {
+pub(super) struct LogSegment {
     pub(super) segment: SegmentId,
     pub(super) base_offset: Offset,
     pub(super) end: SegmentEnd,
@@ -25,7 +25,7 @@ pub(super) struct WalkedSegment {
 }
 
 /// The result of scanning one segment beyond the checkpoint's durable point.
-pub(super) struct TailWalk {
+pub(super) struct TailScan {
     pub(super) segment: SegmentId,
     pub(super) base_offset: Offset,
     pub(super) report: ScanReport,
@@ -33,7 +33,7 @@ pub(super) struct TailWalk {
     missing_bytes: u64,
 }
 
-impl TailWalk {
+impl TailScan {
     fn gap(&self, directory: &Path) -> Option<DamagedPlace> {
         let bytes = match self.report.tail {
             Tail::CutShort { bytes, .. } => self.missing_bytes.max(bytes),
@@ -48,11 +48,11 @@ impl TailWalk {
 
 /// Scans the data that was written after the checkpoint: the active segment from its durable point,
 /// and the next segment if its first group continues the log. Scans nothing after a clean shutdown.
-pub(super) async fn walk_tail<D: Disk>(
+pub(super) async fn scan_tail<D: Disk>(
     disk: &D,
     directory: &Path,
     checkpoint: &Checkpoint,
-) -> Result<Vec<TailWalk>, OfflineError> {
+) -> Result<Vec<TailScan>, OfflineError> {
     let Some(active) = checkpoint.active.filter(|_| !checkpoint.clean) else {
         return Ok(Vec::new());
     };
@@ -89,14 +89,14 @@ pub(super) async fn walk_tail<D: Disk>(
     let (end, is_chain_known) = (report.end, report.is_chain_known);
     let base_offset = active.base_offset;
     let segment = active.segment;
-    let mut walks = vec![TailWalk { segment, base_offset, report, missing_bytes }];
+    let mut walks = vec![TailScan { segment, base_offset, report, missing_bytes }];
     if let Some((next, file, claim)) = next {
         let range = first_groups(next, end, is_chain_known, claim.own);
         let report = scan_segment(disk, &file, range, |_| {}).await?;
         // Recovery uses the same test for whether the segment is in use.
         if report.groups > 0 || !report.corrupt.is_empty() {
             let (segment, base_offset) = (next.segment, end.offset);
-            walks.push(TailWalk { segment, base_offset, report, missing_bytes: 0 });
+            walks.push(TailScan { segment, base_offset, report, missing_bytes: 0 });
         }
     }
     Ok(walks)
@@ -107,26 +107,26 @@ pub(super) async fn segments_of<D: Disk>(
     disk: &D,
     directory: &Path,
     checkpoint: &Checkpoint,
-) -> Result<Vec<WalkedSegment>, OfflineError> {
-    let mut segments: Vec<WalkedSegment> = checkpoint
+) -> Result<Vec<LogSegment>, OfflineError> {
+    let mut segments: Vec<LogSegment> = checkpoint
         .closed
         .iter()
-        .map(|closed| WalkedSegment {
+        .map(|closed| LogSegment {
             segment: closed.segment,
             base_offset: closed.base_offset,
             end: SegmentEnd { position: closed.end_position, offset: closed.end_offset },
             gap: None,
         })
         .collect();
-    let tail = walk_tail(disk, directory, checkpoint).await?;
+    let tail = scan_tail(disk, directory, checkpoint).await?;
     if tail.is_empty()
         && let Some(active) = checkpoint.active
     {
         let end = SegmentEnd { position: active.durable.position, offset: active.durable.offset };
         let base_offset = active.base_offset;
-        segments.push(WalkedSegment { segment: active.segment, base_offset, end, gap: None });
+        segments.push(LogSegment { segment: active.segment, base_offset, end, gap: None });
     }
-    segments.extend(tail.into_iter().map(|walk| WalkedSegment {
+    segments.extend(tail.into_iter().map(|walk| LogSegment {
         segment: walk.segment,
         base_offset: walk.base_offset,
         end: SegmentEnd { position: walk.report.end.position, offset: walk.report.end.offset },

@@ -10,7 +10,7 @@ fn numbered(range: std::ops::Range<u64>) -> Vec<(u64, Vec<u8>)> {
     range.map(|number| (number, format!("record {number}").into_bytes())).collect()
 }
 
-fn appended_comes_back(io: IoChoice) {
+fn assert_appends_are_read_back(io: IoChoice) {
     let directory = scratch();
     let engine = Engine::open(config(directory.path(), io)).unwrap();
     let log = partition(&engine);
@@ -36,13 +36,13 @@ fn appended_comes_back(io: IoChoice) {
 }
 
 #[test]
-fn appended_records_come_back_on_the_ring_where_there_is_one() {
-    appended_comes_back(IoChoice::Auto);
+fn appended_records_are_read_back_with_io_uring_if_available() {
+    assert_appends_are_read_back(IoChoice::Auto);
 }
 
 #[test]
-fn appended_records_come_back_on_blocking_calls() {
-    appended_comes_back(IoChoice::Blocking);
+fn appended_records_are_read_back_with_blocking_io() {
+    assert_appends_are_read_back(IoChoice::Blocking);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn reader_at_the_tail_is_woken_by_an_append() {
 // The shard polls while a short write is in flight. If it kept polling, its loop would run tens of
 // thousands of times.
 #[test]
-fn shard_sleeps_again_soon_after_a_lone_append() {
+fn shard_stops_polling_soon_after_a_single_append() {
     let directory = scratch();
     let engine = open(directory.path());
     let log = partition(&engine);

@@ -74,7 +74,7 @@ fn roll_closes_the_active_segment() {
 }
 
 #[test]
-fn trim_drops_the_prefix_for_good() {
+fn trim_deletes_the_prefix_durably() {
     let directory = scratch();
     let engine = open(directory.path());
     let log = partition(&engine);
@@ -96,7 +96,7 @@ fn trim_drops_the_prefix_for_good() {
 }
 
 #[test]
-fn cut_drops_the_suffix_for_good() {
+fn truncate_deletes_the_suffix_durably() {
     let directory = scratch();
     let engine = open(directory.path());
     let log = partition(&engine);
@@ -119,7 +119,7 @@ fn cut_drops_the_suffix_for_good() {
 }
 
 #[test]
-fn cut_through_a_batch_is_refused_with_its_bounds() {
+fn truncate_inside_a_batch_is_rejected_with_its_bounds() {
     let directory = scratch();
     let engine = open(directory.path());
     let log = partition(&engine);
@@ -152,7 +152,7 @@ fn retention_by_bytes_removes_whole_segments() {
 }
 
 #[test]
-fn expired_active_segment_rolls_and_goes() {
+fn expired_active_segment_is_rolled_and_deleted() {
     let directory = scratch();
     let mut config = config(directory.path(), palisade_engine::engine::IoChoice::Auto);
     let retention = RetentionLimits { bytes_max: None, age_max: Some(Duration::ZERO) };

@@ -99,7 +99,7 @@ fn fail_closed_stops_when_the_lease_ends() {
 }
 
 #[test]
-fn settled_owner_goes_on_without_a_lease() {
+fn settled_owner_keeps_serving_without_a_lease() {
     let directory = scratch();
     let engine = open(directory.path());
     let log = create(&engine);
@@ -145,7 +145,7 @@ fn older_push_is_dropped_and_counted() {
 }
 
 #[test]
-fn epoch_of_an_earlier_run_is_never_resumed() {
+fn epoch_is_never_resumed_after_a_restart() {
     let directory = scratch();
     let engine = open(directory.path());
     let log = create(&engine);
@@ -177,9 +177,9 @@ fn grants_of_other_sets_and_nodes_are_refused() {
     let mut other_node = good.clone();
     other_node.epoch = Epoch::named(1, NodeId::new(4).unwrap());
     assert!(matches!(wait(engine.gate().grant(other_node)), Err(GrantError::OtherNode { .. })));
-    let mut stranger = good.clone();
-    stranger.descriptor.set.members[0].storage = StorageId(4);
-    assert!(matches!(wait(engine.gate().grant(stranger)), Err(GrantError::NotMember { .. })));
+    let mut foreign = good.clone();
+    foreign.descriptor.set.members[0].storage = StorageId(4);
+    assert!(matches!(wait(engine.gate().grant(foreign)), Err(GrantError::NotMember { .. })));
     let mut unknown = good;
     unknown.partition.stream = StreamId(10);
     assert!(matches!(wait(engine.gate().grant(unknown)), Err(GrantError::UnknownPartition { .. })));

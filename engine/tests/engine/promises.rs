@@ -59,7 +59,7 @@ fn promise(engine: &Engine, term: u32) -> Result<Promised, PromiseError> {
 }
 
 #[test]
-fn promise_outlives_the_run_with_its_descriptor() {
+fn promise_and_descriptor_survive_a_restart() {
     let directory = scratch();
     let engine = open(directory.path());
 
@@ -80,7 +80,7 @@ fn promise_outlives_the_run_with_its_descriptor() {
 }
 
 #[test]
-fn terms_tell_what_is_promised_and_change_nothing() {
+fn terms_report_promises_and_change_nothing() {
     let directory = scratch();
     let engine = open(directory.path());
     promise(&engine, 5).unwrap();
@@ -101,7 +101,7 @@ fn terms_tell_what_is_promised_and_change_nothing() {
 }
 
 #[test]
-fn promise_ends_the_epoch_of_the_owner_and_tells_its_log() {
+fn promise_fences_the_owner_and_reports_the_log_end() {
     let directory = scratch();
     let engine = open(directory.path());
     promise(&engine, 1).unwrap();
@@ -132,14 +132,14 @@ fn promise_ends_the_epoch_of_the_owner_and_tells_its_log() {
 }
 
 #[test]
-fn many_promises_are_answered_in_order_each_for_itself() {
+fn batched_promises_get_independent_results_in_order() {
     let directory = scratch();
     let engine = open(directory.path());
     promise(&engine, 7).unwrap();
     let mut requests: Vec<_> = (0..40).map(|index| request(&engine, index, 6)).collect();
     requests[11].descriptor.term = 9;
-    let stranger = PartitionId { stream: StreamId(1), ..id(0) };
-    requests[12].partition = stranger;
+    let foreign = PartitionId { stream: StreamId(1), ..id(0) };
+    requests[12].partition = foreign;
     requests[12].name = partition_name(0);
     requests[13].descriptor.set.members[0].storage = StorageId(1);
 
@@ -153,14 +153,14 @@ fn many_promises_are_answered_in_order_each_for_itself() {
         assert!(engine.partition(&id(index)).is_some());
     }
     // A stream may be created again under its name before the files of the old one are gone.
-    assert_eq!(answers[12].as_ref().unwrap().partition, stranger);
-    assert_eq!(engine.find(&partition_name(0)).unwrap().id(), stranger);
+    assert_eq!(answers[12].as_ref().unwrap().partition, foreign);
+    assert_eq!(engine.find(&partition_name(0)).unwrap().id(), foreign);
 }
 
 /// The first caller drops its future, but the partition is still created. The next request must add
 /// it to the catalog.
 #[test]
-fn partition_made_for_an_asker_who_went_away_is_known_to_the_next() {
+fn partition_created_for_a_dropped_request_is_found_by_the_next() {
     let directory = scratch();
     let engine = open(directory.path());
     let gate = engine.gate();

@@ -107,7 +107,7 @@ fn damage(directory: &std::path::Path, number: u64) {
 }
 
 #[test]
-fn scan_is_read_ahead_and_comes_whole_at_any_size_of_reads() {
+fn scan_uses_read_ahead_and_is_complete_at_any_read_size() {
     let directory = scratch();
     let (engine, log) = reopened(directory.path(), 400);
     let end = 400 * RECORDS_A_BATCH;
@@ -146,7 +146,7 @@ fn two_scans_and_random_reads_between_them_do_not_disturb_each_other() {
 }
 
 #[test]
-fn cut_takes_what_was_read_ahead_along() {
+fn truncate_discards_read_ahead_data() {
     let directory = scratch();
     let (_engine, log) = reopened(directory.path(), 200);
     let mut from = Offset(0);
@@ -166,7 +166,7 @@ fn cut_takes_what_was_read_ahead_along() {
 
 // The reader keeps every batch while five times the arena's size is appended.
 #[test]
-fn reader_that_never_lets_go_does_not_stop_appends() {
+fn reader_that_keeps_every_batch_does_not_block_appends() {
     let directory = scratch();
     let mut config = config(directory.path(), IoChoice::Auto);
     config.shards = 1;
@@ -194,7 +194,7 @@ fn reader_that_never_lets_go_does_not_stop_appends() {
 }
 
 #[test]
-fn damaged_payload_is_named_whichever_way_it_is_met() {
+fn damaged_payload_is_reported_by_every_kind_of_read() {
     let directory = scratch();
     drop(reopened(directory.path(), 40));
     let damaged = 20 * RECORDS_A_BATCH + 3;
@@ -264,7 +264,7 @@ fn closed_segments_are_read_from_maps_and_the_rest_from_the_shard() {
 
 /// When memory is short, a read returns less than it asked for but never skips a record.
 #[test]
-fn scan_comes_whole_in_the_least_memory() {
+fn scan_is_complete_with_the_smallest_arena() {
     let directory = scratch();
     let mut config = config(directory.path(), IoChoice::Auto);
     (config.shards, config.arena_bytes) = (1, ARENA_BYTES_MIN);
@@ -281,7 +281,7 @@ fn scan_comes_whole_in_the_least_memory() {
 
 /// A retry would not help, so the error must not be `Busy`.
 #[test]
-fn group_longer_than_the_memory_of_this_run_is_refused_for_what_it_is() {
+fn group_larger_than_the_arena_fails_with_too_little_memory() {
     let directory = scratch();
     let mut config = config(directory.path(), IoChoice::Auto);
     config.shards = 1;
@@ -376,7 +376,7 @@ fn time_look_ups_are_exact_when_footers_are_damaged() {
 
 // Virtual time does not advance between appends, so several batches get the same time.
 #[test]
-fn first_of_the_batches_of_one_time_is_found() {
+fn time_lookup_finds_the_first_of_several_batches_with_one_time() {
     simulated(|log, runtime, _| async move {
         let mut last = WallTime::UNKNOWN;
         for round in 0..40_u64 {
@@ -400,7 +400,7 @@ fn first_of_the_batches_of_one_time_is_found() {
 // An append copies the bytes once, into the arena. Every read returns that same memory and
 // allocates nothing from the arena.
 #[test]
-fn tail_reads_are_the_very_bytes_of_the_arena() {
+fn tail_reads_share_the_arena_without_copying() {
     simulated(|log, _, arena| async move {
         for _ in 0..20 {
             log.append(batch(&[vec![7; 100_000]]), AppendOptions::default()).await.unwrap();
@@ -421,7 +421,7 @@ fn tail_reads_are_the_very_bytes_of_the_arena() {
 
 // Virtual time advances only while the reader waits for the disk.
 #[test]
-fn reader_in_order_waits_for_no_segment_but_the_first() {
+fn sequential_reader_waits_only_for_the_first_segment() {
     let runtime = SimulatedRuntime::new(1);
     let machine = SimulatedMachine::alone(&runtime);
     runtime.block_on(async {

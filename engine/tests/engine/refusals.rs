@@ -146,7 +146,7 @@ fn file_where_a_directory_should_be_is_refused() {
 }
 
 #[test]
-fn dropped_engine_closes_in_order() {
+fn dropped_engine_closes_gracefully() {
     let directory = scratch();
     let engine = open(directory.path());
     let log = partition(&engine);
