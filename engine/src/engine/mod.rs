@@ -17,12 +17,12 @@ mod metrics;
 mod open;
 mod open_error;
 mod partition;
-mod promising;
+mod promise_fanout;
 mod reader;
 mod replica_lag;
 mod replica_port;
 mod reservation;
-mod serving;
+mod shard_task;
 mod shards;
 mod shutdown;
 
@@ -51,7 +51,7 @@ pub use shutdown::CloseReport;
 
 use self::catalog::Catalog;
 use self::partition::MAILBOX_RETRY_AFTER;
-use self::serving::EnvironmentType;
+use self::shard_task::EnvironmentType;
 use self::shards::ShardHandle;
 use crate::format::Identity;
 use crate::id::{Epoch, PartitionId, PartitionName, StorageId};

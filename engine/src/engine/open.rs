@@ -12,7 +12,7 @@ use super::catalog::Catalog;
 use super::config::{ARENA_BYTES_MIN, EngineConfig, IoChoice, SHARDS_MAX};
 use super::directory::{Lock, claim};
 use super::open_error::OpenError;
-use super::serving::EnvironmentType;
+use super::shard_task::EnvironmentType;
 use super::shards::{ShardHandle, ShardIndex};
 use super::{Engine, EngineShared, OpenEngine, Running};
 use crate::format::Identity;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::session::{OfflineError, Task};
+use super::task::{OfflineError, Task};
 use crate::engine::IDENTITY;
 use crate::format::{BelievedCheckpoint, DirectoryMode, Identity, SlotsError, believe_slots};
 use crate::id::{BLOCK_BYTES, PartitionName, Position};

@@ -39,11 +39,11 @@ mod contents;
 mod fault;
 mod kept;
 mod read;
-mod session;
+mod segments;
+mod task;
 #[cfg(test)]
 mod tests;
 mod verify;
-mod walk;
 
 // The type of a hidden field.
 #[doc(hidden)]
@@ -52,7 +52,7 @@ pub use contents::{DirectoryContents, PartitionContents};
 pub use fault::{Fault, FaultKind};
 pub use kept::{KeptBatches, KeptError, KeptFile, kept_files};
 pub use read::{ReadOutcome, read};
-pub use session::OfflineError;
+pub use task::OfflineError;
 pub use verify::{PartitionReport, VerifyReport, verify};
 
 #[doc(inline)]
@@ -69,5 +69,5 @@ use std::path::Path;
 /// Returns an [`OfflineError`] if `directory` is not a data directory, is in use, or cannot be
 /// read.
 pub fn inspect(directory: &Path) -> Result<DirectoryContents, OfflineError> {
-    session::run(directory, contents::Inspect)
+    task::run(directory, contents::Inspect)
 }

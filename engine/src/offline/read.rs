@@ -7,9 +7,9 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::contents::{contents_of, find};
-use super::session::{self, OfflineError, Task};
+use super::segments::{LogSegment, segments_of};
+use super::task::{self, OfflineError, Task};
 use super::verify::journal_of;
-use super::walk::{LogSegment, segments_of};
 use crate::format::{Checkpoint, JournalMark, StoredBatch};
 use crate::id::{Offset, PartitionName};
 use crate::io::disk::{Disk, DiskFile, OpenMode};
@@ -48,7 +48,7 @@ pub fn read(
     from: Option<Offset>,
     visit: impl FnMut(&StoredBatch) -> ControlFlow<()> + Send + 'static,
 ) -> Result<ReadOutcome, OfflineError> {
-    session::run(directory, ReadTask { name: name.clone(), from, visit })
+    task::run(directory, ReadTask { name: name.clone(), from, visit })
 }
 
 pub(super) struct ReadTask<F> {

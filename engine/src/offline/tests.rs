@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 
 use super::contents::Inspect;
 use super::read::ReadTask;
-use super::session::Task;
+use super::task::Task;
 use super::verify::Verify;
 use super::{FaultKind, OfflineError};
 use crate::engine::{Engine, EngineConfig};

@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use super::contents::{PartitionContents, contents_of, duplicates_of, find};
 use super::fault::{Fault, FaultKind};
-use super::session::{self, OfflineError, Task};
-use super::walk::{scan_tail, segments_of};
+use super::segments::{scan_tail, segments_of};
+use super::task::{self, OfflineError, Task};
 use crate::format::{
     ActiveSegment, BelievedCheckpoint, Chain, Checkpoint, ClosedSegment, DurableMark,
     FIRST_GROUP_POSITION, JournalMark, SegmentPoint,
@@ -83,7 +83,7 @@ pub fn verify(
     directory: &Path,
     only: Option<&PartitionName>,
 ) -> Result<VerifyReport, OfflineError> {
-    session::run(directory, Verify { only: only.cloned() })
+    task::run(directory, Verify { only: only.cloned() })
 }
 
 pub(super) struct Verify {

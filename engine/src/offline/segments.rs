@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::session::OfflineError;
+use super::task::OfflineError;
 use crate::format::{
     Chain, Checkpoint, DurableMark, FIRST_GROUP_POSITION, NextSegment, SegmentPoint,
 };
