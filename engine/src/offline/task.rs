@@ -59,7 +59,8 @@ pub enum OfflineError {
     #[error(
         "{} partitions are named {name}: {}; name one as STREAM-ID/INDEX, \
          or move all but one out of streams/",
-        paths.len(), paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
+        paths.len(),
+        paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
     )]
     AmbiguousName {
         /// The requested name.

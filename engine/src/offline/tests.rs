@@ -267,9 +267,7 @@ fn only_the_damaged_record_of_a_group_is_reported() {
 
     let [partition] = &report.partitions[..] else { panic!("{report:?}") };
     let [fault] = &partition.faults[..] else { panic!("{report:?}") };
-    assert!(
-        matches!(&fault.kind, FaultKind::Corrupt { offsets } if offsets.start.0 == 9 && offsets.end.0 == 10),
-        "{fault}"
-    );
+    let offsets = crate::Offset(9)..crate::Offset(10);
+    assert_eq!(fault.kind, FaultKind::Corrupt { offsets }, "{fault}");
     assert_eq!(partition.records, 19);
 }
