@@ -1,22 +1,26 @@
-//! The header of a batch, the entry of the log: the same bytes on every replica.
+//! The header of a batch. A batch is the log's unit of append, and has the same bytes on every
+//! replica.
 //!
 //! | at | bytes | field |
 //! |---|---|---|
 //! | 0 | 12 | envelope, magic `PBAT`, version 1, header bytes 80 |
 //! | 12 | 4 | total bytes, header and payload |
-//! | 16 | 8 | base offset; a marker's is the log end it stands at |
+//! | 16 | 8 | base offset; for a marker, the log end offset where it was written |
 //! | 24 | 8 | epoch, packed |
-//! | 32 | 8 | append time, microseconds since 1970 by the server, never falling in a partition |
-//! | 40 | 8 | client time, microseconds since 1970, 0 unknown; nothing depends on it |
-//! | 48 | 8 | producer id, 0 none |
-//! | 56 | 8 | sequence of the producer |
+//! | 32 | 8 | append time: server microseconds since 1970, never decreasing in a partition |
+//! | 40 | 8 | client time: microseconds since 1970, 0 if unknown; informational only |
+//! | 48 | 8 | producer id, 0 for none |
+//! | 56 | 8 | producer sequence |
 //! | 64 | 4 | producer epoch |
 //! | 68 | 4 | records; 0 in a marker |
 //! | 72 | 4 | payload crc |
 //! | 76 | 1 | kind: 1 records, 2 marker |
 //! | 77 | 1 | flags, 0 |
 //! | 78 | 2 | 0 |
-//! | 80 | | payload: per record a `u32` length and that many bytes; a marker's is the term's descriptor |
+//! | 80 | | payload |
+//!
+//! The payload has, for each record, a `u32` length and that many bytes. A marker's payload is the
+//! descriptor of its term.
 
 use super::envelope::{ENVELOPE_BYTES, Envelope};
 use super::error::{FormatError, Structure};
@@ -25,10 +29,10 @@ use super::record_batch::{RECORD_PREFIX_BYTES, RECORDS_PER_BATCH_MAX};
 use crate::id::{BLOCK_BYTES, Epoch, Offset};
 use crate::io::clock::WallTime;
 
-/// The longest batch, header included.
+/// The maximum size of a batch, including its header.
 pub const BATCH_BYTES_MAX: usize = 4 << 20;
 
-/// The bytes of a batch's header.
+/// The size of a batch header.
 pub const BATCH_HEADER_BYTES: usize = 80;
 
 const _: () = assert!(BATCH_BYTES_MAX.is_multiple_of(BLOCK_BYTES));
@@ -37,65 +41,67 @@ const _: () = assert!(ENVELOPE.header_bytes as usize == BATCH_HEADER_BYTES);
 pub(super) const ENVELOPE: Envelope =
     Envelope { what: Structure::Batch, magic: *b"PBAT", version: 1, header_bytes: 80 };
 
-/// What a batch carries.
+/// The kind of content in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchKind {
-    /// Records of a caller.
+    /// Application records.
     Records,
-    /// The start of an epoch: no records, takes no offset, carries the term's descriptor.
+    /// The start of an epoch. A marker has no records, consumes no offset, and carries the term's
+    /// descriptor.
     Marker,
 }
 
-/// Who sent a batch, for telling a repeated one. The default is "nobody said".
+/// The producer identity and sequence number of a batch, used to deduplicate retries. The default
+/// value means that the batch has no producer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Producer {
-    /// The producer's id, 0 for none.
+    /// The producer id, or 0 for none.
     pub id: u64,
-    /// Its run: a higher one fences a lower one.
+    /// The producer epoch. A higher epoch fences lower ones.
     pub epoch: u32,
-    /// The batch's number in that run.
+    /// The batch's sequence number within that producer epoch.
     pub sequence: u64,
 }
 
-/// What the owner adds to a batch when it takes its place in the log.
+/// The header fields that the owner assigns when it appends a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BatchStamp {
-    /// The offset of the first record, or the log end a marker stands at.
+    /// The offset of the first record. For a marker, the log end offset where it was written.
     pub base_offset: Offset,
     /// The owner's epoch.
     pub epoch: Epoch,
-    /// The server's time, never falling in a partition.
+    /// The server's time, which never decreases within a partition.
     pub append_time: WallTime,
     /// The client's time, for information only.
     pub client_time: WallTime,
-    /// Who sent it.
+    /// The producer that sent the batch.
     pub producer: Producer,
 }
 
 /// The decoded header of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
-    /// What the batch carries.
+    /// Whether the batch holds records or is a marker.
     pub kind: BatchKind,
-    /// Header and payload.
+    /// The size of the header plus the payload.
     pub total_bytes: u32,
-    /// How many records; 0 in a marker.
+    /// The number of records; 0 for a marker.
     pub records: u32,
     /// The checksum of the payload.
     pub payload_crc: u32,
-    /// What the owner added.
+    /// The fields that the owner assigned.
     pub stamp: BatchStamp,
-    /// The checksum of this header; it covers the payload's, and enters the group's chain.
+    /// The checksum of this header. It covers `payload_crc` and is mixed into the group's chain.
     pub header_crc: u32,
 }
 
 impl BatchHeader {
-    /// Writes the header of a batch over the head of `batch`, whose payload is already in place.
-    /// Returns the header's crc.
+    /// Writes a header at the start of `batch`, whose payload is already in place, and returns the
+    /// header's crc.
     ///
     /// # Panics
     ///
-    /// If `batch` is not a header and a payload within [`BATCH_BYTES_MAX`]: the caller has checked that.
+    /// If `batch` is shorter than a header or longer than [`BATCH_BYTES_MAX`].
     pub fn write(
         batch: &mut [u8],
         kind: BatchKind,
@@ -128,12 +134,12 @@ impl BatchHeader {
         ENVELOPE.seal(header)
     }
 
-    /// Writes a whole marker, the start of the stamp's epoch, to the head of `target`; `descriptor` is the
-    /// encoded descriptor of its term. Returns how many bytes it took: header and descriptor.
+    /// Writes the marker that starts the stamp's epoch at the start of `target`, and returns its
+    /// size. `descriptor` is the encoded descriptor of the term.
     ///
     /// # Panics
     ///
-    /// If `target` is too short for it.
+    /// If `target` is too short.
     pub fn write_marker(target: &mut [u8], descriptor: &[u8], stamp: &BatchStamp) -> usize {
         let batch = &mut target[..BATCH_HEADER_BYTES + descriptor.len()];
         batch[BATCH_HEADER_BYTES..].copy_from_slice(descriptor);
@@ -142,20 +148,19 @@ impl BatchHeader {
         batch.len()
     }
 
-    /// Decodes the header at the head of `bytes` and checks everything but the payload.
-    ///
+    /// Decodes and validates the header at the start of `bytes`. The payload is not checked, and
     /// `bytes` may hold less or more than the whole batch.
     ///
     /// # Errors
     ///
-    /// [`FormatError`] names what is wrong; none of the bytes can be used as a batch.
+    /// [`FormatError`]: the header is invalid, and the bytes cannot be used as a batch.
     pub fn decode(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
         let (fields, header_crc) = ENVELOPE.open(bytes)?;
         BatchHeader::of_fields(fields, header_crc)
     }
 
-    /// The same without comparing its checksum, for a header that this process has written or decoded. Never for what a disk or
-    /// a peer gave.
+    /// Like [`decode`](Self::decode), but skips the checksum. Use it only for a header that this
+    /// process wrote or already validated, never for bytes from a disk or a peer.
     pub(crate) fn decode_own(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
         let (fields, header_crc) = ENVELOPE.reopen(bytes)?;
         BatchHeader::of_fields(fields, header_crc)
@@ -178,24 +183,24 @@ impl BatchHeader {
         Ok(header)
     }
 
-    /// The offset behind the last record; a marker's is its base offset.
+    /// Returns the offset after the last record. For a marker, this equals the base offset.
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         // Decoding has checked that the sum fits.
         Offset(self.stamp.base_offset.0 + u64::from(self.records))
     }
 
-    /// The length of the whole batch.
+    /// Returns the size of the whole batch.
     #[must_use]
     pub fn total_bytes(&self) -> usize {
         self.total_bytes as usize
     }
 
-    /// Checks that `batch`, as long as the header says, holds the payload the header describes.
+    /// Validates the payload of `batch`, which starts with this header.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: truncated, damaged, or records that do not add up.
+    /// [`FormatError`]: the payload is truncated or corrupt, or its record lengths do not match the header.
     pub fn check_payload(&self, batch: &[u8]) -> Result<(), FormatError> {
         let needed = self.total_bytes();
         let Some(payload) = batch.get(BATCH_HEADER_BYTES..needed) else {

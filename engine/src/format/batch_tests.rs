@@ -1,4 +1,4 @@
-//! Tests of batches: what goes in comes out, and nothing else is ever let in.
+//! Tests of batches: valid ones round-trip, and invalid ones are always rejected.
 
 use bytes::Bytes;
 use proptest::prelude::{any, prop, proptest};

@@ -1,6 +1,8 @@
-//! The authoritative state of a partition: what cannot be rebuilt from its log, and where its log is.
+//! The checkpoint: the partition state that cannot be rebuilt from the log, and the list of its
+//! segments.
 //!
-//! Promises live here, so a checkpoint that cannot be read is never replaced by a guess.
+//! The checkpoint holds the replica's promise, so an unreadable checkpoint is never replaced by a
+//! guess.
 //!
 //! | bytes | field |
 //! |---|---|
@@ -8,25 +10,38 @@
 //! | 8 | sequence of this checkpoint |
 //! | 16 + 4 | partition: stream id, index |
 //! | 4 + n | stream name |
-//! | 1 | clean: 1 after an orderly close, nothing was written since |
+//! | 1 | clean: 1 if written by a graceful close, with no write since |
 //! | 8, 8, 8 | log start, next offset, committed |
 //! | 8 | promised epoch |
 //! | 4 + n | descriptor of the promised term, with its own header; length 0 for none |
 //! | 8 | loss generation |
 //! | 4 + n x 16 | epoch history: epoch, start offset |
-//! | 4 + n x 48 | producers: id 8, epoch 4, sequence 8, base offset 8, records 4, append time 8, epoch of the log 8 |
-//! | 4 + n x 57 | closed segments: id, base offset, end offset, end position, last chain, first and last append time, 8 each, state 1 |
+//! | 4 + n x 48 | producers |
+//! | 4 + n x 57 | closed segments |
 //! | 4 + n x 40 | quarantined ranges: segment id, start and end position, start and end offset |
-//! | 1 + 72 | active segment: 0 none or 1 and id, file bytes, base offset, first and last append time, durable position, offset, chain, group number |
-//! | 1 + 16 | next segment: 0 none or 1 and id, file bytes |
-//! | 32 | settings: segment bytes, first segment bytes, retention bytes, retention age in microseconds; all ones for no limit |
-//! | 1 + 16 | journal: 0 none or 1 and journal id, sequence of the first frame that counts |
-//! | 1 + 12 | lost end: 0 none or 1 and the end that had been durable, all ones if unknown, term promised when it was found |
-//! | 1 | halted: 1 after it was asked to give up what is committed |
+//! | 1 + 72 | active segment: 0 for none, or 1 and the entry |
+//! | 1 + 16 | next segment: 0 for none, or 1 and id, file bytes |
+//! | 32 | settings |
+//! | 1 + 16 | journal: 0 for none, or 1 and journal id, sequence of the first frame to replay |
+//! | 1 + 12 | lost end: 0 for none, or 1 and the entry |
+//! | 1 | halted: 1 after the replica was asked to truncate committed records |
 //! | 8 | loss generation in which `committed` was learned |
-//! | 1 + 16 | boot: 0 none or 1 and the boot id of the machine, where only a power cut tears its writes |
+//! | 1 + 16 | boot: 0 for none, or 1 and the machine's boot id, if only a power cut tears writes |
 //!
-//! Version 1 has no journal field, versions 1 and 2 nothing behind it, version 3 no boot; all are still read.
+//! The entries, whose fields have 8 bytes unless a size is given:
+//!
+//! - Producer: id, epoch (4), sequence, base offset, records (4), append time, epoch of the log.
+//! - Closed segment: id, base offset, end offset, end position, last chain, first and last append
+//!   time, state (1).
+//! - Active segment: id, file bytes, base offset, first and last append time, and the durable
+//!   position, offset, chain and group number.
+//! - Settings: segment bytes, first segment bytes, retention bytes, retention age in microseconds.
+//!   All ones means no limit.
+//! - Lost end: the end offset that had been durable (all ones if unknown), and the term that was
+//!   promised when the loss was found (4).
+//!
+//! Older versions are still read. Version 1 ends before the journal field, version 2 ends after it,
+//! and version 3 has no boot field.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -41,7 +56,7 @@ use super::journal::JournalMark;
 use crate::id::{BootId, Epoch, Offset, PartitionId, Position, SegmentId, StreamName};
 use crate::io::clock::WallTime;
 
-/// The longest encoded checkpoint.
+/// The maximum size of an encoded checkpoint.
 pub const CHECKPOINT_BYTES_MAX: usize = 64 << 20;
 
 pub(super) const ENVELOPE: Envelope = Envelope::of_payload(Structure::Checkpoint, *b"PCKP", 4);
@@ -51,74 +66,75 @@ pub(super) const ENVELOPE: Envelope = Envelope::of_payload(Structure::Checkpoint
 pub struct EpochStart {
     /// The epoch.
     pub epoch: Epoch,
-    /// The log end when its marker was written.
+    /// The log end offset when the epoch's marker was written.
     pub start: Offset,
 }
 
-/// A batch remembered to answer a repeated one with the first one's offset.
+/// A producer's recent batch, kept so that a retry can be answered with the original offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerEntry {
-    /// Who sent it.
+    /// The producer that sent the batch.
     pub producer: Producer,
-    /// Where it went.
+    /// The offset of the batch's first record.
     pub base_offset: Offset,
-    /// How many records it had.
+    /// The number of records in the batch.
     pub records: u32,
-    /// When it was appended.
+    /// The batch's append time.
     pub append_time: WallTime,
-    /// In which epoch of the log.
+    /// The epoch of the log in which the batch was appended.
     pub epoch: Epoch,
 }
 
-/// Whether all of a closed segment is readable.
+/// Whether a closed segment is fully readable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SegmentState {
-    /// As far as is known.
+    /// No corruption is known.
     Healthy,
-    /// Some ranges of it are in the list of quarantined ranges.
+    /// Parts of the segment are listed as quarantined ranges.
     Quarantined,
 }
 
-/// A segment that is written no more.
+/// A segment that no longer takes appends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClosedSegment {
-    /// Its name.
+    /// The id, which is also the file's name.
     pub segment: SegmentId,
     /// The offset of its first record.
     pub base_offset: Offset,
-    /// The offset behind its last record.
+    /// The offset after its last record.
     pub end_offset: Offset,
-    /// Where its groups end; bytes behind are a footer or leftovers, never log.
+    /// The position where its groups end. Later bytes are a footer or stale data, never log
+    /// content.
     pub end_position: Position,
-    /// The chain behind its last group.
+    /// The chain after its last group.
     pub last_chain: Chain,
     /// The append time of its first batch.
     pub first_time: WallTime,
     /// The append time of its last batch.
     pub last_time: WallTime,
-    /// Whether all of it is readable.
+    /// Whether the segment is fully readable.
     pub state: SegmentState,
 }
 
-/// Bytes that did not validate although they had been durable; they are kept, and reads of them fail.
+/// A range that had been durable but failed validation. Its bytes are kept, and reads of it fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuarantinedRange {
-    /// In which segment.
+    /// The segment that contains the range.
     pub segment: SegmentId,
-    /// The bytes of it.
+    /// The byte range in the segment's file.
     pub positions: Range<Position>,
     /// The records that cannot be read.
     pub offsets: Range<Offset>,
 }
 
-/// A place between two groups of a segment, and all that is needed to go on from it.
+/// A boundary between two groups of a segment, with the state needed to write or scan from there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SegmentPoint {
     /// Where the next group starts.
     pub position: Position,
-    /// The log end there.
+    /// The log end offset at this point.
     pub offset: Offset,
-    /// The chain over everything before.
+    /// The chain over all earlier groups.
     pub chain: Chain,
     /// The number of the next group in the segment.
     pub group: u64,
@@ -127,26 +143,26 @@ pub struct SegmentPoint {
 /// The segment that takes appends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActiveSegment {
-    /// Its name.
+    /// The id, which is also the file's name.
     pub segment: SegmentId,
-    /// How long its file was made.
+    /// The preallocated size of the file.
     pub file_bytes: u64,
     /// The offset of its first record.
     pub base_offset: Offset,
-    /// The append time of its first batch, unknown without one.
+    /// The append time of its first batch, or unknown if it has none.
     pub first_time: WallTime,
-    /// The append time of its last durable batch: later ones never fall below.
+    /// The append time of its last durable batch, which is the minimum for later batches.
     pub last_time: WallTime,
-    /// Everything below was durable when the checkpoint was written.
+    /// Everything before this point was durable when the checkpoint was written.
     pub durable: SegmentPoint,
 }
 
-/// The segment made in advance for the next roll.
+/// The segment that is preallocated for the next roll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NextSegment {
-    /// Its name.
+    /// The id, which is also the file's name.
     pub segment: SegmentId,
-    /// How long its file was made.
+    /// The preallocated size of the file.
     pub file_bytes: u64,
 }
 
@@ -157,79 +173,80 @@ pub struct StoredSettings {
     pub segment_bytes: u64,
     /// The size of the first segment.
     pub first_segment_bytes: u64,
-    /// How many bytes are kept.
+    /// The retention limit by size.
     pub retention_bytes: Option<u64>,
-    /// How long records are kept, in whole microseconds.
+    /// The retention limit by age, stored in whole microseconds.
     pub retention_age: Option<Duration>,
 }
 
-/// Records that had been durable were missing at the end of a log.
+/// A lost tail: records that had been durable were missing from the end of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LostEnd {
-    /// The end that had been durable, if that is known.
+    /// The end offset that had been durable, if it is known.
     pub end: Option<Offset>,
-    /// The term that was promised when it was found.
+    /// The term that the replica had promised when the loss was found.
     pub term: u32,
 }
 
-/// Why others must not rely on what a copy says.
+/// The persistent flags that make a replica suspect, so that other nodes must not rely on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Doubt {
-    /// It may lack records it had reported, until an owner has sent them again.
+    /// The replica may lack records that it had acknowledged, until an owner has sent them again.
     pub lost_end: Option<LostEnd>,
-    /// It was asked to give up what is committed, and takes no part any more.
+    /// The replica was asked to truncate committed records, and is offline.
     pub is_halted: bool,
 }
 
 /// The state of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// Counts the checkpoints of a partition; the higher one is believed.
+    /// The checkpoint's sequence number. The valid checkpoint with the highest number is current.
     pub sequence: u64,
-    /// Whose state it is.
+    /// The partition.
     pub partition: PartitionId,
-    /// What people call the stream.
+    /// The human-readable name of the stream.
     pub stream_name: StreamName,
-    /// Written by an orderly close; nothing was written since.
+    /// Whether a graceful close wrote this checkpoint, with no write since.
     pub clean: bool,
     /// The first readable offset.
     pub log_start: Offset,
-    /// The log end when it was written.
+    /// The log end offset when the checkpoint was written.
     pub next_offset: Offset,
-    /// `committed` when it was written.
+    /// The committed offset (high watermark) when the checkpoint was written.
     pub committed: Offset,
-    /// The highest epoch promised; it never falls.
+    /// The highest epoch promised. It never decreases.
     pub promise: Epoch,
     /// The descriptor of the promised term.
     pub descriptor: Option<Descriptor>,
-    /// How often an operator has accepted a loss.
+    /// The number of times that an operator has accepted data loss (an unclean election).
     pub loss_generation: u64,
-    /// Which epoch wrote from where on, in order.
+    /// The start offset of each epoch, in order.
     pub epochs: Vec<EpochStart>,
-    /// The batches remembered for repeated ones.
+    /// The recent batches of each producer, for deduplication.
     pub producers: Vec<ProducerEntry>,
-    /// The segments written no more, oldest first.
+    /// The closed segments, oldest first.
     pub closed: Vec<ClosedSegment>,
-    /// What cannot be read.
+    /// The corrupt ranges.
     pub quarantined: Vec<QuarantinedRange>,
-    /// The segment that takes appends; the first append makes one if there is none.
+    /// The segment that takes appends. If there is none, the first append creates it.
     pub active: Option<ActiveSegment>,
-    /// The segment made in advance.
+    /// The preallocated next segment.
     pub next: Option<NextSegment>,
     /// The partition's settings.
     pub settings: StoredSettings,
-    /// Which frames of the shard's journal may hold records behind those in the segments.
+    /// The frames of the shard's journal that may hold records past the end of the segments.
     pub journal: Option<JournalMark>,
-    /// What must not be believed of it.
+    /// The flags that make this replica suspect.
     pub doubt: Doubt,
     /// The loss generation in which `committed` was learned.
     pub committed_generation: u64,
-    /// In which [boot](crate::io::disk::Disk::boot) the log is written behind this checkpoint.
+    /// The [boot](crate::io::disk::Disk::boot) during which the log is written after this
+    /// checkpoint.
     pub boot: Option<BootId>,
 }
 
 impl Checkpoint {
-    /// Tells whether a segment is a part of the log, or is to be.
+    /// Returns whether `segment` is one of the closed, active or next segments.
     #[must_use]
     pub fn names(&self, segment: SegmentId) -> bool {
         self.closed.iter().any(|closed| closed.segment == segment)
@@ -239,17 +256,17 @@ impl Checkpoint {
 }
 
 impl Checkpoint {
-    /// Encodes the checkpoint; the same value always gives the same bytes.
+    /// Encodes the checkpoint. The encoding is deterministic.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         ENVELOPE.wrap(&encode_checkpoint(self))
     }
 
-    /// Decodes the checkpoint at the head of `bytes`.
+    /// Decodes the checkpoint at the start of `bytes`.
     ///
     /// # Errors
     ///
-    /// [`FormatError`] names what is wrong; believe the other slot, or put the partition aside.
+    /// [`FormatError`]: the checkpoint is invalid. Use the other slot, or take the partition offline.
     pub fn decode(bytes: &[u8]) -> Result<Checkpoint, FormatError> {
         let older = |version| {
             let envelope = Envelope { version, ..ENVELOPE };

@@ -1,4 +1,4 @@
-//! The fields of a checkpoint, one function per list. The table is in `checkpoint.rs`.
+//! Encodes and decodes the fields of a checkpoint. The byte layout is in `checkpoint.rs`.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::io::clock::WallTime;
 const NO_LIMIT: u64 = u64::MAX;
 const UNKNOWN_END: u64 = u64::MAX;
 
-/// What one remembered batch takes.
+/// The encoded size of a [`ProducerEntry`].
 pub(crate) const PRODUCER_ENTRY_BYTES: usize = 48;
 
 pub(super) fn encode_checkpoint(checkpoint: &Checkpoint) -> Vec<u8> {

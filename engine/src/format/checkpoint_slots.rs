@@ -1,23 +1,24 @@
-//! The file of a checkpoint: two slots with the same state, each half of the file. Where they go, and which to
-//! believe; pure over the file's bytes.
+//! The checkpoint file: two slots that hold the same state. This module decides where a checkpoint
+//! is written and which slot is current. It does no I/O.
 //!
 //! | at | bytes | field |
 //! |---|---|---|
 //! | 0 | half the file | slot 0: the checkpoint with the last even sequence, then zeros |
 //! | half the file | half the file | slot 1: the checkpoint with the last odd sequence, then zeros |
 //!
-//! A crash while one slot is written leaves the other. A slot that is damaged *later* looks the same, so every state is
-//! in both, under two sequences in a row, before it is relied on (ADR-0007). A new file has both from the start: a slot
-//! without a checkpoint is always damage.
+//! A crash during the write of one slot leaves the other intact. A slot that is corrupted *later*
+//! looks the same as a torn one, so every state is written to both slots, under consecutive
+//! sequence numbers, before it is relied on; see `docs/design/format-and-checkpoints.md`. A new
+//! file starts with both slots filled, so an empty slot always means corruption.
 
 use super::checkpoint::{CHECKPOINT_BYTES_MAX, Checkpoint};
 use super::error::FormatError;
 use crate::id::{BLOCK_BYTES, Position};
 
-/// The bytes of a slot in a new partition's file.
+/// The size of a slot in a new partition's file.
 pub const SLOT_BYTES_MIN: usize = 2 * BLOCK_BYTES;
 
-/// A checkpoint as one slot takes it.
+/// An encoded checkpoint and the position of its slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlacedSlot {
     /// Where the slot starts.
@@ -26,62 +27,64 @@ pub struct PlacedSlot {
     pub bytes: Vec<u8>,
 }
 
-/// Where a checkpoint goes: to both slots, to the second one under the next sequence.
+/// How to write a checkpoint to both slots. The second write has the next sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SlotWrite {
-    /// Over the slots of the file, one durable write after the other.
+    /// Overwrite the existing slots with two durable writes, one after the other.
     InPlace {
-        /// In the order in which they are written.
+        /// The slots, in write order.
         slots: [PlacedSlot; 2],
     },
-    /// Into a new, larger file that then takes this one's name.
+    /// Write a new, larger file and rename it over the old one.
     NewFile {
-        /// The whole file.
+        /// The content of the new file.
         bytes: Vec<u8>,
     },
 }
 
-/// What a file of two slots says.
+/// The result of reading a checkpoint file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BelievedCheckpoint {
-    /// The checkpoint with the highest sequence that is whole.
+    /// The valid checkpoint with the highest sequence number.
     pub checkpoint: Checkpoint,
-    /// What is wrong with the other slot, if it is not whole: a write that a crash tore, or damage. Worth a line in the
-    /// log.
+    /// The error of the other slot, if a crash tore it or it is corrupt. The caller should log it.
     pub damaged: Option<FormatError>,
 }
 
-/// Why no slot of a checkpoint's file is believed. The partition is put aside: its promises are unknown.
+/// The reason why neither slot of a checkpoint file can be used. The partition must go offline,
+/// because its promise is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SlotsError {
-    /// Neither slot is whole.
+    /// Neither slot is valid.
     #[error("no slot is whole: first {first}; second {second}")]
     BothDamaged {
-        /// What is wrong with the first slot.
+        /// The error of the first slot.
         first: FormatError,
-        /// What is wrong with the second slot.
+        /// The error of the second slot.
         second: FormatError,
     },
-    /// A newer release has written here; the older slot is not the state any more.
+    /// A newer release wrote one slot, so the other slot is outdated.
     #[error("{newer}")]
     Newer {
         /// The version found and the one supported.
         newer: FormatError,
     },
-    /// Both slots carry the same sequence.
+    /// Both slots have the same sequence number.
     #[error("both slots carry the sequence {sequence}")]
     SameSequence {
-        /// That sequence.
+        /// The duplicate sequence number.
         sequence: u64,
     },
 }
 
-/// Decides where `checkpoint` goes in a file of `file_bytes`; 0 when there is no file yet.
+/// Plans the write of `checkpoint` to a file of `file_bytes`, which is 0 if the file does not exist
+/// yet.
 ///
 /// # Panics
 ///
-/// If it is longer than [`CHECKPOINT_BYTES_MAX`]: its lists have limits far below.
+/// If the encoded checkpoint exceeds [`CHECKPOINT_BYTES_MAX`]. The limits on its lists keep it far
+/// smaller.
 #[must_use]
 pub fn place_checkpoint(checkpoint: &Checkpoint, file_bytes: u64) -> SlotWrite {
     let again = Checkpoint { sequence: checkpoint.sequence + 1, ..checkpoint.clone() };
@@ -109,11 +112,12 @@ pub fn place_checkpoint(checkpoint: &Checkpoint, file_bytes: u64) -> SlotWrite {
     SlotWrite::NewFile { bytes: file }
 }
 
-/// Decides which slot of the whole `file` to believe: the highest sequence that is whole.
+/// Selects the current checkpoint from the whole `file`: the valid slot with the highest sequence
+/// number.
 ///
 /// # Errors
 ///
-/// [`SlotsError`]: none; put the partition aside and keep every byte.
+/// [`SlotsError`]: no slot can be used. Take the partition offline and leave its files unchanged.
 pub fn believe_slots(file: &[u8]) -> Result<BelievedCheckpoint, SlotsError> {
     let (first, second) = file.split_at(file.len() / 2);
     let newer = |slot: &Result<Checkpoint, FormatError>| match slot {
@@ -165,7 +169,7 @@ mod tests {
         file[start..start + bytes.len()].copy_from_slice(bytes);
     }
 
-    /// What the second slot has of a checkpoint.
+    /// Returns the checkpoint as the second write stores it.
     fn again(checkpoint: Checkpoint) -> Checkpoint {
         Checkpoint { sequence: checkpoint.sequence + 1, ..checkpoint }
     }

@@ -1,4 +1,4 @@
-//! Tests of checkpoints: they come back whole or not at all.
+//! Tests of checkpoints: they decode completely or not at all.
 
 use proptest::prelude::{any, prop, proptest};
 

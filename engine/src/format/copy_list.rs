@@ -1,11 +1,12 @@
-//! Which partitions a cluster node's directory holds copies of, as far as one shard has them.
+//! The replica list: the partitions of which one shard of a cluster node holds a replica.
 //!
 //! | bytes | field |
 //! |---|---|
 //! | 24 | wrapped header, magic `PCPY`, version 1 |
-//! | 4 + 28 n | copies: partition 16 + 4, loss generation 8 |
+//! | 4 + 28 n | replicas: partition 16 + 4, loss generation 8 |
 //!
-//! The file is two copies of that, as a file of promises is: a list that is lost takes with it what it guards.
+//! Like a promise batch, the file holds this structure twice, because without the list a missing
+//! replica cannot be detected.
 
 use std::collections::BTreeMap;
 
@@ -19,13 +20,14 @@ const ENVELOPE: Envelope = Envelope::of_payload(Structure::CopyList, *b"PCPY", 1
 
 const ENTRY_BYTES: usize = 28;
 
-/// The loss generation of a copy whose checkpoint cannot be read.
+/// The loss generation recorded for a replica whose checkpoint is unreadable.
 pub const GENERATION_UNKNOWN: u64 = u64::MAX;
 
-/// Copies by partition, each with the highest loss generation it may have promised.
+/// The local replicas by partition, each with the highest loss generation that it may have
+/// promised.
 pub type CopyList = BTreeMap<PartitionId, u64>;
 
-/// Makes the whole file of a list.
+/// Encodes the whole file of a replica list.
 #[must_use]
 pub fn encode_copy_list(copies: &CopyList) -> Vec<u8> {
     let mut fields = FieldVec::default();
@@ -38,11 +40,11 @@ pub fn encode_copy_list(copies: &CopyList) -> Vec<u8> {
     twice(ENVELOPE.wrap(&fields.bytes))
 }
 
-/// Reads a whole file, from whichever copy is undamaged.
+/// Decodes a whole file from whichever half is intact.
 ///
 /// # Errors
 ///
-/// [`FormatError`]: neither is. Whether a copy is missing is unknown then.
+/// [`FormatError`]: both halves are corrupt, so it is unknown whether a replica is missing.
 pub fn decode_copy_list(file: &[u8]) -> Result<CopyList, FormatError> {
     read_either(file, |copy| {
         let mut fields = ENVELOPE.unwrap(copy)?;

@@ -1,6 +1,8 @@
-//! The descriptor of a term: its replica set, its `w`, and the sets that must be sealed before it.
+//! The descriptor of a term: its replica set, its ack quorum `w`, and the sets that must be sealed
+//! before the term starts.
 //!
-//! It travels with every promise, grant and marker, and is stored with the promise (`PROTOCOL.md` 1.2).
+//! Every promise, grant and marker carries it, and it is stored with the promise (`PROTOCOL.md`
+//! 1.2).
 //!
 //! | bytes | field |
 //! |---|---|
@@ -12,17 +14,19 @@
 //! | 4 + n sets | seal sets |
 //! | 4 + n x 4 | successor order, node ids |
 //!
-//! A set is `w` (1 byte), a count (4 bytes), and per member its node (4 bytes) and storage id (16 bytes).
+//! A set is `w` (1 byte), a count (4 bytes), and per member its node (4 bytes) and storage id (16
+//! bytes).
 
 use super::envelope::Envelope;
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldVec};
 use crate::id::{NodeId, StorageId};
 
-/// The most members of a replica set.
+/// The maximum number of members in a replica set.
 pub const REPLICAS_MAX: usize = 16;
 
-/// The most sets that can wait to be sealed, and so the most changes that have not settled.
+/// The maximum number of sets that wait to be sealed, which limits the number of unsettled replica
+/// set changes.
 pub const SEAL_SETS_MAX: usize = 64;
 
 const ENVELOPE: Envelope = Envelope::of_payload(Structure::Descriptor, *b"PDSC", 1);
@@ -30,55 +34,55 @@ const ENVELOPE: Envelope = Envelope::of_payload(Structure::Descriptor, *b"PDSC",
 const MEMBER_BYTES: usize = 20;
 const SET_BYTES_MIN: usize = 5;
 
-/// What goes on when the metadata majority is lost (docs/FENCING.md).
+/// How a partition behaves while the metadata role has no majority. See `docs/FENCING.md`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Policy {
-    /// Serves while the lease lasts.
+    /// The owner serves only until its lease expires.
     FailClosed,
-    /// A settled owner goes on; nobody new takes over.
+    /// A settled owner keeps serving, but no new owner can take over.
     #[default]
     ServeSettled,
-    /// A successor admitted in advance may take over.
+    /// A pre-approved successor may elect itself as the new owner.
     SelfElect,
 }
 
-/// One member of a replica set: a node, and the storage it is a member with.
+/// A member of a replica set: a node together with its storage id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Member {
     /// The node.
     pub node: NodeId,
-    /// Its storage; the same node with another storage is no member.
+    /// The node's storage id. The same node with different storage is not a member.
     pub storage: StorageId,
 }
 
-/// The replicas of a partition and how many of them make an append committed.
+/// The replicas of a partition, and how many of them must sync an append to commit it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReplicaSet {
     /// The members, 1 to [`REPLICAS_MAX`].
     pub members: Vec<Member>,
-    /// `w`: 1 to the number of members.
+    /// The ack quorum `w`, from 1 to the number of members.
     pub ack_quorum: u8,
 }
 
-/// What is fixed for a term when it is committed.
+/// The configuration of a term. It is fixed when the term is committed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Descriptor {
     /// The term.
     pub term: u32,
-    /// The term's own set.
+    /// The term's replica set.
     pub set: ReplicaSet,
     /// The sets that must be sealed before the term's owner starts.
     pub seal_sets: Vec<ReplicaSet>,
-    /// What goes on when the metadata majority is lost.
+    /// How the partition behaves while the metadata role has no majority.
     pub policy: Policy,
-    /// How often an operator has accepted a loss.
+    /// The number of times that an operator has accepted data loss (an unclean election).
     pub loss_generation: u64,
-    /// Who may elect itself, in this order.
+    /// The nodes that may elect themselves, in order of priority.
     pub successors: Vec<NodeId>,
 }
 
 impl Descriptor {
-    /// The nodes with a copy in any of its sets, but for `own`.
+    /// Returns the nodes that have a replica in any of the descriptor's sets, except `own`.
     #[must_use]
     pub fn nodes_beside(&self, own: Option<NodeId>) -> Vec<NodeId> {
         let sets = std::iter::once(&self.set).chain(&self.seal_sets);
@@ -89,11 +93,11 @@ impl Descriptor {
         nodes
     }
 
-    /// Encodes the descriptor; the same value always gives the same bytes.
+    /// Encodes the descriptor. The encoding is deterministic.
     ///
     /// # Panics
     ///
-    /// If a set or a list is outside its limits: the caller has admitted it.
+    /// If a set or a list is outside its limits. Validate a descriptor before encoding it.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         assert!(self.seal_sets.len() <= SEAL_SETS_MAX);
@@ -118,11 +122,11 @@ impl Descriptor {
         ENVELOPE.wrap(&fields.bytes)
     }
 
-    /// Decodes the descriptor at the head of `bytes`.
+    /// Decodes the descriptor at the start of `bytes`.
     ///
     /// # Errors
     ///
-    /// [`FormatError`] names what is wrong.
+    /// [`FormatError`]: the bytes are not a valid descriptor.
     pub fn decode(bytes: &[u8]) -> Result<Descriptor, FormatError> {
         let mut fields = ENVELOPE.unwrap(bytes)?;
         let term = fields.u32()?;

@@ -1,7 +1,7 @@
-//! The first twelve bytes that every structure of every version shares.
+//! The envelope: the first twelve bytes of every structure in every format version.
 //!
-//! The header's checksum can be verified without knowing the version, so that a flipped bit in the version
-//! is damage and never "newer".
+//! The header's checksum can be verified without knowing the version, so a flipped bit in the
+//! version is reported as corruption and never as a newer format.
 //!
 //! | at | bytes | field |
 //! |---|---|---|
@@ -13,12 +13,12 @@
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldWriter};
 
-/// The bytes of the envelope; a structure's own fields begin here.
+/// The size of the envelope. A structure's own fields start here.
 pub(super) const ENVELOPE_BYTES: usize = 12;
 
 const CRC_AT: usize = 8;
 
-/// What tells one structure from another.
+/// The constants that identify one kind of structure.
 #[derive(Clone, Copy)]
 pub(super) struct Envelope {
     pub(super) what: Structure,
@@ -28,7 +28,8 @@ pub(super) struct Envelope {
 }
 
 impl Envelope {
-    /// Writes the envelope in front of the finished fields of `header`, and returns the header's crc.
+    /// Writes the envelope at the start of `header`, whose other fields are final, and returns the
+    /// header's crc.
     pub(super) fn seal(self, header: &mut [u8]) -> u32 {
         assert!(header.len() == usize::from(self.header_bytes));
         let mut fields = FieldWriter::at(header, 0);
@@ -40,7 +41,8 @@ impl Envelope {
         crc
     }
 
-    /// Checks the envelope at the head of `bytes`; returns the header's own fields and its crc.
+    /// Validates the envelope at the start of `bytes`. Returns a reader over the header's other
+    /// fields, and the header's crc.
     pub(super) fn open(self, bytes: &[u8]) -> Result<(FieldReader<'_>, u32), FormatError> {
         let what = self.what;
         let mut fields = FieldReader::at(bytes, 0, what);
@@ -77,7 +79,8 @@ impl Envelope {
         Ok((FieldReader::at(header, ENVELOPE_BYTES, what), stored))
     }
 
-    /// As [`open`](Self::open), for a header that this process has written or checked: it is not checked again.
+    /// Like [`open`](Self::open), but skips validation, for a header that this process wrote or
+    /// already validated.
     pub(super) fn reopen(self, bytes: &[u8]) -> Result<(FieldReader<'_>, u32), FormatError> {
         debug_assert!(self.open(bytes).is_ok());
         let mut fields = FieldReader::at(bytes, CRC_AT, self.what);
@@ -85,10 +88,13 @@ impl Envelope {
         Ok((fields, stored))
     }
 
-    /// Tells whether a header of a group or a frame was written at the head of `bytes`, whatever has become of it: the random id
-    /// of its file is intact, or half of that and its magic or position. Each field comes with where it lies.
+    /// Returns whether `bytes` start with the remains of a group or frame header, however corrupt.
+    /// That is the case if the file's random id is intact, or if half of the id is intact along
+    /// with the magic or the position. `id` and `position` are pairs of a field's position in the
+    /// header and its expected value.
     ///
-    /// Magic and position alone will not do: a producer can put those into records, which lie here from the file's last use.
+    /// The magic and position alone are not enough: a producer can put them into records, which
+    /// remain from the file's previous use.
     pub(super) fn is_remnant(self, bytes: &[u8], id: (usize, u64), position: (usize, u64)) -> bool {
         let is_placed = bytes.starts_with(&self.magic) || intact_bytes(bytes, position) == 8;
         intact_bytes(bytes, id) >= if is_placed { 4 } else { 8 }
@@ -99,7 +105,7 @@ impl Envelope {
     }
 }
 
-/// The header of a structure that is an envelope, a payload and nothing else:
+/// The size of the header of a structure that consists of only an envelope and a payload:
 ///
 /// | at | bytes | field |
 /// |---|---|---|
@@ -111,19 +117,19 @@ impl Envelope {
 pub(super) const WRAPPED_HEADER_BYTES: usize = 24;
 
 impl Envelope {
-    /// The envelope of a structure made by [`wrap`](Self::wrap).
+    /// Returns the envelope of a structure that is encoded with [`wrap`](Self::wrap).
     pub(super) const fn of_payload(what: Structure, magic: [u8; 4], version: u16) -> Envelope {
         Envelope { what, magic, version, header_bytes: 24 }
     }
 
-    /// Puts a header in front of `payload`.
+    /// Returns `payload` with a header prepended.
     pub(super) fn wrap(self, payload: &[u8]) -> Vec<u8> {
         let mut bytes = vec![0; WRAPPED_HEADER_BYTES + payload.len()];
         self.wrap_into(payload, &mut bytes);
         bytes
     }
 
-    /// Writes a header, `payload` and then zeros over all of `target`, which is long enough.
+    /// Fills `target`, which must be large enough, with a header, `payload` and zero padding.
     pub(super) fn wrap_into(self, payload: &[u8], target: &mut [u8]) {
         let mut fields = FieldWriter::at(target, ENVELOPE_BYTES);
         fields.u32(u32::try_from(payload.len()).expect("payloads have limits far below 4 GiB"));
@@ -135,13 +141,14 @@ impl Envelope {
         self.seal(&mut target[..WRAPPED_HEADER_BYTES]);
     }
 
-    /// Reads from the header at the head of `bytes` how long the whole structure is.
+    /// Returns the size of the whole structure, according to the header at the start of `bytes`.
     pub(super) fn wrapped_bytes(self, bytes: &[u8]) -> Result<usize, FormatError> {
         let (mut fields, _) = self.open(bytes)?;
         Ok(WRAPPED_HEADER_BYTES.saturating_add(fields.u32()? as usize))
     }
 
-    /// Checks the wrapped structure at the head of `bytes`; returns its payload's fields.
+    /// Validates the wrapped structure at the start of `bytes`, and returns a reader over its
+    /// payload.
     pub(super) fn unwrap(self, bytes: &[u8]) -> Result<FieldReader<'_>, FormatError> {
         let (mut fields, _) = self.open(bytes)?;
         let payload_bytes = fields.u32()? as usize;
@@ -169,7 +176,7 @@ fn header_crc(header: &[u8]) -> u32 {
     crc.finalize()
 }
 
-/// How many bytes of the field that lies `at` are those of `value`.
+/// Counts the bytes of the field at position `at` that match `value`.
 fn intact_bytes(bytes: &[u8], (at, value): (usize, u64)) -> usize {
     let pairs = bytes.iter().skip(at).zip(value.to_le_bytes());
     pairs.filter(|(found, expected)| *found == expected).count()

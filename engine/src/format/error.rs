@@ -1,4 +1,4 @@
-//! What can be wrong with stored bytes, named by structure and condition.
+//! Decoding errors, by structure and condition.
 
 use crate::id::NameError;
 
@@ -20,13 +20,13 @@ pub enum Structure {
     JournalFrame,
     /// The authoritative state of a partition.
     Checkpoint,
-    /// Promises that many partitions gave at once.
+    /// A promise batch: the promises of many partitions, written together.
     Ledger,
-    /// Which partitions a node has copies of.
+    /// The list of the partitions of which a node has a replica.
     CopyList,
     /// The replica set and rules of a term.
     Descriptor,
-    /// The block that says whose data directory this is.
+    /// The block that identifies a data directory.
     Identity,
     /// A frame between replicas.
     ReplicaMessage,
@@ -51,52 +51,52 @@ impl std::fmt::Display for Structure {
     }
 }
 
-/// Why bytes were refused. Nothing of them was used.
+/// The reason why bytes could not be decoded. None of them were used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FormatError {
-    /// Fewer bytes than the structure needs.
+    /// The input is shorter than the structure.
     #[error("{what}: {bytes} bytes, {needed} needed")]
     Truncated {
-        /// Of which structure.
+        /// The structure that was being decoded.
         what: Structure,
-        /// How many there are.
+        /// The number of bytes available.
         bytes: usize,
-        /// How many there must be at least.
+        /// The minimum number of bytes needed.
         needed: usize,
     },
-    /// The first four bytes are those of something else, or of nothing.
+    /// The first four bytes are not the structure's magic number.
     #[error("{what}: magic {found:#010x} is not ours")]
     Magic {
-        /// Which structure was expected.
+        /// The structure that was expected.
         what: Structure,
-        /// What stands there, as a little-endian number.
+        /// The bytes found, as a little-endian number.
         found: u32,
     },
-    /// Whole and undamaged, but written by a newer release; use that release.
+    /// The structure is intact but was written by a newer release. Use that release.
     #[error("{what}: version {found} is newer than {supported}, the newest this release reads")]
     NewerVersion {
-        /// Which structure.
+        /// The structure that was being decoded.
         what: Structure,
-        /// Its version.
+        /// The version found.
         found: u16,
         /// The newest version this release reads.
         supported: u16,
     },
-    /// The header's checksum does not match: damaged or torn.
+    /// The header's checksum does not match, so the header is corrupt or torn.
     #[error("{what}: header crc {stored:#010x}, computed {computed:#010x}")]
     HeaderCrc {
-        /// Of which structure.
+        /// The structure that was being decoded.
         what: Structure,
-        /// The checksum in the bytes.
+        /// The stored checksum.
         stored: u32,
-        /// The checksum of the bytes.
+        /// The checksum computed from the header.
         computed: u32,
     },
-    /// The payload's checksum does not match: damaged or torn.
+    /// The payload's checksum does not match, so the payload is corrupt or torn.
     #[error("{what}: payload crc {stored:#010x}, computed {computed:#010x}")]
     PayloadCrc {
-        /// Of which structure.
+        /// The structure that was being decoded.
         what: Structure,
         /// The checksum in the header.
         stored: u32,
@@ -106,19 +106,19 @@ pub enum FormatError {
     /// A field is outside its limits or contradicts another one.
     #[error("{what}: {field} is {value}")]
     Field {
-        /// Of which structure.
+        /// The structure that was being decoded.
         what: Structure,
         /// The field, as `docs/FORMAT.md` names it.
         field: &'static str,
-        /// Its value; wider ones are cut to their low 64 bits.
+        /// The field's value. A wider value is truncated to its low 64 bits.
         value: u64,
     },
-    /// A stream's name that none may have.
+    /// A stream name is invalid.
     #[error("{what}: {source}")]
     Name {
-        /// In which structure.
+        /// The structure that was being decoded.
         what: Structure,
-        /// What is wrong with it.
+        /// The reason why the name is invalid.
         source: Box<NameError>,
     },
 }

@@ -1,9 +1,9 @@
-//! Little-endian fields, one after the other: written into a slice or a vector, read with bounds.
+//! Sequential little-endian fields: writers for slices and vectors, and a bounds-checked reader.
 
 use super::error::{FormatError, Structure};
 use crate::id::NameError;
 
-/// Appends fields to a slice whose length the caller has fixed.
+/// Writes fields into a slice that the caller has sized.
 pub(crate) struct FieldWriter<'a> {
     bytes: &'a mut [u8],
     at: usize,
@@ -14,7 +14,7 @@ impl<'a> FieldWriter<'a> {
         FieldWriter { bytes, at }
     }
 
-    /// Where the next field goes.
+    /// Returns the position of the next field.
     pub(crate) fn position(&self) -> usize {
         self.at
     }
@@ -68,13 +68,13 @@ impl FieldVec {
         self.raw(&field.to_le_bytes());
     }
 
-    /// The number of fields that follow, as a `u32`.
+    /// Writes the length of the list or byte string that follows, as a `u32`.
     pub(crate) fn count(&mut self, count: usize) {
         self.u32(u32::try_from(count).expect("lists have limits far below 2^32"));
     }
 }
 
-/// Takes fields off a slice; running out of bytes is [`FormatError::Truncated`].
+/// Reads fields from a slice. Reading past its end returns [`FormatError::Truncated`].
 pub(crate) struct FieldReader<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -124,8 +124,8 @@ impl<'a> FieldReader<'a> {
         Ok(u128::from_le_bytes(self.array()?))
     }
 
-    /// Reads `count`, then so many elements of at least `element_bytes_min` each. A count that the bytes
-    /// left cannot hold is refused before anything is allocated.
+    /// Reads a count and then that many elements, each of at least `element_bytes_min`. A count
+    /// that the remaining bytes cannot hold is rejected before anything is allocated.
     pub(crate) fn list<T>(
         &mut self,
         element_bytes_min: usize,
@@ -143,7 +143,7 @@ impl<'a> FieldReader<'a> {
         (0..count).map(|_| element(self)).collect()
     }
 
-    /// Refuses bytes behind the last field.
+    /// Fails if any bytes follow the last field.
     pub(crate) fn end(&self) -> Result<(), FormatError> {
         match self.bytes.len().saturating_sub(self.at) {
             0 => Ok(()),

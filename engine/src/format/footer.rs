@@ -1,5 +1,7 @@
-//! The last blocks of a closed segment file: a sparse index of its groups. A cache: when missing or in doubt
-//! it is rebuilt from the groups, and it is never believed past the validated end.
+//! The footer of a closed segment file, which holds a sparse index of its groups.
+//!
+//! The footer is a cache. If it is missing or invalid, it is rebuilt from the groups, and it is
+//! never trusted past the validated end of the segment.
 //!
 //! | at | bytes | field |
 //! |---|---|---|
@@ -20,7 +22,7 @@ use super::group::Chain;
 use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 use crate::io::clock::WallTime;
 
-/// The most index entries of a segment, a bound on the footer of 3 MiB.
+/// The maximum number of index entries per segment. It bounds the footer to 3 MiB.
 pub const INDEX_ENTRIES_MAX: usize = 1 << 17;
 
 const ENVELOPE: Envelope = Envelope::of_payload(Structure::Footer, *b"PFTR", 1);
@@ -38,24 +40,25 @@ pub struct IndexEntry {
     pub time: WallTime,
 }
 
-/// What a closed segment holds, and an index into it.
+/// The summary and sparse index of a closed segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Footer {
     /// The segment.
     pub segment: SegmentId,
     /// The offset of its first record.
     pub base_offset: Offset,
-    /// The offset behind its last record.
+    /// The offset after its last record.
     pub end_offset: Offset,
     /// Where its last group ends, and this footer starts.
     pub end_position: Position,
-    /// The chain behind its last group.
+    /// The chain after its last group.
     pub last_chain: Chain,
     /// The append time of its first batch.
     pub first_time: WallTime,
     /// The append time of its last batch.
     pub last_time: WallTime,
-    /// Some of its groups, in order. What an earlier run wrote may be missing at the front.
+    /// A sample of its groups, in order. Leading entries may be missing for groups written before a
+    /// restart.
     pub entries: Vec<IndexEntry>,
 }
 
@@ -64,7 +67,8 @@ impl Footer {
     ///
     /// # Panics
     ///
-    /// With more than [`INDEX_ENTRIES_MAX`] entries: the index thins itself out before.
+    /// If there are more than [`INDEX_ENTRIES_MAX`] entries. The sparse index thins itself out
+    /// before that.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         assert!(self.entries.len() <= INDEX_ENTRIES_MAX);
@@ -87,11 +91,11 @@ impl Footer {
         bytes
     }
 
-    /// Decodes the footer at the head of `bytes`.
+    /// Decodes the footer at the start of `bytes`.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: rebuild it from the segment's groups.
+    /// [`FormatError`]: the footer is invalid. Rebuild it from the segment's groups.
     pub fn decode(bytes: &[u8]) -> Result<Footer, FormatError> {
         let mut fields = ENVELOPE.unwrap(bytes)?;
         let footer = Footer {
@@ -115,17 +119,18 @@ impl Footer {
         Ok(footer)
     }
 
-    /// Reads from the first block of a footer how many bytes it takes, padding included.
+    /// Returns a footer's size, including padding, given its first block.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: no footer starts here.
+    /// [`FormatError`]: the block does not start a footer.
     pub fn padded_bytes(head: &[u8]) -> Result<usize, FormatError> {
         let bytes = ENVELOPE.wrapped_bytes(head)?;
         Ok(bytes.next_multiple_of(BLOCK_BYTES))
     }
 
-    /// Reads from the first block of a footer whose it is; `None` if none starts here.
+    /// Returns the segment id in a footer's first block, or `None` if the block does not start a
+    /// footer.
     pub(crate) fn segment_of(head: &[u8]) -> Option<SegmentId> {
         ENVELOPE.wrapped_bytes(head).ok()?;
         let id = head.get(WRAPPED_HEADER_BYTES..)?.first_chunk()?;

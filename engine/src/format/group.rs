@@ -1,7 +1,7 @@
-//! The header of a group: how batches are framed in the segment files of this machine.
+//! The header of a group, which frames the batches of one write in a local segment file.
 //!
-//! A group starts on a block boundary and is padded with zeros to the next. Its header carries the chain over
-//! everything before it, so that a group that survived beyond a hole never validates.
+//! A group starts on a block boundary and is zero-padded to the next one. Its header carries a hash
+//! chain over all earlier groups, so a group that survived beyond a hole never validates.
 //!
 //! | at | bytes | field |
 //! |---|---|---|
@@ -12,16 +12,16 @@
 //! | 32 | 8 | number of the group in its segment, from 0 |
 //! | 40 | 4 | length in bytes, header included, before padding |
 //! | 44 | 4 | 0 |
-//! | 48 | 8 | base offset: the log end in front of the group |
-//! | 56 | 8 | next offset: the log end behind it |
+//! | 48 | 8 | base offset: the log end before the group |
+//! | 56 | 8 | next offset: the log end after the group |
 //! | 64 | 8 | durable offset when the group was submitted |
-//! | 72 | 8 | durable position in this segment then; 0 while the durable end lay before the segment |
+//! | 72 | 8 | durable position in this segment at that time; 0 if in an earlier segment |
 //! | 80 | 8 | chain over everything before the group |
 //! | 88 | 8 | 0 |
 //! | 96 | | batches, back to back |
 //!
-//! The chain behind the group mixes into that before it the header crc of each batch, which covers the crc of
-//! its payload, and then this header's crc.
+//! To compute the chain after a group, start with the chain before it, mix in each batch's header
+//! crc (which covers the payload crc), and then mix in this header's crc.
 
 use super::batch::BATCH_BYTES_MAX;
 use super::envelope::{ENVELOPE_BYTES, Envelope};
@@ -29,10 +29,11 @@ use super::error::{FormatError, Structure};
 use super::fields::FieldWriter;
 use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 
-/// The bytes of a group's header: what a gather buffer leaves free at its head.
+/// The size of a group header. A write buffer reserves this much at its start.
 pub const GROUP_HEADER_BYTES: usize = 96;
 
-/// The longest group, header included and padded: one batch of the longest kind fits with room to spare.
+/// The maximum size of a group, including header and padding. The largest batch fits with space to
+/// spare.
 pub const GROUP_BYTES_MAX: usize = 2 * BATCH_BYTES_MAX;
 
 const ENVELOPE: Envelope =
@@ -41,32 +42,32 @@ const ENVELOPE: Envelope =
 const _: () = assert!(ENVELOPE.header_bytes as usize == GROUP_HEADER_BYTES);
 const _: () = assert!(GROUP_BYTES_MAX >= BATCH_BYTES_MAX + GROUP_HEADER_BYTES);
 
-/// Where three fields lie in the header.
+/// The positions of three fields in the header.
 const SEGMENT_AT: usize = 16;
 const POSITION_AT: usize = 24;
 const CHAIN_AT: usize = 80;
 
-/// The running hash that ties each group to all before it in the partition.
+/// The running hash that links each group to all earlier groups of the partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Chain(pub u64);
 
 impl Chain {
-    /// The chain in front of the first group of a segment: it depends on the segment's random id and on
-    /// everything before the segment.
+    /// Returns the chain before a segment's first group. It depends on the segment's random id and
+    /// on all earlier segments.
     #[must_use]
     pub fn seed(segment: SegmentId, before: Chain) -> Chain {
         Chain(mix(mix(0x7061_6c69_7361_6465, segment.0), before.0))
     }
 
-    /// The chain behind one more crc.
+    /// Returns the chain with one more crc mixed in.
     #[must_use]
     pub fn with_crc(self, crc: u32) -> Chain {
         Chain(mix(self.0, u64::from(crc)))
     }
 }
 
-/// A bijection of `value` for each `state` (and the reverse), with every output bit depending on every input
-/// bit. Source: the finaliser of SplitMix64.
+/// Mixes two words. The result is a bijection of either argument if the other is fixed, and every
+/// output bit depends on every input bit. Source: the finaliser of SplitMix64.
 fn mix(state: u64, value: u64) -> u64 {
     let mut mixed = state.rotate_left(29) ^ value.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -74,12 +75,13 @@ fn mix(state: u64, value: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// How far a log was durable, as a group saw it when it was submitted.
+/// The durable end of a log at the time when a group was submitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DurableMark {
-    /// Records below it are durable.
+    /// Records below this offset are durable.
     pub offset: Offset,
-    /// Bytes of the group's own segment below it are durable; 0 while the mark lies before the segment.
+    /// Bytes of the group's segment below this position are durable. It is 0 if the durable end is
+    /// in an earlier segment.
     pub position: Position,
 }
 
@@ -88,26 +90,27 @@ pub struct DurableMark {
 pub struct GroupHeader {
     /// The segment the group was written for.
     pub segment: SegmentId,
-    /// Where in its file.
+    /// The group's position in the segment file.
     pub position: Position,
-    /// The number of the group in it.
+    /// The group's number within the segment.
     pub number: u64,
-    /// How many batches follow.
+    /// The number of batches in the group.
     pub batches: u32,
-    /// Header and batches, without the padding.
+    /// The size of the header and batches, without padding.
     pub length_bytes: u32,
-    /// The log end in front of the group.
+    /// The log end offset before the group.
     pub base_offset: Offset,
-    /// The log end behind it.
+    /// The log end offset after the group.
     pub next_offset: Offset,
-    /// What was durable when it was submitted.
+    /// The durable end of the log when the group was submitted.
     pub durable: DurableMark,
-    /// The chain over everything before it.
+    /// The chain over all earlier groups.
     pub chain: Chain,
 }
 
 impl GroupHeader {
-    /// Writes the header to the head of `group` and returns its crc, which enters the chain.
+    /// Writes the header at the start of `group` and returns its crc, which is mixed into the
+    /// chain.
     ///
     /// # Panics
     ///
@@ -131,11 +134,12 @@ impl GroupHeader {
         ENVELOPE.seal(header)
     }
 
-    /// Decodes the header at the head of `bytes`; returns it with its crc. The batches are not looked at.
+    /// Decodes the header at the start of `bytes`, and returns it with its crc. The batches are not
+    /// checked.
     ///
     /// # Errors
     ///
-    /// [`FormatError`] names what is wrong; no group starts here.
+    /// [`FormatError`]: no valid group starts here.
     pub fn decode(bytes: &[u8]) -> Result<(GroupHeader, u32), FormatError> {
         let (mut fields, crc) = ENVELOPE.open(bytes)?;
         let batches = fields.u32()?;
@@ -166,26 +170,28 @@ impl GroupHeader {
         Ok((header, crc))
     }
 
-    /// Tells whether a group of `segment` was written at `position` whose header does not decode any more.
+    /// Returns whether `bytes` hold the corrupt header of a group that was written for `segment` at
+    /// `position`.
     #[must_use]
     pub fn is_remnant(bytes: &[u8], segment: SegmentId, position: Position) -> bool {
         ENVELOPE.is_remnant(bytes, (SEGMENT_AT, segment.0), (POSITION_AT, position.0))
             && GroupHeader::decode(bytes).is_err()
     }
 
-    /// Tells whether `bytes` begin with what was the header of the group behind `chain`, by that field alone.
+    /// Returns whether the chain field of a header at the start of `bytes` equals `chain`. No other
+    /// field is checked.
     #[must_use]
     pub fn carries(bytes: &[u8], chain: Chain) -> bool {
         bytes.get(CHAIN_AT..).is_some_and(|field| field.starts_with(&chain.0.to_le_bytes()))
     }
 
-    /// The length with the padding: the next group's position is that much further on.
+    /// Returns the size including padding, which is the distance to the next group.
     #[must_use]
     pub fn padded_bytes(&self) -> usize {
         (self.length_bytes as usize).next_multiple_of(BLOCK_BYTES)
     }
 
-    /// The position behind the group and its padding.
+    /// Returns the position after the group and its padding.
     #[must_use]
     pub fn end_position(&self) -> Position {
         // Decoding has checked that the sum fits.

@@ -1,4 +1,4 @@
-//! The block that says whose data directory this is: a standalone engine's, or a cluster node's.
+//! The block that identifies a data directory as that of a standalone engine or of a cluster node.
 //!
 //! | at | bytes | field |
 //! |---|---|---|
@@ -16,26 +16,26 @@ use crate::id::{BLOCK_BYTES, NodeId, StorageId};
 
 const ENVELOPE: Envelope = Envelope::of_payload(Structure::Identity, *b"PIDN", 1);
 
-/// Who may open the directory.
+/// The kind of engine that may open a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirectoryMode {
-    /// An engine that grants itself its partitions.
+    /// A standalone engine, which grants itself ownership of its partitions.
     Standalone,
-    /// A node of this cluster, whose coordinator grants.
+    /// A node of the given cluster, whose coordinator grants ownership.
     Cluster {
         /// The cluster's id.
         cluster: u128,
     },
 }
 
-/// Whose data directory it is. Written once, when the directory is made.
+/// The identity of a data directory. It is written once, when the directory is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Who may open it.
+    /// The kind of engine that may open the directory.
     pub mode: DirectoryMode,
-    /// The node it belongs to.
+    /// The node that the directory belongs to.
     pub node: NodeId,
-    /// The name of this storage; copies of partitions are members of sets under it.
+    /// The storage id. Replica sets identify this directory's replicas by it.
     pub storage: StorageId,
 }
 
@@ -57,11 +57,11 @@ impl Identity {
         block
     }
 
-    /// Decodes the identity at the head of `bytes`.
+    /// Decodes the identity at the start of `bytes`.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: nothing in the directory may be touched.
+    /// [`FormatError`]: the identity is invalid, and nothing in the directory may be changed.
     pub fn decode(bytes: &[u8]) -> Result<Identity, FormatError> {
         let mut fields = ENVELOPE.unwrap(bytes)?;
         let mode = fields.u8()?;

@@ -1,16 +1,18 @@
-//! The bytes of a shard's journal: a header block, then frames that each hold small groups of many partitions.
+//! The format of a shard's journal (write-ahead log): a header block, followed by frames that each
+//! hold small groups from many partitions.
 //!
-//! A frame is one durable write. It starts on a block boundary of a circular file and never wraps; a frame that
-//! does not fit behind the last one goes to the first block after the header. The batches are the same bytes as
-//! in a segment, each with its own checksums; the table behind them says whose they are.
+//! A frame is one durable write. It starts on a block boundary of a circular file and never wraps;
+//! a frame that does not fit after the previous one goes to the first block after the header. Its
+//! batches have the same bytes as in a segment, each with its own checksums. A table after the
+//! batches assigns them to partitions.
 //!
-//! Header block, magic `PJNL`, a wrapped header of 24 bytes and then:
+//! The header block has magic `PJNL`, a wrapped header of 24 bytes, and then:
 //!
 //! | bytes | field |
 //! |---|---|
 //! | 8 | journal id |
 //! | 8 | file bytes |
-//! | 8 | time it was made |
+//! | 8 | creation time |
 //!
 //! Frame header:
 //!
@@ -22,8 +24,8 @@
 //! | 24 | 8 | sequence of the frame, from 1 |
 //! | 32 | 8 | position of this header in the file |
 //! | 40 | 8 | durable: frames below this sequence were durable when this one was submitted |
-//! | 48 | 8 | tail: frames below this sequence were not needed any more then |
-//! | 56 | 4 | table position in the frame; the table is its end |
+//! | 48 | 8 | tail: frames below this sequence were no longer needed at that time |
+//! | 56 | 4 | table position in the frame; the table ends the frame |
 //! | 60 | 4 | table crc |
 //! | 64 | | batches, back to back, in the order of the table |
 //!
@@ -35,16 +37,16 @@ use super::fields::{FieldReader, FieldVec, FieldWriter};
 use crate::id::{BLOCK_BYTES, JournalId, Offset, PartitionId, PartitionIndex, Position, StreamId};
 use crate::io::clock::WallTime;
 
-/// The bytes of a frame's header: what its buffer leaves free at its head.
+/// The size of a frame header. A frame's buffer reserves this much at its start.
 pub const FRAME_HEADER_BYTES: usize = 64;
 
-/// The bytes of one entry of a frame's table.
+/// The size of one entry in a frame's table.
 pub const FRAME_ENTRY_BYTES: usize = 32;
 
-/// The longest frame, padding included.
+/// The maximum size of a frame, including padding.
 pub const FRAME_BYTES_MAX: usize = 256 << 10;
 
-/// Where the first frame of a journal goes.
+/// The position of a journal's first frame.
 pub const FIRST_FRAME_POSITION: Position = Position(BLOCK_BYTES as u64);
 
 const HEADER: Envelope = Envelope::of_payload(Structure::JournalHeader, *b"PJNL", 1);
@@ -54,7 +56,7 @@ const FRAME: Envelope =
 
 const _: () = assert!(FRAME.header_bytes as usize == FRAME_HEADER_BYTES);
 
-/// Where two fields lie in a frame's header.
+/// The positions of two fields in a frame header.
 const JOURNAL_AT: usize = 16;
 const POSITION_AT: usize = 32;
 
@@ -62,32 +64,32 @@ const POSITION_AT: usize = 32;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FrameSequence(pub u64);
 
-/// From which frame on a journal may hold what a partition needs.
+/// The first frame of a journal that a partition may need to replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JournalMark {
-    /// The journal of the run.
+    /// The journal that the shard was using.
     pub journal: JournalId,
-    /// Frames below hold nothing that counts: it is in segments, or was cut off.
+    /// Earlier frames are not replayed, because their records are in segments or were truncated.
     pub from: FrameSequence,
 }
 
-/// Which journal a file is.
+/// The header of a journal file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JournalHeader {
-    /// Its name.
+    /// The id, which is also the file's name.
     pub journal: JournalId,
-    /// How long the file was made.
+    /// The preallocated size of the file.
     pub file_bytes: u64,
-    /// When.
+    /// The time when the file was created.
     pub created: WallTime,
 }
 
 impl JournalHeader {
-    /// Writes the header and zeros over the whole of `block`.
+    /// Fills `block` with the header and zero padding.
     ///
     /// # Panics
     ///
-    /// If `block` is not one block.
+    /// If `block` is not exactly one block long.
     pub fn write(&self, block: &mut [u8]) {
         assert!(block.len() == BLOCK_BYTES);
         let mut fields = FieldVec::default();
@@ -97,11 +99,11 @@ impl JournalHeader {
         HEADER.wrap_into(&fields.bytes, block);
     }
 
-    /// Decodes the header at the head of `bytes`.
+    /// Decodes the header at the start of `bytes`.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the file is not a journal we know.
+    /// [`FormatError`]: the bytes are not a valid journal header.
     pub fn decode(bytes: &[u8]) -> Result<JournalHeader, FormatError> {
         let mut fields = HEADER.unwrap(bytes)?;
         let header = JournalHeader {
@@ -114,12 +116,12 @@ impl JournalHeader {
     }
 }
 
-/// Whose batches lie in a frame.
+/// An entry of a frame's table, which describes consecutive batches of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameEntry {
     /// The partition.
     pub partition: PartitionId,
-    /// The bytes of its batches.
+    /// The total size of the batches.
     pub batches_bytes: u32,
     /// The offset of the first record.
     pub base_offset: Offset,
@@ -128,28 +130,28 @@ pub struct FrameEntry {
 /// The decoded header of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameHeader {
-    /// How many entries the table has.
+    /// The number of entries in the table.
     pub entries: u32,
-    /// The journal it was written for.
+    /// The journal that the frame was written for.
     pub journal: JournalId,
-    /// Its number.
+    /// The frame's sequence number.
     pub sequence: FrameSequence,
-    /// Where it starts.
+    /// The frame's position in the file.
     pub position: Position,
-    /// Frames below were durable when it was submitted.
+    /// Frames below this sequence were durable when this frame was submitted.
     pub durable: FrameSequence,
-    /// Frames below were not needed any more then.
+    /// Frames below this sequence were no longer needed when this frame was submitted.
     pub tail: FrameSequence,
-    /// Where the table starts, from the head of the frame.
+    /// The position of the table, relative to the start of the frame.
     pub table_at: u32,
 }
 
 impl FrameHeader {
-    /// Writes the header to the head of `frame` and `entries` where it says the table is.
+    /// Writes the header at the start of `frame`, and `entries` at `table_at`.
     ///
     /// # Panics
     ///
-    /// If `frame` is too short, or `entries` are not as many as the header says.
+    /// If `frame` is too short, or the number of `entries` differs from the header's count.
     pub fn write(&self, frame: &mut [u8], entries: impl Iterator<Item = FrameEntry>) {
         let table_at = self.table_at as usize;
         let mut table = FieldWriter::at(frame, table_at);
@@ -177,26 +179,27 @@ impl FrameHeader {
         FRAME.seal(header);
     }
 
-    /// Decodes the header at the head of `bytes` alone.
+    /// Decodes only the header at the start of `bytes`.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: no frame starts here.
+    /// [`FormatError`]: no valid frame starts here.
     pub fn decode(bytes: &[u8]) -> Result<FrameHeader, FormatError> {
         Ok(FrameHeader::decode_with_crc(bytes)?.0)
     }
 
-    /// Tells whether a frame of `journal` was written at `position`, for a header that does not decode.
+    /// Returns whether `bytes`, which failed to decode, are the remains of a frame header that was
+    /// written for `journal` at `position`.
     #[must_use]
     pub fn is_remnant(bytes: &[u8], journal: JournalId, position: Position) -> bool {
         FRAME.is_remnant(bytes, (JOURNAL_AT, journal.0), (POSITION_AT, position.0))
     }
 
-    /// Decodes the table of a whole frame.
+    /// Decodes the header and table of a whole frame.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the table is damaged, or does not cover the batches.
+    /// [`FormatError`]: the header or table is corrupt, or the table's sizes do not add up to the batches.
     pub fn decode_table(frame: &[u8]) -> Result<(FrameHeader, Vec<FrameEntry>), FormatError> {
         let (header, stored) = FrameHeader::decode_with_crc(frame)?;
         let needed = header.length_bytes();
@@ -226,13 +229,13 @@ impl FrameHeader {
         Ok((header, entries))
     }
 
-    /// Header, batches and table, without the padding.
+    /// Returns the size of the header, batches and table, without padding.
     #[must_use]
     pub fn length_bytes(&self) -> usize {
         self.table_at as usize + self.entries as usize * FRAME_ENTRY_BYTES
     }
 
-    /// The length with the padding.
+    /// Returns the size including padding.
     #[must_use]
     pub fn padded_bytes(&self) -> usize {
         self.length_bytes().next_multiple_of(BLOCK_BYTES)

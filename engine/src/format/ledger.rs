@@ -1,12 +1,13 @@
-//! Promises that many partitions gave at once, each until its partition's checkpoint has it.
+//! A promise batch (ledger): the promises of many partitions in one write. Each entry is needed
+//! until its partition's checkpoint contains the promise.
 //!
 //! | bytes | field |
 //! |---|---|
 //! | 24 | wrapped header, magic `PLDG`, version 1 |
 //! | 4 + n | promises: partition 16 + 4, epoch 8, descriptor of its term 4 + n |
 //!
-//! The file is two copies of that, each half of it and padded with zeros to whole blocks: a promise must outlive damage
-//! in one place.
+//! The file holds this structure twice, once in each half, zero-padded to whole blocks. A promise
+//! must survive corruption in one place.
 
 use super::descriptor::Descriptor;
 use super::envelope::Envelope;
@@ -16,7 +17,7 @@ use crate::id::{BLOCK_BYTES, Epoch, PartitionId, PartitionIndex, StreamId};
 
 const ENVELOPE: Envelope = Envelope::of_payload(Structure::Ledger, *b"PLDG", 1);
 
-/// The shortest entry: without its descriptor.
+/// The size of an entry without its descriptor.
 const ENTRY_BYTES_MIN: usize = 20 + 8 + 4;
 
 /// One partition's promise.
@@ -24,13 +25,13 @@ const ENTRY_BYTES_MIN: usize = 20 + 8 + 4;
 pub struct LedgerEntry {
     /// The partition.
     pub partition: PartitionId,
-    /// What it has promised.
+    /// The promised epoch.
     pub epoch: Epoch,
     /// The descriptor of the epoch's term.
     pub descriptor: Descriptor,
 }
 
-/// Makes the whole file of some promises.
+/// Encodes the whole file of a promise batch.
 #[must_use]
 pub fn encode_ledger(entries: &[LedgerEntry]) -> Vec<u8> {
     let mut fields = FieldVec::default();
@@ -46,13 +47,13 @@ pub fn encode_ledger(entries: &[LedgerEntry]) -> Vec<u8> {
     twice(ENVELOPE.wrap(&fields.bytes))
 }
 
-/// A file that holds a structure two times, each half of it and padded with zeros to whole blocks.
+/// Builds a file that holds a structure twice, once in each half, zero-padded to whole blocks.
 pub(super) fn twice(mut copy: Vec<u8>) -> Vec<u8> {
     copy.resize(copy.len().next_multiple_of(BLOCK_BYTES), 0);
     copy.repeat(2)
 }
 
-/// Reads such a file from whichever half is undamaged.
+/// Decodes a file built by [`twice`] from whichever half is intact.
 pub(super) fn read_either<T>(
     file: &[u8],
     decode: impl Fn(&[u8]) -> Result<T, FormatError>,
@@ -67,11 +68,11 @@ pub(super) fn read_either<T>(
     }
 }
 
-/// Reads the promises of a whole file, from whichever copy is undamaged.
+/// Decodes the promises of a whole file from whichever half is intact.
 ///
 /// # Errors
 ///
-/// [`FormatError`]: neither is. Which partitions have promised what is unknown then.
+/// [`FormatError`]: both halves are corrupt, so the promises are unknown.
 pub fn decode_ledger(file: &[u8]) -> Result<Vec<LedgerEntry>, FormatError> {
     read_either(file, decode_copy)
 }

@@ -1,7 +1,8 @@
-//! Bytes on disk and on the wire: pure encoding and decoding, no I/O, no clock.
+//! The formats on disk and on the wire: pure encoding and decoding, without I/O or clocks.
 //!
-//! Decoders take bytes from anywhere: they answer with [`FormatError`] and never panic. `docs/FORMAT.md`
-//! shows every byte; files in `engine/tests/golden` keep each version readable for good.
+//! Decoders accept untrusted bytes: they return a [`FormatError`] and never panic. `docs/FORMAT.md`
+//! documents every byte, and the files in `engine/tests/golden` ensure that each version stays
+//! readable.
 
 pub mod batch;
 pub mod checkpoint;

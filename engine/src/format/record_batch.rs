@@ -1,18 +1,33 @@
-//! A batch as a caller fills it: records and their checksum, not yet at any offset.
+//! A batch as the application builds it: records and their checksum, without offsets yet.
 //!
-//! Everything that costs time per byte happens here, on the caller's thread; the shard copies once.
+//! All per-byte work happens here, on the caller's thread. The shard only copies the payload once.
 
 use bytes::Bytes;
 
 use super::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp};
 
-/// The most records in one batch.
+/// The maximum number of records in a batch.
 pub const RECORDS_PER_BATCH_MAX: u32 = 1 << 20;
 
-/// The bytes in front of each record: its length.
+/// The size of the length prefix before each record.
 pub const RECORD_PREFIX_BYTES: usize = 4;
 
-/// Records to append, in order, as one unit: all of them become readable or none.
+/// An ordered list of records that is appended atomically: either all of them become readable or
+/// none does.
+///
+/// # Examples
+///
+/// ```
+/// use palisade_engine::RecordBatch;
+///
+/// let mut builder = RecordBatch::builder();
+/// builder.push(b"first")?;
+/// builder.push(b"second")?;
+/// let batch = builder.finish();
+///
+/// assert_eq!(batch.records(), 2);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct RecordBatch {
     payload: Bytes,
@@ -21,29 +36,31 @@ pub struct RecordBatch {
 }
 
 impl RecordBatch {
-    /// Starts an empty batch.
+    /// Returns a builder with no records.
     #[must_use]
     pub fn builder() -> RecordBatchBuilder {
         RecordBatchBuilder::default()
     }
 
-    /// Makes a batch of one record.
+    /// Creates a batch of one record.
     ///
     /// # Errors
     ///
-    /// [`BatchError::BatchTooLarge`]: one record is the smallest batch; it cannot be stored.
+    /// [`BatchError::BatchTooLarge`]: the record is too large for any batch.
     pub fn single(record: &[u8]) -> Result<RecordBatch, BatchError> {
         let mut builder = RecordBatchBuilder::with_capacity(RECORD_PREFIX_BYTES + record.len());
         builder.push(record)?;
         Ok(builder.finish())
     }
 
-    /// Takes a payload that was encoded elsewhere, a client's for example, without copying it: for each
-    /// record a little-endian `u32` length and its bytes.
+    /// Creates a batch from an already encoded payload, such as a client's, without copying it.
+    ///
+    /// The payload holds, for each record, a little-endian `u32` length and the record's bytes.
+    /// `payload_crc` is its CRC-32.
     ///
     /// # Errors
     ///
-    /// [`BatchError`]: it is over a limit, does not hold exactly `records`, or changed on its way.
+    /// [`BatchError`]: the payload exceeds a limit, does not hold exactly `records` records, or does not match the checksum.
     pub fn from_payload(
         payload: Bytes,
         records: u32,
@@ -53,48 +70,49 @@ impl RecordBatch {
         Ok(RecordBatch { payload, records, payload_crc })
     }
 
-    /// How many records it holds. An empty batch is refused by an append.
+    /// Returns the number of records. An append rejects an empty batch.
     #[must_use]
     pub fn records(&self) -> u32 {
         self.records
     }
 
-    /// The records as they are stored, for [`Partition::reserve`](crate::engine::Partition::reserve).
+    /// Returns the encoded records, for [`Partition::reserve`](crate::Partition::reserve).
     #[must_use]
     pub fn payload(&self) -> &[u8] {
         &self.payload
     }
 
-    /// The checksum (CRC-32) of the payload.
+    /// Returns the CRC-32 of the payload.
     #[must_use]
     pub fn payload_crc(&self) -> u32 {
         self.payload_crc
     }
 
-    /// Tells whether it holds no records.
+    /// Returns whether the batch has no records.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.records == 0
     }
 
-    /// How many bytes it takes in the log, header included.
+    /// Returns the size of the batch in the log, including its header.
     #[must_use]
     pub fn bytes(&self) -> usize {
         BATCH_HEADER_BYTES + self.payload.len()
     }
 
-    /// Writes the whole batch, as it will be on every replica, to the head of `target`: the one copy on
-    /// the append path. Returns how many bytes it took, [`bytes`](Self::bytes).
+    /// Writes the whole batch, as every replica stores it, at the start of `target`. This is the
+    /// only copy on the append path. Returns the size written, which is [`bytes`](Self::bytes).
     ///
     /// # Panics
     ///
-    /// If `target` is too short or the batch is empty: both are checked at admission.
+    /// If `target` is too short or the batch is empty. The engine checks both when it admits an
+    /// append.
     pub fn write_into(&self, target: &mut [u8], stamp: &BatchStamp) -> usize {
         write_batch(target, &self.payload, self.records, self.payload_crc, stamp)
     }
 }
 
-/// Checks a payload that was encoded elsewhere.
+/// Validates an already encoded payload.
 pub(crate) fn check_payload(
     payload: &[u8],
     records: u32,
@@ -117,7 +135,7 @@ pub(crate) fn check_payload(
     Ok(())
 }
 
-/// Copies a payload behind its header, to the head of `target`. Returns how many bytes that took.
+/// Writes a header and a copy of the payload at the start of `target`. Returns the size written.
 pub(crate) fn write_batch(
     target: &mut [u8],
     payload: &[u8],
@@ -140,19 +158,19 @@ pub struct RecordBatchBuilder {
 }
 
 impl RecordBatchBuilder {
-    /// Starts with room for `payload_bytes`, of which each record takes [`RECORD_PREFIX_BYTES`] more than
-    /// its length.
+    /// Creates a builder with capacity for `payload_bytes`. Each record needs its own length plus a
+    /// 4-byte prefix.
     #[must_use]
     pub fn with_capacity(payload_bytes: usize) -> RecordBatchBuilder {
         let payload = Vec::with_capacity(payload_bytes.min(BATCH_BYTES_MAX));
         RecordBatchBuilder { payload, records: 0 }
     }
 
-    /// Adds one record; one of no bytes is allowed.
+    /// Adds one record, which may be empty.
     ///
     /// # Errors
     ///
-    /// [`BatchError`]: the record was not added and the batch is as before; finish it and start another.
+    /// [`BatchError`]: the batch is full. The record was not added and the builder is unchanged; finish this batch and start another.
     pub fn push(&mut self, record: &[u8]) -> Result<(), BatchError> {
         let bytes = self.bytes().saturating_add(RECORD_PREFIX_BYTES).saturating_add(record.len());
         if bytes > BATCH_BYTES_MAX {
@@ -167,19 +185,19 @@ impl RecordBatchBuilder {
         Ok(())
     }
 
-    /// How many records have been added.
+    /// Returns the number of records added so far.
     #[must_use]
     pub fn records(&self) -> u32 {
         self.records
     }
 
-    /// How many bytes the batch would take in the log, header included.
+    /// Returns the size that the batch would have in the log, including its header.
     #[must_use]
     pub fn bytes(&self) -> usize {
         BATCH_HEADER_BYTES + self.payload.len()
     }
 
-    /// Computes the payload's checksum and ends the batch.
+    /// Computes the payload's checksum and returns the batch.
     #[must_use]
     pub fn finish(self) -> RecordBatch {
         let payload_crc = crc32fast::hash(&self.payload);
@@ -191,7 +209,7 @@ fn prefix_of(record: &[u8]) -> [u8; RECORD_PREFIX_BYTES] {
     u32::try_from(record.len()).expect("below BATCH_BYTES_MAX").to_le_bytes()
 }
 
-/// Counts the records of a payload; `None` if it breaks off inside one.
+/// Counts the records of a payload. Returns `None` if the payload ends inside a record.
 fn count_records(mut payload: &[u8]) -> Option<u32> {
     let mut records = 0u32;
     while !payload.is_empty() {
@@ -202,38 +220,38 @@ fn count_records(mut payload: &[u8]) -> Option<u32> {
     Some(records)
 }
 
-/// Why records do not make a batch.
+/// The reason why a batch could not be built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BatchError {
-    /// The batch would be longer than one may be.
+    /// The batch would exceed the size limit.
     #[error("the batch would have {bytes} bytes; at most {bytes_max} are allowed")]
     BatchTooLarge {
-        /// How long it would be.
+        /// The size that the batch would have.
         bytes: usize,
-        /// How long it may be.
+        /// The size limit.
         bytes_max: usize,
     },
-    /// The batch holds as many records as it may.
+    /// The batch would exceed the limit on its number of records.
     #[error("a batch holds at most {records_max} records")]
     TooManyRecords {
-        /// How many it may hold.
+        /// The maximum number of records.
         records_max: u32,
     },
-    /// The payload does not hold the records it should.
+    /// The payload does not consist of the stated number of records.
     #[error("{payload_bytes} bytes do not hold exactly {records} records")]
     Malformed {
         /// The payload's length.
         payload_bytes: usize,
-        /// How many records it should hold.
+        /// The stated number of records.
         records: u32,
     },
-    /// The payload changed between its maker and here.
+    /// The payload does not match its checksum, so it changed after it was encoded.
     #[error("the payload's checksum is {found:08x}, not {expected:08x}")]
     Checksum {
-        /// What its maker computed.
+        /// The checksum that was passed in.
         expected: u32,
-        /// What it is.
+        /// The checksum computed from the payload.
         found: u32,
     },
 }

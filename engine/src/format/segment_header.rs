@@ -1,6 +1,7 @@
-//! The first block of a segment file, written when the file is made.
+//! The first block of a segment file, written when the file is created.
 //!
-//! It names no offsets: a file is made before it is known where its predecessor ends.
+//! It contains no offsets, because a file is preallocated before the end of the previous segment is
+//! known.
 //!
 //! | at | bytes | field |
 //! |---|---|---|
@@ -18,30 +19,30 @@ use super::fields::FieldVec;
 use crate::id::{BLOCK_BYTES, PartitionId, PartitionIndex, Position, SegmentId, StreamId};
 use crate::io::clock::WallTime;
 
-/// Where the first group of a segment goes.
+/// The position of a segment's first group.
 pub const FIRST_GROUP_POSITION: Position = Position(BLOCK_BYTES as u64);
 
 const ENVELOPE: Envelope = Envelope::of_payload(Structure::SegmentHeader, *b"PSEG", 1);
 
-/// Whose segment a file is.
+/// The header of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentHeader {
     /// The partition it belongs to.
     pub partition: PartitionId,
-    /// Its name.
+    /// The id, which is also the file's name.
     pub segment: SegmentId,
-    /// How long the file was made.
+    /// The preallocated size of the file.
     pub file_bytes: u64,
-    /// When.
+    /// The time when the file was created.
     pub created: WallTime,
 }
 
 impl SegmentHeader {
-    /// Writes the header and zeros over the whole of `block`.
+    /// Fills `block` with the header and zero padding.
     ///
     /// # Panics
     ///
-    /// If `block` is not one block.
+    /// If `block` is not exactly one block long.
     pub fn write(&self, block: &mut [u8]) {
         assert!(block.len() == BLOCK_BYTES);
         let mut fields = FieldVec::default();
@@ -53,11 +54,11 @@ impl SegmentHeader {
         ENVELOPE.wrap_into(&fields.bytes, block);
     }
 
-    /// Decodes the header at the head of `bytes`.
+    /// Decodes the header at the start of `bytes`.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the file is nobody's we know; it is set aside, never removed.
+    /// [`FormatError`]: the bytes are not a valid segment header. The file is treated as orphaned and never deleted.
     pub fn decode(bytes: &[u8]) -> Result<SegmentHeader, FormatError> {
         let mut fields = ENVELOPE.unwrap(bytes)?;
         let stream = StreamId(fields.u128()?);

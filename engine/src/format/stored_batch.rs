@@ -1,4 +1,4 @@
-//! A batch as it comes back from the log: checked bytes, shared without a copy.
+//! A batch that was read from the log. Its bytes are validated and shared without copying.
 
 use bytes::Bytes;
 
@@ -9,7 +9,7 @@ use super::record_batch::RECORD_PREFIX_BYTES;
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
 
-/// One batch of the log. `Clone` counts a reference, it does not copy.
+/// One batch of the log. `Clone` increments a reference count and does not copy the bytes.
 #[derive(Clone, Debug)]
 pub struct StoredBatch {
     bytes: Bytes,
@@ -17,23 +17,24 @@ pub struct StoredBatch {
 }
 
 impl StoredBatch {
-    /// Checks the batch at the head of `bytes` in full, payload included, and keeps just it.
+    /// Decodes and fully validates the batch at the start of `bytes`, including its payload. Bytes
+    /// after the batch are ignored.
     ///
     /// # Errors
     ///
-    /// [`FormatError`] names what is wrong; nothing of the bytes can be used.
+    /// [`FormatError`]: the bytes are not a valid batch.
     pub fn decode(bytes: &Bytes) -> Result<StoredBatch, FormatError> {
         let header = BatchHeader::decode(bytes)?;
         header.check_payload(bytes)?;
         Ok(StoredBatch { bytes: bytes.slice(..header.total_bytes()), header })
     }
 
-    /// Takes the batch at the head of `bytes` after checking its header only: for bytes that this process
-    /// has just written and still holds in memory.
+    /// Decodes the batch at the start of `bytes`, and validates only its header. Use this for bytes
+    /// that this process has just written and still holds in memory.
     ///
     /// # Errors
     ///
-    /// [`FormatError`] names what is wrong with the header, or says that the payload is not all there.
+    /// [`FormatError`]: the header is invalid, or the payload is truncated.
     pub fn decode_trusted(bytes: &Bytes) -> Result<StoredBatch, FormatError> {
         let header = BatchHeader::decode(bytes)?;
         let needed = header.total_bytes();
@@ -44,56 +45,57 @@ impl StoredBatch {
         Ok(StoredBatch { bytes: bytes.slice(..needed), header })
     }
 
-    /// Takes bytes that are exactly one batch, already checked against `header`.
+    /// Wraps bytes that are exactly one batch and were already checked against `header`.
     pub(crate) fn from_checked(bytes: Bytes, header: BatchHeader) -> StoredBatch {
         assert!(bytes.len() == header.total_bytes());
         StoredBatch { bytes, header }
     }
 
-    /// Compares the payload with its checksum: for a batch that was read without that.
+    /// Verifies the payload's checksum, for a batch that was read without verification.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the payload is damaged.
+    /// [`FormatError`]: the payload is corrupt.
     pub fn check_payload(&self) -> Result<(), FormatError> {
         self.header.check_payload(&self.bytes)
     }
 
-    /// The whole batch, header included: what is sent to a replica.
+    /// Returns the whole batch including its header, exactly as it is sent to a replica.
     #[must_use]
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// The same batch in memory of its own: for who keeps it long, and must not hold the log's memory.
+    /// Returns a copy of the batch on the heap. Use this to keep a batch for long without pinning
+    /// the engine's memory.
     #[must_use]
     pub fn copied(&self) -> StoredBatch {
         StoredBatch { bytes: Bytes::copy_from_slice(&self.bytes), header: self.header }
     }
 
-    /// The decoded header.
+    /// Returns the decoded header.
     #[must_use]
     pub fn header(&self) -> &BatchHeader {
         &self.header
     }
 
-    /// Tells whether this is the marker of an epoch, without records.
+    /// Returns whether this is an epoch's marker, which has no records.
     #[must_use]
     pub fn is_marker(&self) -> bool {
         self.header.kind == BatchKind::Marker
     }
 
-    /// The payload: length-prefixed records, or a marker's descriptor.
+    /// Returns the payload: length-prefixed records, or a marker's descriptor.
     #[must_use]
     pub fn payload(&self) -> Bytes {
         self.bytes.slice(BATCH_HEADER_BYTES..)
     }
 
-    /// The descriptor a marker carries; `None` for records.
+    /// Returns the descriptor of a marker, or `None` for a batch of records.
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the marker is whole, its descriptor is none; nothing can be said in its epoch.
+    /// [`FormatError`]: the marker is intact but its payload is not a valid descriptor, so the configuration of its epoch is unknown.
     pub fn descriptor(&self) -> Result<Option<Descriptor>, FormatError> {
         self.is_marker().then(|| Descriptor::decode(&self.payload())).transpose()
     }
@@ -104,19 +106,19 @@ impl StoredBatch {
         self.header.stamp.base_offset
     }
 
-    /// The offset behind the last record.
+    /// The offset after the last record.
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.header.next_offset()
     }
 
-    /// How many records it holds; 0 in a marker.
+    /// The number of records; 0 for a marker.
     #[must_use]
     pub fn records(&self) -> u32 {
         self.header.records
     }
 
-    /// The epoch of the owner that took it.
+    /// The epoch of the owner that appended the batch.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
         self.header.stamp.epoch
@@ -128,19 +130,19 @@ impl StoredBatch {
         self.header.stamp.append_time
     }
 
-    /// The client's time, [`WallTime::UNKNOWN`] if it gave none.
+    /// The client's time, or [`WallTime::UNKNOWN`] if the client set none.
     #[must_use]
     pub fn client_time(&self) -> WallTime {
         self.header.stamp.client_time
     }
 
-    /// Who sent it.
+    /// The producer that sent the batch.
     #[must_use]
     pub fn producer(&self) -> Producer {
         self.header.stamp.producer
     }
 
-    /// Walks the records with their offsets.
+    /// Iterates over the records with their offsets.
     #[must_use]
     pub fn iter(&self) -> Records<'_> {
         Records {
@@ -150,7 +152,8 @@ impl StoredBatch {
         }
     }
 
-    /// The record at `offset`, sharing the batch's memory; `None` outside the batch.
+    /// Returns the record at `offset` without copying it, or `None` if the offset is outside the
+    /// batch.
     #[must_use]
     pub fn record_bytes(&self, offset: Offset) -> Option<Bytes> {
         let (_, record) = self.iter().find(|(at, _)| *at == offset)?;
@@ -167,7 +170,8 @@ impl<'a> IntoIterator for &'a StoredBatch {
     }
 }
 
-/// The records of a batch with their offsets. Ends early only on a payload nobody has checked.
+/// An iterator over the records of a batch and their offsets. It ends early only if an unverified
+/// payload is corrupt.
 #[derive(Clone, Debug)]
 pub struct Records<'a> {
     payload: &'a [u8],

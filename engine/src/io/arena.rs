@@ -1,7 +1,9 @@
-//! The arena: one region of aligned memory per shard, lent out in extents and shared without copies.
+//! The arena: one region of block-aligned memory per shard, allocated in extents that can be shared
+//! without copying.
 //!
-//! Its size is the shard's memory bound. Only the owning thread allocates; any thread may free. After
-//! [`Arena::new`], lending, freezing, sharing and freeing allocate nothing.
+//! The arena's size is the shard's memory bound. Only the owning thread allocates, but any thread
+//! may free. After [`Arena::new`], allocating, freezing, sharing and freeing an extent make no heap
+//! allocation.
 
 mod buddy;
 mod holders;
@@ -22,12 +24,12 @@ pub(crate) use self::region::Region;
 use self::region::{Hold, Run};
 use crate::id::BLOCK_BYTES;
 
-/// The longest extent an arena lends: four times the longest batch.
+/// The largest extent that an arena allocates: four times the largest batch.
 pub const EXTENT_BYTES_MAX: usize = BLOCK_BYTES << ORDER_MAX;
 
 const _: () = assert!(EXTENT_BYTES_MAX >= 8 << 20);
 
-/// A shard's memory. Cheap to clone on its thread; not `Send`.
+/// A shard's I/O buffer pool. It is cheap to clone on its own thread and is not `Send`.
 #[derive(Clone, Debug)]
 pub struct Arena {
     region: Arc<Region>,
@@ -35,22 +37,22 @@ pub struct Arena {
 }
 
 impl Arena {
-    /// Makes an arena of `capacity_bytes`, rounded up to whole blocks.
+    /// Creates an arena of `capacity_bytes`, rounded up to whole blocks.
     ///
     /// # Panics
     ///
-    /// If the system has no such memory; see [`Arena::map`].
+    /// If the memory cannot be mapped. [`Arena::map`] returns an error instead.
     #[must_use]
     pub fn new(capacity_bytes: usize) -> Arena {
         Arena::map(capacity_bytes)
             .unwrap_or_else(|error| panic!("no arena of {capacity_bytes} bytes: {error}"))
     }
 
-    /// Makes an arena of `capacity_bytes`, rounded up to whole blocks.
+    /// Creates an arena of `capacity_bytes`, rounded up to whole blocks.
     ///
     /// # Errors
     ///
-    /// The system has no such memory (`ENOMEM`), or it is more than 2^32 blocks.
+    /// The memory cannot be mapped (`ENOMEM`), or the capacity exceeds 2^32 blocks.
     pub fn map(capacity_bytes: usize) -> std::io::Result<Arena> {
         let blocks = u32::try_from(capacity_bytes.max(1).div_ceil(BLOCK_BYTES))
             .map_err(|error| std::io::Error::new(std::io::ErrorKind::OutOfMemory, error))?;
@@ -60,8 +62,10 @@ impl Arena {
         })
     }
 
-    /// Lends an extent of `bytes`, block-aligned, or `None` when the arena has no such run of blocks now
-    /// or `bytes` is over [`EXTENT_BYTES_MAX`].
+    /// Allocates a block-aligned extent of `bytes`.
+    ///
+    /// Returns `None` if no contiguous run of that size is free, or if `bytes` exceeds
+    /// [`EXTENT_BYTES_MAX`].
     #[must_use]
     pub fn allocate(&self, bytes: usize) -> Option<Extent> {
         let blocks = blocks_of(bytes)?;
@@ -70,34 +74,36 @@ impl Arena {
         Some(Extent { hold, length: bytes })
     }
 
-    /// Tells whether it can lend an extent of `bytes` at all: it does once nothing else is lent.
+    /// Returns whether an extent of `bytes` could be allocated if the arena were empty.
     #[must_use]
     pub fn could_lend(&self, bytes: usize) -> bool {
-        // Longer runs are taken from pieces of the next power of two.
+        // The buddy allocator takes a run from a chunk of the next power of two.
         let blocks = blocks_of(bytes).and_then(u32::checked_next_power_of_two);
         let bytes = blocks.map(|blocks| blocks as usize * BLOCK_BYTES);
         bytes.is_some_and(|bytes| bytes <= self.capacity_bytes().min(EXTENT_BYTES_MAX))
     }
 
-    /// The arena's size.
+    /// Returns the arena's size.
     #[must_use]
     pub fn capacity_bytes(&self) -> usize {
         self.region.length_bytes()
     }
 
-    /// The bytes not lent out now. They may lie in pieces: an extent of that size need not be there.
+    /// Returns the number of free bytes. They may be fragmented, so an allocation of that size can
+    /// still fail.
     #[must_use]
     pub fn available_bytes(&self) -> usize {
         self.collect_returned().count() as usize * BLOCK_BYTES
     }
 
-    /// The bytes of extents marked by [`SharedExtent::mark_lent`] that somebody still holds.
+    /// Returns the bytes that readers have pinned: the total size of the live extents marked by
+    /// [`SharedExtent::mark_lent`].
     #[must_use]
     pub fn lent_bytes(&self) -> usize {
         self.region.lent_bytes()
     }
 
-    /// Tells whether `bytes` lie in this arena.
+    /// Returns whether `bytes` points into this arena.
     #[must_use]
     pub fn contains(&self, bytes: &[u8]) -> bool {
         let start = self.region.start().addr().get();
@@ -106,12 +112,13 @@ impl Arena {
         arena.contains(&bytes.start.addr()) && bytes.end.addr() <= arena.end
     }
 
-    /// The memory itself, to register it with a ring.
+    /// Returns the mapped memory, for registration with a ring.
     pub(crate) fn region(&self) -> &Arc<Region> {
         &self.region
     }
 
-    /// Puts what came home into the free list first. What comes home meanwhile waits for the next time.
+    /// Moves freed runs from the return queue to the free list, and borrows the free list. Runs
+    /// that are freed later wait for the next call.
     fn collect_returned(&self) -> std::cell::RefMut<'_, FreeBlocks> {
         let mut free = self.free.borrow_mut();
         while let Some(run) = self.region.take_returned() {
@@ -121,44 +128,47 @@ impl Arena {
     }
 }
 
-/// The blocks that `bytes` take; an empty extent has one, so that it has an address.
+/// Returns the number of blocks that `bytes` need. An empty extent takes one block, so that it has
+/// an address.
 fn blocks_of(bytes: usize) -> Option<u32> {
     u32::try_from(bytes.max(1).div_ceil(BLOCK_BYTES)).ok()
 }
 
-/// A part of the arena with one owner, who may write it.
+/// A writable buffer in the arena with a single owner.
 #[derive(Debug)]
 pub struct Extent {
-    /// The only claim on its run until [`freeze`](Extent::freeze).
+    /// The only reference to the run until [`freeze`](Extent::freeze).
     hold: Hold,
     length: usize,
 }
 
 impl Extent {
-    /// The bytes, to read.
+    /// Returns the bytes.
     #[must_use]
     pub fn as_slice(&self) -> &[u8] {
         self.hold.bytes(0..self.length)
     }
 
-    /// The bytes, to write. They start with unspecified (initialised) content.
+    /// Returns the bytes for writing. A new extent is initialised, but its content is unspecified.
     pub fn as_mut_slice(&mut self) -> &mut [u8] {
         self.hold.bytes_mut(0..self.length)
     }
 
-    /// The length in bytes: what was asked of the arena, or less after [`truncate`](Extent::truncate).
+    /// Returns the length in bytes: the requested size, or less after
+    /// [`truncate`](Extent::truncate).
     #[must_use]
     pub fn len(&self) -> usize {
         self.length
     }
 
-    /// Tells whether the length is zero.
+    /// Returns whether the length is zero.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.length == 0
     }
 
-    /// Cuts the length to `bytes` and gives blocks beyond it back to the arena. A longer one changes nothing.
+    /// Shortens the extent to `bytes` and frees the blocks past the new end. Does nothing if the
+    /// extent is already that short.
     pub fn truncate(&mut self, bytes: usize) {
         if let Some(blocks) = blocks_of(bytes).filter(|_| bytes < self.length) {
             self.length = bytes;
@@ -166,18 +176,19 @@ impl Extent {
         }
     }
 
-    /// Ends writing: from here on the bytes never change and may be shared.
+    /// Makes the extent immutable, so that it can be shared.
     #[must_use]
     pub fn freeze(self) -> SharedExtent {
         SharedExtent { hold: self.hold, range: 0..self.length }
     }
 
-    /// The first byte, for the kernel to write into; the extent must outlive the operation.
+    /// Returns a pointer for the kernel to write through. The extent must outlive the operation.
     pub(crate) fn start(&mut self) -> *mut u8 {
         self.hold.start()
     }
 
-    /// The length in whole blocks: what the kernel may write from [`start`](Extent::start).
+    /// Returns the size in bytes of the extent's blocks. The kernel may write that much from
+    /// [`start`](Extent::start).
     pub(crate) fn block_bytes(&self) -> usize {
         self.hold.capacity_bytes()
     }
@@ -187,7 +198,9 @@ impl Extent {
     }
 }
 
-/// A frozen part of the arena; `Clone` counts, it does not copy. The room returns when the last one drops.
+/// An immutable, reference-counted buffer in the arena.
+///
+/// `Clone` does not copy the bytes. The memory is freed when the last reference is dropped.
 #[derive(Clone, Debug)]
 pub struct SharedExtent {
     hold: Hold,
@@ -195,17 +208,17 @@ pub struct SharedExtent {
 }
 
 impl SharedExtent {
-    /// The bytes.
+    /// Returns the bytes.
     #[must_use]
     pub fn as_slice(&self) -> &[u8] {
         self.hold.bytes(self.range.clone())
     }
 
-    /// A part of it, sharing the same memory.
+    /// Returns a sub-range that shares the same memory.
     ///
     /// # Panics
     ///
-    /// If the range is outside.
+    /// If `range` is out of bounds.
     #[must_use]
     pub fn slice(&self, range: Range<usize>) -> SharedExtent {
         assert!(range.start <= range.end && range.end <= self.range.len());
@@ -213,38 +226,41 @@ impl SharedExtent {
         SharedExtent { hold: self.hold.clone(), range: start..start + range.len() }
     }
 
-    /// The length in bytes.
+    /// Returns the length in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.range.len()
     }
 
-    /// Tells whether the length is zero.
+    /// Returns whether the length is zero.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.range.is_empty()
     }
 
-    /// Notes that a reader, who may keep it for as long as it likes, is given part of the extent. It counts in
-    /// [`Arena::lent_bytes`] until nobody holds it.
+    /// Marks the extent as pinned by a reader, which may keep its part indefinitely.
+    ///
+    /// The whole extent counts towards [`Arena::lent_bytes`] until its last reference is dropped.
     pub fn mark_lent(&self) {
         self.hold.mark_lent();
     }
 
-    /// Tells whether a reader was given part of the extent before.
+    /// Returns whether [`mark_lent`](Self::mark_lent) has been called on any part of the extent.
     #[must_use]
     pub fn is_lent(&self) -> bool {
         self.hold.is_lent()
     }
 
-    /// The bytes of the arena that it keeps lent out, those of other parts of the same extent included.
+    /// Returns the arena bytes that this reference keeps allocated: the whole extent, even if this
+    /// is only a slice of it.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         self.hold.capacity_bytes()
     }
 
-    /// The same memory as [`Bytes`], without a copy; it keeps the extent lent out. Allocates the owner that
-    /// `Bytes` needs: one small allocation.
+    /// Converts to [`Bytes`] without copying. The extent stays allocated while the `Bytes` lives.
+    ///
+    /// This makes one small heap allocation, for the owner that `Bytes` needs.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
         Bytes::from_owner(self)

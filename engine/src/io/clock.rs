@@ -1,11 +1,11 @@
-//! The clock seam: readings for leases and wall time for stamping appends.
+//! The clock seam: monotonic readings for leases, and wall time for append timestamps.
 
 use std::time::Duration;
 
-/// One look at the machine's clocks.
+/// One reading of the two monotonic clocks that leases use.
 ///
-/// Two clocks are read because each lies in its own way: CLOCK_BOOTTIME counts suspension but is slewed by
-/// NTP, CLOCK_MONOTONIC_RAW is never slewed but stops in suspension. Source: clock_gettime(2).
+/// Neither clock is sufficient alone. CLOCK_BOOTTIME counts time in suspend but is slewed by NTP.
+/// CLOCK_MONOTONIC_RAW is never slewed but stops in suspend. Source: clock_gettime(2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReading {
     /// CLOCK_BOOTTIME.
@@ -15,21 +15,22 @@ pub struct ClockReading {
 }
 
 impl ClockReading {
-    /// The time since `earlier` as the holder of a lease must count it: the larger of the two.
+    /// Returns the time since `earlier` for a lease holder: the larger of the two clocks' values.
     #[must_use]
     pub fn elapsed_for_holder(self, earlier: ClockReading) -> Duration {
         let (boottime, raw) = self.elapsed_both(earlier);
         boottime.max(raw)
     }
 
-    /// The time since `earlier` as one who waits for a lease to end must count it: the smaller.
+    /// Returns the time since `earlier` for a node that waits for a lease to expire: the smaller of
+    /// the two clocks' values.
     #[must_use]
     pub fn elapsed_for_waiter(self, earlier: ClockReading) -> Duration {
         let (boottime, raw) = self.elapsed_both(earlier);
         boottime.min(raw)
     }
 
-    /// How far the two clocks have parted since `earlier`.
+    /// Returns how far the two clocks have diverged since `earlier`.
     #[must_use]
     pub fn parted_since(self, earlier: ClockReading) -> Duration {
         let (boottime, raw) = self.elapsed_both(earlier);
@@ -49,24 +50,26 @@ impl ClockReading {
 pub struct WallTime(pub u64);
 
 impl WallTime {
-    /// No time is known; such data never expires by age.
+    /// The time is unknown. Data with this timestamp never expires by age.
     pub const UNKNOWN: WallTime = WallTime(0);
 }
 
-/// Reads the machine's clocks. Shared by every thread of an engine; a read costs no system call.
+/// A source of time, shared by every thread of an engine. Reading it must not cost a system call.
 pub trait Clock: Send + Sync + std::fmt::Debug + 'static {
-    /// Reads both lease clocks, freshly.
+    /// Reads both lease clocks. The result is never cached.
     fn now(&self) -> ClockReading;
 
-    /// Reads a clock that costs next to nothing: it moves in ticks of some milliseconds and stands still while the machine
-    /// is suspended. Good for telling that no time to speak of has passed, for nothing else.
+    /// Reads a very cheap, coarse clock, which advances in ticks of a few milliseconds and stops in
+    /// suspend. Use it only to check that very little time has passed.
     fn tick(&self) -> Duration;
 
-    /// Reads wall time. It may jump in either direction; nothing about safety may depend on it.
+    /// Reads wall time. It may jump in either direction, so safety must never depend on it.
     fn wall(&self) -> WallTime;
 
-    /// Tells whether records may expire by [`wall`](Self::wall). A clock that is checked against
-    /// other clocks answers `false` until they have confirmed it; retention by age waits meanwhile.
+    /// Returns whether records may expire by [`wall`](Self::wall).
+    ///
+    /// A clock that is checked against other clocks returns `false` until they have confirmed it.
+    /// Retention by age is paused until then.
     fn is_wall_trusted(&self) -> bool {
         true
     }

@@ -1,8 +1,8 @@
-//! Which cores the threads of a shard run on: the shard on one of its own, near the device's interrupts, and its helpers
-//! on all that the process may use.
+//! CPU affinity: a shard is pinned to one core, near the device's interrupts, and its helper
+//! threads may use all of the process's cores.
 //!
-//! A thread begins on the cores of the one that starts it. A helper that stayed on the shard's core would have to wait until
-//! the shard sleeps, and the shard for its answers.
+//! A new thread inherits its parent's affinity. A helper left on the shard's core would run only
+//! while the shard sleeps, which would delay the results that the shard waits for.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -13,14 +13,14 @@ use tokio::task::JoinHandle;
 use super::interrupts;
 
 thread_local! {
-    /// On a shard's thread: where its helpers may run.
+    /// On a shard's thread: the cores that its helpers may use.
     static HELPERS: Cell<Option<CpuSet>> = const { Cell::new(None) };
-    /// On a helper: whether it has been let go.
+    /// On a helper thread: whether its inherited affinity has been widened.
     static IS_FREE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Keeps this thread on the core of shard `index`, whose data lie in `directory`, and returns it. Where that is not allowed
-/// the scheduler goes on placing it.
+/// Pins this thread to the core for shard `index`, whose data is in `directory`, and returns the
+/// core. Returns `None` and leaves the thread unpinned if pinning is not permitted.
 pub(crate) fn pin_to_core(index: usize, directory: &Path) -> Option<usize> {
     let allowed = sched_getaffinity(None).ok()?;
     let cores = (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)).collect();
@@ -32,8 +32,9 @@ pub(crate) fn pin_to_core(index: usize, directory: &Path) -> Option<usize> {
     Some(core)
 }
 
-/// The core of a shard: they go round the `cores`, from the one that the device interrupts on. A completion that wakes a
-/// shard on another core comes later by that wake. Source: ADR-0020.
+/// Picks a shard's core. Shards are assigned to `cores` round-robin, starting at the core that
+/// handles the device's interrupts, because a cross-core wake-up delays every completion. Source:
+/// docs/design/shard-scheduling.md.
 fn core_of_shard(index: usize, mut cores: Vec<usize>, interrupted: Option<usize>) -> Option<usize> {
     let first = cores.iter().position(|core| Some(*core) == interrupted).unwrap_or(0);
     cores.rotate_left(first);
@@ -47,7 +48,7 @@ pub(super) fn spawn_helper<A: Send + 'static>(
     let allowed = HELPERS.get();
     tokio::task::spawn_blocking(move || {
         if let Some(allowed) = allowed.filter(|_| !IS_FREE.replace(true)) {
-            // It works on the shard's core, too.
+            // On failure the helper still works, on the shard's core.
             let _ = sched_setaffinity(None, &allowed);
         }
         call()

@@ -1,6 +1,7 @@
-//! The disk seam: files, directories, and the three ways their bytes become durable.
+//! The disk seam: files, directories, and the calls that make them durable.
 //!
-//! Holds no policy: it does not retry, does not choose, and never reports more durability than it reached.
+//! An implementation holds no policy. It does not retry failed I/O, and it never reports more
+//! durability than it achieved.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -11,66 +12,68 @@ use super::arena::{Arena, Extent, SharedExtent};
 use super::failed_syncs::FailedSyncs;
 use crate::id::{BootId, Position};
 
-/// How far a write has to come before it resolves.
+/// The durability that a write must reach before its future resolves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteMode {
-    /// Handed to the kernel; lost in a power cut until a [`DiskFile::sync`] that began later succeeds.
+    /// The kernel has the data. A power cut can lose it until a [`DiskFile::sync`] that started
+    /// after the write has succeeded.
     Written,
-    /// On the medium, with what is needed to find it again (`RWF_DSYNC`).
+    /// The data is on stable storage, with the metadata needed to read it back (`RWF_DSYNC`).
     Durable,
 }
 
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
-    /// An existing file, to read.
+    /// Opens an existing file for reading.
     Read,
-    /// An existing file, to read and write.
+    /// Opens an existing file for reading and writing.
     Write,
-    /// A new file, to read and write; an existing one is an error.
+    /// Creates a file for reading and writing. Fails if the file exists.
     CreateNew,
 }
 
-/// What a directory holds under one name.
+/// One entry of a directory listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectoryEntry {
-    /// The name, without its directory. Names that are not UTF-8 are reported lossily and never ours.
+    /// The name, without its directory. A name that is not UTF-8 is converted lossily; the engine
+    /// never creates such names.
     pub name: String,
-    /// Whether it is a directory.
+    /// Whether the entry is a directory.
     pub is_directory: bool,
     /// The length of a file; 0 for a directory.
     pub length_bytes: u64,
-    /// Which file system holds a file, as a number; 0 for a directory.
+    /// The device number of the file system that holds the file; 0 for a directory.
     pub file_system: u64,
 }
 
-/// What a look into a directory found.
+/// The result of [`Disk::look_into`] for one directory.
 #[derive(Debug)]
 pub struct DirectoryLook {
-    /// What it holds.
+    /// The directory's entries.
     pub entries: Result<Vec<DirectoryEntry>, DiskError>,
-    /// The file that was asked for.
+    /// The content of the requested file.
     pub content: Result<Vec<u8>, DiskError>,
 }
 
-/// Room on the file system that holds a path.
+/// The free and total space of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// What an unprivileged process may still use.
+    /// The free space available to an unprivileged process.
     pub available_bytes: u64,
-    /// The whole.
+    /// The size of the file system.
     pub total_bytes: u64,
 }
 
 impl DiskSpace {
-    /// Asks the file system that holds `path`; the call blocks.
+    /// Queries the file system that holds `path`. The call blocks.
     ///
-    /// A file system that states no size (ramfs, tmpfs with `size=0`, some FUSE mounts) has no
-    /// limit that could be known in advance, and counts as having 4 EiB free.
+    /// A file system that reports no size (ramfs, tmpfs with `size=0`, some FUSE mounts) has no
+    /// known limit and counts as having 4 EiB free.
     ///
     /// # Errors
     ///
-    /// The path does not exist or cannot be reached.
+    /// The path does not exist or is not accessible.
     pub fn of(path: &Path) -> std::io::Result<DiskSpace> {
         const UNLIMITED_BYTES: u64 = 1 << 62;
         let system = rustix::fs::statvfs(path)?;
@@ -87,69 +90,76 @@ impl DiskSpace {
     }
 }
 
-/// Opens files and arranges directories. One per shard; not `Send`.
+/// File system access for one shard. It is not `Send`.
 ///
-/// Nothing made, renamed or removed is durable before [`sync_directory`](Disk::sync_directory) of the
-/// directory that holds the name has succeeded.
+/// A create, rename or remove is durable only after a successful
+/// [`sync_directory`](Disk::sync_directory) of the parent directory.
 pub trait Disk: Clone + std::fmt::Debug + 'static {
     /// An open file.
     type File: DiskFile;
 
-    /// The arena whose buffers this disk reads into and writes from.
+    /// Returns the arena whose buffers this disk reads into and writes from.
     fn arena(&self) -> &Arena;
 
-    /// The syncs that have failed in this process, this disk's and those of its other threads.
+    /// Returns the record of failed syncs, which the disks of all threads in this process share.
     fn failed_syncs(&self) -> &FailedSyncs;
 
-    /// The machine's present boot, if within one a write that does not fail lands whole or not at all, however its process
-    /// ends. `None` where files go through the page cache: a kill ends such a write between two pages.
+    /// Returns the machine's boot id if, within one boot, a write that does not fail is
+    /// all-or-nothing even when its process is killed.
+    ///
+    /// Returns `None` if files go through the page cache, where a kill can end a write between two
+    /// pages.
     fn boot(&self) -> Option<BootId>;
 
-    /// Waits until no write to a file is half way: those of a killed process may still be landing (ADR-0027).
+    /// Waits until no write to the file is partly done. The writes of a killed process can still be
+    /// in flight; see `docs/design/crash-recovery.md`.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: one may be.
+    /// [`DiskError`]: a write may still be in progress.
     fn wait_for_writes(&self, path: &Path) -> impl Future<Output = Result<(), DiskError>>;
 
-    /// Opens a file. The path is absolute, or relative to the process's directory.
+    /// Opens a file. The path is absolute, or relative to the working directory.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: missing, existing ([`OpenMode::CreateNew`]), not permitted, too many open files.
+    /// [`DiskError`]: the file is missing or already exists ([`OpenMode::CreateNew`]), access is denied, or too many files are open.
     fn open(
         &self,
         path: &Path,
         mode: OpenMode,
     ) -> impl Future<Output = Result<Self::File, DiskError>>;
 
-    /// Makes a directory; one that exists already is no error, a file of that name is.
+    /// Creates a directory. Succeeds if the directory exists, and fails if a file has that name.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: nothing was made.
+    /// [`DiskError`]: nothing was created.
     fn create_directory(&self, path: &Path) -> impl Future<Output = Result<(), DiskError>>;
 
-    /// Reads a small file whole, in one go: for what is read once, not for a log.
+    /// Reads the whole of a small file. This is meant for metadata that is read once, not for logs.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: missing, or unreadable.
+    /// [`DiskError`]: the file is missing or unreadable.
     fn read_file(&self, path: &Path) -> impl Future<Output = Result<Vec<u8>, DiskError>>;
 
-    /// Lists a directory, in no order.
+    /// Lists a directory in unspecified order.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: missing, or no directory.
+    /// [`DiskError`]: the path is missing or is not a directory.
     fn list(&self, path: &Path) -> impl Future<Output = Result<Vec<DirectoryEntry>, DiskError>>;
 
-    /// Lists directories and reads the small file `name` in each, in their order. One call for many where the disk can: an
-    /// open looks into thousands.
+    /// Lists each directory and reads the small file `name` in it. The results are in the order of
+    /// `directories`.
+    ///
+    /// Opening an engine does this for thousands of directories, so an implementation should batch
+    /// the work if it can.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: nothing is known of any of them. Each look has errors of its own.
+    /// [`DiskError`]: the whole call failed. Errors of a single directory are in its [`DirectoryLook`].
     fn look_into(
         &self,
         directories: Vec<PathBuf>,
@@ -166,50 +176,53 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
         }
     }
 
-    /// Gives a file a new name, replacing what had it.
+    /// Renames a file, replacing any file at `to`.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: the old name still stands.
+    /// [`DiskError`]: the file still has its old name.
     fn rename(&self, from: &Path, to: &Path) -> impl Future<Output = Result<(), DiskError>>;
 
-    /// Removes the name of a file.
+    /// Unlinks a file.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: the name still stands.
+    /// [`DiskError`]: the file still exists.
     fn remove(&self, path: &Path) -> impl Future<Output = Result<(), DiskError>>;
 
     /// Removes an empty directory.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: the directory still stands.
+    /// [`DiskError`]: the directory still exists.
     fn remove_directory(&self, path: &Path) -> impl Future<Output = Result<(), DiskError>>;
 
-    /// Makes the names in a directory durable.
+    /// Makes a directory's entries durable (`fsync`).
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: which of the changes since the last success are durable is unknown.
+    /// [`DiskError`]: it is unknown which changes since the last successful sync are durable.
     fn sync_directory(&self, path: &Path) -> impl Future<Output = Result<(), DiskError>>;
 
-    /// Makes everything durable that had been written or named before this call on the file systems that hold `files`,
-    /// whoever did it. One for thousands of files; it waits for what others have written, too.
+    /// Syncs every file system that holds one of `files` (`syncfs`).
+    ///
+    /// All data and directory entries written there before this call become durable. One call
+    /// replaces thousands of file syncs, but it also waits for the writes of other programs.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: what is durable is unknown. A sync of each file and directory tells. The
-    /// source is of the kind [`Unsupported`](std::io::ErrorKind::Unsupported) where a sync of the
-    /// file system proves nothing and was not tried.
+    /// [`DiskError`]: it is unknown what is durable; sync each file and directory to find out. The source has the kind [`Unsupported`](std::io::ErrorKind::Unsupported) if the sync was not attempted because it would prove nothing on this file system.
     fn sync_all(&self, files: Vec<PathBuf>) -> impl Future<Output = Result<(), DiskError>>;
 
-    /// Makes durable what was written, before this call, to blocks of `files` that had been durable before: no length and no place
-    /// of a block has changed. One sync does for all that [share syncs](DiskFile::shares_syncs); `files` are of this disk.
+    /// Makes earlier in-place overwrites of `files` durable.
+    ///
+    /// This covers only writes to blocks that were already durable, which changed neither the
+    /// file's length nor its block map. One sync covers all files that [share
+    /// syncs](DiskFile::shares_syncs). The files must belong to this disk.
     ///
     /// # Errors
     ///
-    /// As those of [`DiskFile::sync`], for each of them.
+    /// The errors of [`DiskFile::sync`]. A failure applies to every one of the files.
     fn sync_in_place(&self, files: &[Self::File]) -> impl Future<Output = Result<(), DiskError>> {
         async move {
             for file in files {
@@ -219,30 +232,31 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
         }
     }
 
-    /// Asks how much room is left where `path` lies.
+    /// Returns the free and total space of the file system that holds `path`.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: unknown.
+    /// [`DiskError`]: the file system could not be queried.
     fn space(&self, path: &Path) -> impl Future<Output = Result<DiskSpace, DiskError>>;
 }
 
-/// An open file. `Clone` shares it; the last one dropped closes it.
+/// An open file. Clones share the file, and dropping the last one closes it.
 ///
-/// A future dropped before it resolves leaves its operation running: the buffer belongs to the operation
-/// until its completion arrives.
+/// Dropping a future does not cancel its operation. The operation owns its buffer until it
+/// completes.
 pub trait DiskFile: Clone + std::fmt::Debug + 'static {
-    /// The path it was opened by.
+    /// Returns the path that the file was opened with.
     fn path(&self) -> &Path;
 
-    /// Writes all of `bytes` at `position`. Position, length and the start of `bytes` in its extent are whole
-    /// blocks; anything else is the caller's mistake and panics. Writes in flight are not ordered among each
-    /// other.
+    /// Writes all of `bytes` at `position`. Concurrent writes may complete in any order.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: any part of the range may hold old or new bytes. Do not retry: the page cache cannot
-    /// be trusted after a failed write.
+    /// [`DiskError`]: any part of the range may hold old or new bytes. Do not retry: the page cache cannot be trusted after a failed write.
+    ///
+    /// # Panics
+    ///
+    /// If the position, the length or the start of `bytes` in its extent is not block-aligned.
     fn write(
         &self,
         bytes: SharedExtent,
@@ -250,61 +264,67 @@ pub trait DiskFile: Clone + std::fmt::Debug + 'static {
         mode: WriteMode,
     ) -> impl Future<Output = Result<(), DiskError>>;
 
-    /// Reads into `buffer` from `position`, a whole block, and returns it with its length cut to what was
-    /// there: shorter than asked only at the end of the file.
+    /// Fills `buffer` from the block-aligned `position`, and returns it truncated to the bytes
+    /// read. The result is short only at the end of the file.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: the buffer is given up.
+    /// [`DiskError`]: the read failed, and the buffer is freed.
     fn read(
         &self,
         buffer: Extent,
         position: Position,
     ) -> impl Future<Output = Result<Extent, DiskError>>;
 
-    /// Tells whether one [`sync_in_place`](Disk::sync_in_place) costs about the same for this file and many others as for one.
+    /// Returns whether one [`sync_in_place`](Disk::sync_in_place) can cover this file and many
+    /// others at about the cost of a single sync.
     fn shares_syncs(&self) -> bool {
         false
     }
 
-    /// Tells whether all of its blocks have been written before, as far as is known. Where not, a durable write has the file system
-    /// note that, too, and a short one takes twice as long.
+    /// Returns whether, as far as is known, every block of the file has been written before.
+    ///
+    /// If not, a durable write must also commit file system metadata, which doubles the latency of
+    /// a small write.
     fn is_prewritten(&self) -> bool;
 
-    /// Makes the file `length_bytes` long, if it is shorter, and takes the room for that without writing it: it reads as zeros.
-    /// Durable with the next [`sync`](Self::sync). Returns `false`, with nothing changed, where the file system cannot, or
-    /// is not trusted with it.
+    /// Extends the file to `length_bytes`, if it is shorter, and reserves the blocks without
+    /// writing them (`fallocate`). The new range reads as zeros and becomes durable with the next
+    /// [`sync`](Self::sync).
     ///
-    /// From here on the file is not [pre-written](Self::is_prewritten), and [shares no syncs](Self::shares_syncs).
+    /// Returns `false` and changes nothing if the file system does not support this or is not
+    /// trusted with it. Otherwise the file is no longer [pre-written](Self::is_prewritten) and no
+    /// longer [shares syncs](Self::shares_syncs).
     ///
     /// # Errors
     ///
-    /// [`DiskError`], a full disk say: the file may have some of the room.
+    /// [`DiskError`], for example on a full disk. Part of the space may have been reserved.
     fn allocate(&self, length_bytes: u64) -> impl Future<Output = Result<bool, DiskError>>;
 
-    /// Makes every write that resolved before this call durable, and the file's length.
+    /// Makes the file's length, and every write that completed before this call, durable
+    /// (`fdatasync`).
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: none of those writes can be trusted to be on the medium, now or after a later success.
+    /// [`DiskError`]: none of those writes can be assumed durable, even after a later sync succeeds.
     fn sync(&self) -> impl Future<Output = Result<(), DiskError>>;
 
     /// Returns the file's length.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: unknown.
+    /// [`DiskError`]: the length could not be read.
     fn length(&self) -> impl Future<Output = Result<u64, DiskError>>;
 
-    /// Cuts or extends (with zeros) the file to `length_bytes`.
+    /// Truncates the file to `length_bytes`, or extends it with zeros.
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: the length is as before.
+    /// [`DiskError`]: the length is unchanged.
     fn set_length(&self, length_bytes: u64) -> impl Future<Output = Result<(), DiskError>>;
 }
 
-/// What was asked of the disk when it failed.
+/// The kind of disk operation that failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DiskOperation {
@@ -314,42 +334,42 @@ pub enum DiskOperation {
     Read,
     /// Write bytes.
     Write,
-    /// Make bytes durable.
+    /// Sync a file.
     Sync,
-    /// Ask for or change a length.
+    /// Read or change a file's length.
     Length,
-    /// Make a directory.
+    /// Create a directory.
     CreateDirectory,
     /// List a directory.
     List,
     /// Rename a file.
     Rename,
-    /// Remove a name.
+    /// Remove a file or directory.
     Remove,
-    /// Make names durable.
+    /// Sync a directory.
     SyncDirectory,
-    /// Make everything on a file system durable.
+    /// Sync a whole file system.
     SyncAll,
-    /// Ask for room.
+    /// Query free space.
     Space,
 }
 
-/// A failed disk operation: what, where, and what the system said.
+/// A failed disk operation, with its path, position and OS error.
 #[derive(Debug, thiserror::Error)]
 #[error("{operation:?} {}{}: {source}", path.display(), At(*position))]
 pub struct DiskError {
-    /// What was asked.
+    /// The operation that failed.
     pub operation: DiskOperation,
-    /// Of which file or directory.
+    /// The file or directory.
     pub path: PathBuf,
-    /// Where in it, for reads and writes.
+    /// The position in the file, for reads and writes.
     pub position: Option<Position>,
-    /// What the system said.
+    /// The underlying OS error.
     pub source: std::io::Error,
 }
 
 impl DiskError {
-    /// Says that `operation` failed.
+    /// Builds the error for a failed `operation`.
     #[must_use]
     pub fn new(
         operation: DiskOperation,
@@ -360,7 +380,7 @@ impl DiskError {
         DiskError { operation, path: path.to_path_buf(), position, source }
     }
 
-    /// The same once more: a [`std::io::Error`] has only one owner.
+    /// Copies the error as closely as possible; [`std::io::Error`] is not `Clone`.
     pub(super) fn duplicate(&self) -> DiskError {
         let source = match self.source.raw_os_error() {
             Some(code) => std::io::Error::from_raw_os_error(code),
@@ -369,14 +389,15 @@ impl DiskError {
         DiskError::new(self.operation, &self.path, self.position, source)
     }
 
-    /// Tells whether the process or the system has no file descriptors left (`EMFILE`, `ENFILE`): it may have later.
+    /// Returns whether the process or the system ran out of file descriptors (`EMFILE`, `ENFILE`).
+    /// A later retry may succeed.
     #[must_use]
     pub fn is_out_of_files(&self) -> bool {
         let code = self.source.raw_os_error();
         [Errno::MFILE, Errno::NFILE].map(|errno| Some(errno.raw_os_error())).contains(&code)
     }
 
-    /// Tells whether the file system had no room (`ENOSPC`, `EDQUOT`).
+    /// Returns whether the file system or the quota is full (`ENOSPC`, `EDQUOT`).
     #[must_use]
     pub fn is_full(&self) -> bool {
         matches!(
@@ -385,9 +406,9 @@ impl DiskError {
         )
     }
 
-    /// Tells whether a sync was declined before it reached a device: the directory may not be read,
-    /// or its file system is read-only or has no such sync (squashfs, erofs, autofs). Source:
-    /// fsync(2).
+    /// Returns whether a sync was rejected before it reached a device: the directory is not
+    /// readable, or its file system is read-only or does not support the sync (squashfs, erofs,
+    /// autofs). Source: fsync(2).
     pub(crate) fn is_declined_sync(&self) -> bool {
         use std::io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
         matches!(
@@ -400,7 +421,7 @@ impl DiskError {
         )
     }
 
-    /// Tells whether the name did not exist.
+    /// Returns whether the path did not exist.
     #[must_use]
     pub fn is_missing(&self) -> bool {
         self.source.kind() == std::io::ErrorKind::NotFound

@@ -1,6 +1,6 @@
-//! The blocking system calls behind both real disks, and the way to make them off the shard's thread.
+//! The blocking system calls behind both real disks, and the code that runs them on helper threads.
 //!
-//! Each call does one thing once: no retry, no fallback that would weaken what it promises.
+//! A failed call is never retried, and no fallback weakens a call's guarantee.
 
 use std::ffi::OsStr;
 use std::io;
@@ -28,18 +28,18 @@ use super::regular::open_regular;
 use super::whole_syncs::WholeSyncs;
 use crate::id::{BLOCK_BYTES, Position};
 
-/// Runs blocking calls on the pool of the tokio runtime this thread is in.
+/// Runs blocking calls on the blocking pool of this thread's tokio runtime.
 #[derive(Clone, Debug)]
 pub(super) struct DiskCalls {
     in_flight: InFlight,
     failed_syncs: Arc<FailedSyncs>,
     whole_syncs: Arc<WholeSyncs>,
-    /// One permit for each call that may run now.
+    /// Limits the number of concurrent calls.
     turns: Arc<Semaphore>,
 }
 
 impl DiskCalls {
-    /// At most `calls_max` run at the same time; the others wait.
+    /// Creates a runner that allows `calls_max` concurrent calls. Further calls wait.
     pub(super) fn new(
         in_flight: InFlight,
         failed_syncs: Arc<FailedSyncs>,
@@ -53,8 +53,8 @@ impl DiskCalls {
         &self.failed_syncs
     }
 
-    /// Runs `call` elsewhere. Once it has its turn, dropping the future does not stop it; what it owns drops
-    /// when it ends.
+    /// Runs `call` on a helper thread. Once the call has a permit, dropping the future does not
+    /// cancel it, and its captures live until it returns.
     pub(super) async fn run<R: Send + 'static>(
         &self,
         operation: DiskOperation,
@@ -80,7 +80,7 @@ impl DiskCalls {
         answer.map_err(|source| self.failed_syncs.note(failed(source)))
     }
 
-    /// Opens a file; with `direct`, around the page cache where the file system can.
+    /// Opens a file. With `direct`, it uses `O_DIRECT` if the file system supports that.
     pub(super) async fn open(
         &self,
         path: &Path,
@@ -163,19 +163,20 @@ impl DiskCalls {
     }
 }
 
-/// An open file as the system knows it. Closed when the last operation on it is done.
+/// An open file descriptor and its I/O properties. It is closed after its last operation ends.
 #[derive(Debug)]
 pub(super) struct OpenedFile {
     pub(super) path: PathBuf,
     descriptor: Descriptor,
-    /// Whether it goes around the page cache.
+    /// Whether `O_DIRECT` is set.
     pub(super) is_direct: bool,
-    /// Whether it is open for writes that really do: tmpfs, and ext4 with data journalling, take the flag and copy all the same.
+    /// Whether the file is writable and its writes really bypass the page cache. tmpfs, and ext4
+    /// with data journalling, accept `O_DIRECT` but still buffer.
     pub(super) writes_to_device: bool,
-    /// The device whose cache takes what is written to the file's blocks where they lie, so that a sync of any such file does for all;
-    /// `None` where that is not known to be so.
+    /// The device whose write cache receives in-place overwrites of this file. A sync of any file
+    /// with the same value covers them all. `None` if that is not known to hold.
     cache: Option<u64>,
-    /// Whether it is known to have had holes, or blocks that are only allocated, since it was opened.
+    /// Whether the file is known to have had holes or unwritten extents since it was opened.
     has_unwritten: AtomicBool,
 }
 
@@ -193,7 +194,8 @@ impl OpenedFile {
     }
 }
 
-/// Those of `files` that are to be synced for all of them: one a device, and each that shares no sync.
+/// Returns the files whose syncs cover all of `files`: one per device, plus every file that does
+/// not share syncs.
 pub(super) fn one_a_cache<F>(
     files: &[F],
     opened: impl Fn(&F) -> &OpenedFile,
@@ -206,7 +208,8 @@ pub(super) fn one_a_cache<F>(
     files.iter().enumerate().filter(move |(place, _)| !is_done(*place)).map(|(_, file)| file)
 }
 
-/// Closes elsewhere: closing a removed file gives its blocks back, which takes milliseconds.
+/// A descriptor that is closed on a helper thread. Closing an unlinked file frees its blocks, which
+/// takes milliseconds.
 #[derive(Debug)]
 struct Descriptor {
     /// `None` only in `drop`.
@@ -229,11 +232,12 @@ fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<OpenedFile> {
         OpenMode::CreateNew => OFlags::RDWR | OFlags::CREATE | OFlags::EXCL,
     };
     let descriptor = open_regular(path, access)?.into();
-    // Not at open: where O_DIRECT is refused, open(2) may have created the file before it says so.
+    // O_DIRECT is set after the open, because open(2) may create the file before it rejects the
+    // flag.
     let is_direct = direct && set_direct(&descriptor)?;
     let writes_direct = is_direct && mode != OpenMode::Read;
     let device = writes_direct.then(|| direct_device(&descriptor)).flatten();
-    // `None` where that is unknown, or does not matter.
+    // `None` if this is unknown or irrelevant.
     let is_prewritten = match writes_direct {
         true => is_written(&descriptor, length_of(&descriptor)?).ok(),
         false => None,
@@ -251,15 +255,18 @@ fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<OpenedFile> {
     })
 }
 
-/// Whether a direct write to blocks that exist goes to the device's cache and nowhere else, which a sync of any file there empties:
-/// so does ext4. Other file systems may put the bytes elsewhere and have to note that for each file.
+/// Returns whether a direct overwrite changes only the device's write cache, which a sync of any
+/// file on the device flushes. That holds for ext4. Other file systems may relocate the data, and
+/// must then commit metadata for each file.
 ///
-/// Source: ext4_sync_file and ext4_dio_alignment in linux/fs/ext4; xfs has reflinks, btrfs writes no block twice.
+/// Source: ext4_sync_file and ext4_dio_alignment in linux/fs/ext4. XFS has reflinks, and btrfs
+/// never overwrites a block.
 fn writes_in_place(descriptor: &OwnedFd) -> bool {
     rustix::fs::fstatfs(descriptor).is_ok_and(|system| FileSystem::of(&system) == FileSystem::Ext4)
 }
 
-/// The device of a file that is known to take direct writes, which Linux tells from 6.1 on. Source: statx(2).
+/// Returns the file's device if the file is known to support direct I/O. Linux reports this since
+/// 6.1. Source: statx(2).
 fn direct_device(descriptor: &OwnedFd) -> Option<u64> {
     let asked = StatxFlags::DIOALIGN;
     let file = rustix::fs::statx(descriptor, c"", AtFlags::EMPTY_PATH, asked).ok()?;
@@ -268,7 +275,7 @@ fn direct_device(descriptor: &OwnedFd) -> Option<u64> {
     takes_direct.then(|| rustix::fs::makedev(file.stx_dev_major, file.stx_dev_minor))
 }
 
-/// Makes a file go around the page cache; `false` where its file system refuses.
+/// Sets `O_DIRECT`. Returns `false` if the file system rejects it.
 pub(super) fn set_direct(descriptor: &OwnedFd) -> io::Result<bool> {
     let flags = rustix::fs::fcntl_getfl(descriptor)?;
     match rustix::fs::fcntl_setfl(descriptor, flags | OFlags::DIRECT) {
@@ -278,7 +285,7 @@ pub(super) fn set_direct(descriptor: &OwnedFd) -> io::Result<bool> {
     }
 }
 
-/// Writes all of `bytes`. With [`WriteMode::Durable`] every piece is on the medium when it returns.
+/// Writes all of `bytes`. With [`WriteMode::Durable`], every byte is on stable storage on return.
 pub(super) fn write(
     file: &OpenedFile,
     bytes: &SharedExtent,
@@ -309,12 +316,13 @@ pub(super) fn write(
     Ok(())
 }
 
-/// Whether the kernel or file system knows no such call or flag. Source: pwritev2(2), fallocate(2).
+/// Returns whether the kernel or file system lacks the call or flag. Source: pwritev2(2),
+/// fallocate(2).
 fn is_unsupported(refused: Errno) -> bool {
     matches!(refused, Errno::OPNOTSUPP | Errno::NOSYS)
 }
 
-/// Fills the extent from `position`; its length is cut at the end of the file.
+/// Fills the extent from `position`, and truncates it if the file ends first.
 pub(super) fn read(
     file: &OpenedFile,
     mut buffer: Extent,
@@ -336,7 +344,7 @@ pub(super) fn read(
     Ok(buffer)
 }
 
-/// Makes what was written durable, and the length with it. Source: fdatasync(2).
+/// Makes the file's data and length durable. Source: fdatasync(2).
 pub(super) fn sync(file: &OpenedFile) -> io::Result<()> {
     Ok(rustix::fs::fdatasync(file.descriptor())?)
 }
@@ -349,10 +357,11 @@ fn length_of(descriptor: &OwnedFd) -> io::Result<u64> {
     u64::try_from(rustix::fs::fstat(descriptor)?.st_size).map_err(io::Error::other)
 }
 
-/// Takes blocks for the file up to `length_bytes` without writing them; `false` where its file system cannot, or is not known to keep
-/// what is then written there.
+/// Reserves blocks up to `length_bytes` without writing them. Returns `false` if the file system
+/// cannot do that, or is not known to preserve later writes to such blocks.
 pub(super) fn allocate(file: &OpenedFile, length_bytes: u64) -> io::Result<bool> {
-    // Direct writes on ext4 alone: an XFS that is being shut down calls such writes durable and loses them (ADR-0035).
+    // Only for direct writes on ext4. During a shutdown, XFS reports such writes as durable and
+    // then loses them; see docs/design/segment-allocation.md.
     if file.cache.is_none() {
         return Ok(false);
     }
@@ -362,19 +371,20 @@ pub(super) fn allocate(file: &OpenedFile, length_bytes: u64) -> io::Result<bool>
     if allocated.is_err_and(is_unsupported) {
         return Ok(false);
     }
-    // One that failed may have taken some.
+    // A failed call may have reserved some blocks.
     file.has_unwritten.store(true, Ordering::Relaxed);
     Ok(allocated.map(|()| true)?)
 }
 
-/// Asks for a byte that the file has. That changes nothing, and begins by waiting for all direct writes, which a sync does not.
+/// Calls `fallocate` on a byte that the file already has. That changes nothing, but the call first
+/// waits for all direct writes in flight, which a sync does not do.
 ///
 /// Source: inode_dio_wait in ext4_fallocate and xfs_file_fallocate.
 fn wait_for_writes(path: &Path) -> io::Result<()> {
     let file = open_regular(path, OFlags::RDWR)?;
     let call = || rustix::fs::fallocate(&file, FallocateFlags::KEEP_SIZE, 0, 1);
     match rustix::io::retry_on_intr(call) {
-        // A full XFS refuses after it has waited.
+        // On a full XFS the call fails, but only after it has waited.
         Err(refused) if is_unsupported(refused) || refused == Errno::NOSPC => Ok(()),
         waited => Ok(waited?),
     }
@@ -402,7 +412,8 @@ fn list(path: &Path) -> io::Result<Vec<DirectoryEntry>> {
     for entry in std::fs::read_dir(path)? {
         match describe(&entry?) {
             Ok(entry) => entries.push(entry),
-            // Removed since its name was read. As an error it would say that the directory is missing.
+            // The entry was removed during the listing. Returning the error would suggest that the
+            // directory is missing.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
@@ -430,7 +441,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     Ok(rustix::fs::fsync(&directory)?)
 }
 
-/// Checks what [`DiskFile::write`](super::disk::DiskFile::write) asks of its caller.
+/// Asserts the alignment that [`DiskFile::write`](super::disk::DiskFile::write) requires.
 pub(super) fn assert_writable(bytes: &SharedExtent, position: Position) {
     assert!(position.is_block_aligned(), "a write starts on a block, not at {position}");
     assert!(bytes.len().is_multiple_of(BLOCK_BYTES), "a write has whole blocks");
@@ -460,7 +471,7 @@ mod tests {
         let (start, bytes) = (4 * BLOCK_BYTES as u64, 4 * BLOCK_BYTES as u64);
         let is_reserved =
             rustix::fs::fallocate(&file, FallocateFlags::empty(), start, bytes).is_ok();
-        // As a backup does: the page cache then has zeros for them.
+        // Read the file as a backup would, so that the page cache holds zeros for those blocks.
         std::fs::read(&path).unwrap();
         let reserved = is_reserved && shares();
 

@@ -1,6 +1,6 @@
-//! What a thread of the engine stands on: its disk, its transport, its runtime and the clock.
+//! The environment of an engine thread: its disk, transport, runtime and clock.
 //!
-//! Code above `io` is written against these four and started in either mode; it never names an implementation.
+//! Code above `io` is generic over these four and never names an implementation.
 
 use std::future::Future;
 use std::rc::Rc;
@@ -13,40 +13,40 @@ use super::runtime::Runtime;
 use super::system_clock::SystemClock;
 use super::transport::Transport;
 
-/// One thread's seams. Cheap to clone; not `Send`.
+/// The four I/O seams of one thread. It is cheap to clone and is not `Send`.
 #[derive(Clone, Debug)]
 pub struct Environment<D: Disk, T: Transport> {
-    /// The files, and with [`Disk::arena`] the memory.
+    /// File access, and buffer memory through [`Disk::arena`].
     pub disk: D,
-    /// The connections.
+    /// Network access.
     pub transport: T,
-    /// The tasks and their waiting.
+    /// Tasks and timers.
     pub runtime: Rc<dyn Runtime>,
-    /// The machine's clocks, the same ones on every thread.
+    /// The clock, which all threads share.
     pub clock: Arc<dyn Clock>,
 }
 
-/// What a thread runs once its environment stands, whichever implementations it got.
+/// The main function of a thread, generic over the disk and transport that it is given.
 pub trait ShardMain {
-    /// Runs to the end. When it resolves, the thread waits for the disk's operations in flight and leaves;
-    /// tasks that still run are dropped then.
+    /// Runs the thread's work. When the future resolves, the runtime drops the remaining tasks and
+    /// waits for the disk operations in flight, and the thread exits.
     fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>)
     -> impl Future<Output = ()>;
 }
 
-/// What a thread is given to make its environment from.
+/// The inputs from which a thread builds its [`Environment`].
 #[derive(Clone, Debug)]
 pub struct ThreadOptions {
-    /// The size of its arena: the bound of its memory.
+    /// The size of the thread's arena, which bounds its buffer memory.
     pub arena_bytes: usize,
-    /// The clock it reads.
+    /// The thread's clock.
     pub clock: Arc<dyn Clock>,
-    /// Where it notes syncs that fail. One for all threads that write to the same device.
+    /// The record of failed syncs. All threads that write to the same device must share one.
     pub failed_syncs: Arc<FailedSyncs>,
 }
 
 impl ThreadOptions {
-    /// Those of a thread by itself, by the machine's clocks.
+    /// Returns options for a standalone thread that uses the system clock.
     #[must_use]
     pub fn new(arena_bytes: usize) -> ThreadOptions {
         let clock = Arc::new(SystemClock);
@@ -58,24 +58,25 @@ impl ThreadOptions {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The system has no memory of that size.
+    /// The arena could not be mapped.
     #[error("no memory for an arena of {bytes} bytes: {source}")]
     Arena {
-        /// What was asked for.
+        /// The requested size.
         bytes: usize,
-        /// What the system said.
+        /// The underlying OS error.
         source: std::io::Error,
     },
-    /// The kernel gives no ring; [`probe`](super::probe::probe) says why and what to do.
+    /// The kernel refused to create an io_uring instance. `io::probe::probe` reports the cause and
+    /// the fix.
     #[error("no io_uring: {source}")]
     Ring {
-        /// What the system said.
+        /// The underlying OS error.
         source: std::io::Error,
     },
-    /// The system gives no threads, timers or events.
+    /// The runtime could not create its threads, timers or event descriptors.
     #[error("no runtime: {source}")]
     Runtime {
-        /// What the system said.
+        /// The underlying OS error.
         source: std::io::Error,
     },
 }

@@ -1,7 +1,8 @@
-//! Asks a file system whether every block of a file has been written.
+//! Checks with FIEMAP whether every block of a file has been written.
 //!
-//! Not by `SEEK_HOLE`: to that a block that is only allocated counts as written once anybody has read it into the page cache, a
-//! backup say. Source: Documentation/filesystems/fiemap.rst, iomap_seek_hole.
+//! `SEEK_HOLE` is not suitable: it reports an unwritten extent as data once any reader, such as a
+//! backup, has loaded it into the page cache. Source: Documentation/filesystems/fiemap.rst,
+//! iomap_seek_hole.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -15,7 +16,7 @@ const FS_IOC_FIEMAP: Opcode = opcode::read_write::<Question>(b'f', 11);
 const FIEMAP_EXTENT_UNWRITTEN: u32 = 0x800;
 const FIEMAP_EXTENT_UNKNOWN: u32 = 0x2;
 
-/// Extents asked for at a time.
+/// The number of extents requested per ioctl.
 const EXTENTS_MAX: u32 = 32;
 
 /// The layout of `struct fiemap`, without its extents.
@@ -51,20 +52,22 @@ struct ExtentMap {
 
 const _: () = assert!(size_of::<Question>() == 32 && size_of::<FileExtent>() == 56);
 
-/// Tells whether the first `length` bytes of a file lie in blocks that were written: no hole, and none that is only allocated.
+/// Returns whether the first `length` bytes of a file contain neither a hole nor an unwritten
+/// extent.
 ///
 /// # Errors
 ///
-/// The file system does not tell.
+/// The file system does not support FIEMAP, or the ioctl failed.
 pub(super) fn is_written(descriptor: &OwnedFd, length: u64) -> io::Result<bool> {
     let mut written_end = 0;
     while written_end < length {
         let start = written_end;
         let question = Question { start, length, extent_count: EXTENTS_MAX, ..Question::default() };
         let mut map = ExtentMap { question, ..ExtentMap::default() };
-        // SAFETY: the call takes a `struct fiemap` with room for `extent_count` extents behind it, which `map` is.
+        // SAFETY: the ioctl takes a `struct fiemap` followed by space for `extent_count` extents,
+        // which is the layout of `map`.
         let call = unsafe { Updater::<FS_IOC_FIEMAP, _>::new(&mut map) };
-        // SAFETY: it writes integers into `map` and changes nothing else.
+        // SAFETY: the ioctl writes integers into `map` and changes nothing else.
         unsafe { ioctl(descriptor, call) }?;
         for extent in map.extents.iter().take(map.question.mapped_extents as usize) {
             let is_unwritten =

@@ -1,14 +1,15 @@
-//! What a failed sync leaves behind: doubt about every other one.
+//! Records failed syncs, because one failure puts the unsynced writes to every file in doubt.
 //!
-//! A sync empties the device's cache for all files there. Where that fails, what anybody had written and not synced by then may be
-//! lost, and the next sync, of whichever file, finds nothing to do and succeeds.
+//! A sync flushes the device's write cache for all files. If the flush fails, any unsynced write
+//! may be lost, and the next sync of any file finds nothing to do and succeeds.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use super::disk::{DiskError, DiskOperation, WriteMode};
 
-/// The syncs that have failed in this process, over all threads that were [given](super::ThreadOptions) the same one.
+/// The failed syncs of all threads that share this value through
+/// [`ThreadOptions`](super::ThreadOptions).
 #[derive(Debug, Default)]
 pub struct FailedSyncs {
     first: OnceLock<Arc<DiskError>>,
@@ -16,19 +17,21 @@ pub struct FailedSyncs {
 }
 
 impl FailedSyncs {
-    /// The first that failed. Since then bytes that were [`Written`](WriteMode::Written) may be lost although a later sync succeeded.
+    /// Returns the first failure. From then on, data that was only [`Written`](WriteMode::Written)
+    /// may be lost even though a later sync succeeded.
     #[must_use]
     pub fn first(&self) -> Option<&Arc<DiskError>> {
         self.first.get()
     }
 
-    /// How many have failed. What was written and synced while this did not change is durable.
+    /// Returns the number of failures. Data is durable if the count did not change between its
+    /// write and the end of its sync.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.count.load(Ordering::Acquire)
     }
 
-    /// Takes note of an error if it is that of a sync, and returns it.
+    /// Records `error` if it comes from a sync, and returns it.
     pub(super) fn note(&self, error: DiskError) -> DiskError {
         use DiskOperation::{Sync, SyncAll, SyncDirectory};
         if matches!(error.operation, Sync | SyncAll | SyncDirectory) {
@@ -37,10 +40,10 @@ impl FailedSyncs {
         error
     }
 
-    /// Takes note of the error of a write, and returns it: one that was to be durable ends with a sync of the device's cache.
+    /// Records the error of a durable write, which includes a cache flush, and returns it.
     pub(super) fn note_write(&self, mode: WriteMode, error: DiskError) -> DiskError {
-        // A write that finds no room fails before its sync. A sync that finds none has lost a
-        // write-back.
+        // ENOSPC from a write occurs before its flush. ENOSPC from a sync means that a write-back
+        // was lost.
         if mode == WriteMode::Durable && !error.is_full() {
             self.add(&error);
         }
@@ -48,7 +51,7 @@ impl FailedSyncs {
     }
 
     fn add(&self, error: &DiskError) {
-        // Then nothing was asked of the device.
+        // These errors occur before the device is involved.
         if error.is_out_of_files() || error.is_missing() || error.is_declined_sync() {
             return;
         }
@@ -72,7 +75,7 @@ mod tests {
         failed.first().is_some()
     }
 
-    // A thin device that has run out of room fails write-backs with ENOSPC.
+    // A thin-provisioned device that is out of space fails write-backs with ENOSPC.
     #[test]
     fn sync_without_room_has_failed_but_a_write_without_room_has_not_synced() {
         assert!(counts(DiskOperation::Sync, Errno::NOSPC));

@@ -1,7 +1,7 @@
-//! The file system and the device below a directory, and the ways in which they weaken durability.
+//! Detects file systems and devices that weaken the durability of a data directory.
 //!
-//! This module only reports. `Storage::under` asks the machine, and `Storage::findings` judges the
-//! answers.
+//! This module only reports. `Storage::under` collects the facts, and `Storage::findings` evaluates
+//! them.
 
 use std::os::linux::fs::MetadataExt as _;
 use std::path::Path;
@@ -24,7 +24,8 @@ impl KernelVersion {
         KernelVersion::of(&kernel_release())
     }
 
-    /// Parses a release such as `6.1.0-59-amd64`. A part that is no number counts as 0, the oldest.
+    /// Parses a release such as `6.1.0-59-amd64`. A part that is not a number counts as 0, the
+    /// oldest.
     pub(super) fn of(release: &str) -> KernelVersion {
         let parts = release.split(|character: char| !character.is_ascii_digit());
         let mut numbers = parts.map(|part| part.parse().unwrap_or(0));
@@ -36,7 +37,7 @@ pub(super) fn kernel_release() -> String {
     rustix::system::uname().release().to_string_lossy().into_owned()
 }
 
-/// The kinds of file system that the engine tells apart.
+/// The kinds of file system that the engine distinguishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FileSystem {
     Ext4,
@@ -69,17 +70,17 @@ impl FileSystem {
         }
     }
 
-    /// Tells whether `syncfs` is known to reach the medium and to report failures. On FUSE it
-    /// succeeds without a call to the file system.
+    /// Returns whether `syncfs` is known to reach stable storage and to report failures. On FUSE it
+    /// succeeds without calling the file system.
     pub(super) fn has_reliable_syncfs(self, kernel: KernelVersion) -> bool {
         use FileSystem::{Btrfs, Ext4, Memory, Xfs};
         matches!(self, Ext4 | Xfs | Btrfs | Memory(_)) && kernel >= KernelVersion::SYNCFS_REPORTS
     }
 }
 
-/// A property of the storage below a data directory that its operator should know.
+/// A property of a data directory's storage that the operator should know about.
 ///
-/// Its text is a predicate: "the data directory" followed by the finding is a sentence.
+/// Its `Display` text completes a sentence that starts with "the data directory".
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StorageFinding {
@@ -89,14 +90,14 @@ pub enum StorageFinding {
         /// The name of the file system.
         file_system: &'static str,
     },
-    /// A server or a user-space program decides what a sync and a lock mean.
+    /// The file system is remote or in user space, so its sync and lock semantics are unknown.
     #[non_exhaustive]
     NotLocal {
         /// The name of the file system.
         file_system: &'static str,
     },
-    /// ext4 without a journal, on a kernel before 6.5, does not flush the device's volatile cache
-    /// after a write to existing blocks, and nearly all of the engine's writes are such.
+    /// Before Linux 6.5, ext4 without a journal does not flush the device's volatile cache after an
+    /// overwrite of existing blocks. Nearly all of the engine's writes are overwrites.
     CacheNotFlushed,
     /// One sector of the device holds several blocks of the log, so a write rewrites acknowledged
     /// neighbours.
@@ -105,7 +106,7 @@ pub enum StorageFinding {
         /// The logical sector size of the device.
         sector_bytes: u32,
     },
-    /// Every write takes new blocks, so preallocation reserves no room.
+    /// Every write allocates new blocks, so preallocation reserves no space.
     #[non_exhaustive]
     CopyOnWrite {
         /// The name of the file system.
@@ -126,7 +127,7 @@ impl StorageFinding {
         }
     }
 
-    /// Tells whether a power cut can lose acknowledged records here.
+    /// Returns whether a power cut can lose acknowledged records on this storage.
     #[must_use]
     pub fn endangers_records(&self) -> bool {
         !matches!(self, StorageFinding::CopyOnWrite { .. })
@@ -181,11 +182,11 @@ impl fmt::Display for StorageFinding {
     }
 }
 
-/// Examines the file system and the device below `directory`. No finding means that nothing is
-/// known against them.
+/// Examines the file system and the device that hold `directory`. An empty result means that no
+/// problem is known.
 ///
-/// It blocks for a few system calls and writes nothing. [`Engine::open`](crate::Engine::open) logs
-/// these findings, and opens in spite of them.
+/// The call blocks for a few system calls and writes nothing. [`Engine::open`](crate::Engine::open)
+/// logs these findings but still opens the directory.
 ///
 /// ```
 /// for finding in palisade_engine::io::probe::probe_storage(".".as_ref())? {
@@ -196,12 +197,12 @@ impl fmt::Display for StorageFinding {
 ///
 /// # Errors
 ///
-/// The directory does not exist or cannot be reached.
+/// The directory does not exist or is not accessible.
 pub fn probe_storage(directory: &Path) -> io::Result<Vec<StorageFinding>> {
     Ok(Storage::under(directory)?.findings())
 }
 
-/// The answers of the machine. What sysfs does not tell, as in some containers, is `None`.
+/// Facts about the storage. A field is `None` if sysfs does not provide it, as in some containers.
 #[derive(Clone, Copy, Debug)]
 struct Storage {
     file_system: FileSystem,
@@ -217,7 +218,7 @@ impl Storage {
         let (major, minor) = (rustix::fs::major(number), rustix::fs::minor(number));
         let device = fs::canonicalize(format!("/sys/dev/block/{major}:{minor}")).ok();
         let read = |path: &Path| fs::read_to_string(path).ok().map(|text| text.trim().to_owned());
-        // A partition has no queue; its disk, one directory up, has. Source: the kernel's
+        // A disk partition has no `queue` directory; its parent disk has one. Source: the kernel's
         // sysfs-block ABI.
         let queue = |name: &str| {
             let mut disks = device.as_ref()?.ancestors().take(2);

@@ -1,36 +1,37 @@
-//! Frames on a byte stream: a `u32` length, little endian, then that many bytes.
+//! Framing on a byte stream: a little-endian `u32` length, followed by that many bytes.
 //!
-//! Lengths from the peer are checked before memory is taken for them.
+//! A length from the peer is validated before memory is allocated for it.
 
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::transport::FRAME_BYTES_MAX;
 
-/// The bytes of a frame's length.
+/// The size of the length prefix.
 const PREFIX_BYTES: usize = size_of::<u32>();
-/// What is asked of the system at once, so that small frames share a buffer and a system call.
+/// The minimum size of a new receive buffer, so that small frames share a buffer and a system call.
 const RECEIVE_BYTES: usize = 64 << 10;
-/// Memory for a longer frame is taken in steps while it arrives: a length alone costs no more than the first.
+/// The buffer for a large frame grows in steps as the frame arrives, so a length prefix alone
+/// allocates at most this much.
 const STEP_BYTES: usize = 1 << 20;
-/// With less room than this left, a new buffer is taken.
+/// A buffer with less spare capacity than this is grown before the next receive.
 const ROOM_BYTES_MIN: usize = 4 << 10;
 
-/// A length over what is allowed.
+/// A frame length that exceeds the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TooLarge {
     pub(super) bytes: u64,
     pub(super) bytes_max: u64,
 }
 
-/// A frame on its way out. Its bytes do not move while it does.
+/// A frame that is being sent. Moving this value does not move the frame's bytes.
 #[derive(Debug)]
 pub(super) struct OutgoingFrame {
-    /// What is left of length and parts, the next one last, none of them empty.
+    /// The unsent prefix and parts, in reverse order. None is empty.
     rest: Vec<Bytes>,
 }
 
 impl OutgoingFrame {
-    /// A frame made of `parts` in order.
+    /// Builds a frame from the concatenation of `parts`.
     pub(super) fn new(mut parts: Vec<Bytes>) -> Result<OutgoingFrame, TooLarge> {
         let bytes: usize = parts.iter().map(Bytes::len).sum();
         let length = match u32::try_from(bytes) {
@@ -50,12 +51,12 @@ impl OutgoingFrame {
         self.rest.is_empty()
     }
 
-    /// What is left, in order.
+    /// Returns the unsent parts in order.
     pub(super) fn parts(&self) -> impl Iterator<Item = &Bytes> {
         self.rest.iter().rev()
     }
 
-    /// Leaves the first `written` bytes behind.
+    /// Discards the first `written` bytes, which have been sent.
     pub(super) fn advance(&mut self, mut written: usize) {
         while let Some(part) = self.rest.last_mut() {
             if written < part.len() {
@@ -69,14 +70,15 @@ impl OutgoingFrame {
     }
 }
 
-/// Received bytes that are not yet whole frames. Frames are slices of its buffers.
+/// Buffers received bytes until they form whole frames. Frames are zero-copy slices of the buffer.
 #[derive(Debug, Default)]
 pub(super) struct FrameBuffer {
     bytes: BytesMut,
 }
 
 impl FrameBuffer {
-    /// Splits the next frame off, or `None` when more bytes are needed. One over `bytes_max` is refused by its length.
+    /// Splits off the next frame, or returns `None` if it is incomplete. A frame over `bytes_max`
+    /// is rejected as soon as its prefix has arrived.
     pub(super) fn next_frame(&mut self, bytes_max: usize) -> Result<Option<Bytes>, TooLarge> {
         let Some(length) = self.announced() else { return Ok(None) };
         if length > bytes_max {
@@ -89,7 +91,8 @@ impl FrameBuffer {
         Ok(Some(self.bytes.split_to(length).freeze()))
     }
 
-    /// Takes the buffer out to receive behind what it holds, with room for the rest of the frame begun or a step of it.
+    /// Takes the buffer out for a receive that appends to it. The buffer has spare capacity for the
+    /// rest of the current frame, or for one growth step of it.
     pub(super) fn take_with_room(&mut self) -> BytesMut {
         let held = self.bytes.len();
         let missing = (PREFIX_BYTES + self.announced().unwrap_or(0)).saturating_sub(held);
@@ -107,7 +110,7 @@ impl FrameBuffer {
         self.bytes = bytes;
     }
 
-    /// Tells whether the peer may end here: no frame is begun.
+    /// Returns whether no partial frame is buffered, so that the peer may close cleanly.
     pub(super) fn is_between_frames(&self) -> bool {
         self.bytes.is_empty()
     }

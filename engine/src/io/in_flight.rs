@@ -1,4 +1,4 @@
-//! Counts operations the system still works on, so that a runtime is only left when there are none.
+//! Counts I/O operations in flight, so that a runtime shuts down only after all have completed.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::task::Poll;
 
 use atomic_waker::AtomicWaker;
 
-/// The count of one thread's operations. Clones count together.
+/// The number of one thread's operations in flight. Clones share the count.
 #[derive(Clone, Debug, Default)]
 pub(super) struct InFlight {
     shared: Arc<Count>,
@@ -19,7 +19,7 @@ struct Count {
     waker: AtomicWaker,
 }
 
-/// One operation in flight. It lives with the operation's buffers, and drops where they do.
+/// A guard for one operation in flight. It is stored and dropped with the operation's buffers.
 #[derive(Debug)]
 pub(super) struct Ticket {
     shared: Arc<Count>,
@@ -32,12 +32,12 @@ impl InFlight {
         Ticket { shared: Arc::clone(&self.shared) }
     }
 
-    /// How many operations are in flight now.
+    /// Returns the number of operations in flight.
     pub(super) fn count(&self) -> usize {
         self.shared.operations.load(Ordering::Acquire)
     }
 
-    /// Resolves when none is in flight. One waiter at a time.
+    /// Resolves when no operation is in flight. Only one task may wait at a time.
     pub(super) async fn drained(&self) {
         poll_fn(|context| {
             self.shared.waker.register(context.waker());

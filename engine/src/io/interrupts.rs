@@ -1,21 +1,21 @@
-//! Which core takes the interrupts of the device under a directory, as Linux tells in `/sys` and `/proc`.
+//! Finds, in `/sys` and `/proc`, the core that handles the interrupts of a directory's device.
 
 use std::fs;
 use std::os::linux::fs::MetadataExt;
 use std::path::Path;
 
-/// Finds the one core that every completion of the device below `directory` goes through. `None` where each core takes its
-/// own, and where nobody can tell.
+/// Returns the core that handles every completion of the device that holds `directory`. Returns
+/// `None` if several cores handle them, or if the core is unknown.
 pub(super) fn core_of(directory: &Path) -> Option<usize> {
     let here = |path: &Path| fs::metadata(if path == "" { Path::new(".") } else { path }).ok();
-    // The directory may be about to be made.
+    // The directory may not exist yet.
     let device = directory.ancestors().find_map(here)?.st_dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
     let device = fs::canonicalize(format!("/sys/dev/block/{major}:{minor}")).ok()?;
     core_in(&device, Path::new("/proc"))
 }
 
-/// The same for a device in sysfs, or a partition of it.
+/// Like [`core_of`], for the sysfs path of a disk or disk partition.
 fn core_in(device: &Path, proc: &Path) -> Option<usize> {
     let disk = device.ancestors().find(|path| path.join("mq").is_dir())?;
     if fs::read_dir(disk.join("mq")).ok()?.count() != 1 {
@@ -23,14 +23,14 @@ fn core_in(device: &Path, proc: &Path) -> Option<usize> {
     }
     let vectors = disk.ancestors().find_map(|path| fs::read_dir(path.join("msi_irqs")).ok())?;
     let vectors = vectors.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    // The others tell of changes of the device itself, and hardly ever come.
+    // The device's other vectors signal configuration changes and rarely fire.
     let counts = fs::read_to_string(proc.join("interrupts")).ok()?;
     let busiest = vectors.max_by_key(|vector| count_of(&counts, vector))?;
     let cores = proc.join("irq").join(busiest).join("effective_affinity_list");
     fs::read_to_string(cores).ok()?.trim().parse().ok()
 }
 
-/// How often an interrupt came, over all cores.
+/// Returns how often an interrupt fired, summed over all cores.
 fn count_of(counts: &str, vector: &str) -> u64 {
     let of_vector = |line: &'_ str| {
         let (number, counts) = line.split_once(':')?;
@@ -53,7 +53,7 @@ mod tests {
  NMI:          7          8   Non-maskable interrupts
 ";
 
-    /// A machine with a device of `queues` queues, the way the files of one look.
+    /// Runs `core_in` on fake `/sys` and `/proc` trees for a device with `queues` queues.
     fn core_with(queues: usize, cores: &str) -> Option<usize> {
         let root = tempfile::tempdir().unwrap();
         let bus = root.path().join("sys/0000:00:02.0");

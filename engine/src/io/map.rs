@@ -1,5 +1,7 @@
-//! A file mapped into memory, to read. A page that is not in memory is read when it is touched, by the thread that
-//! touches it; a media error there, or a file cut short, is SIGBUS.
+//! A read-only memory map of a file.
+//!
+//! Touching a page that is not resident blocks the calling thread on a read. A media error or a
+//! truncated file raises SIGBUS.
 
 use std::io;
 use std::path::Path;
@@ -9,19 +11,19 @@ use rustix::fs::OFlags;
 
 use super::regular::open_regular;
 
-/// The first bytes of a file.
+/// A map of a prefix of a file.
 #[derive(Debug)]
 pub(crate) struct FileMap {
     map: Mmap,
 }
 
 impl FileMap {
-    /// Maps the first `length_bytes` of the file. Whoever asks makes sure that nobody changes them while the map
-    /// lives.
+    /// Maps the first `length_bytes` of the file. The caller must ensure that these bytes do not
+    /// change while the map lives.
     ///
     /// # Errors
     ///
-    /// The system's; `UnexpectedEof` for a file that is shorter.
+    /// An OS error, or `UnexpectedEof` if the file is shorter.
     pub(crate) fn open(path: &Path, length_bytes: u64) -> io::Result<FileMap> {
         let file = open_regular(path, OFlags::RDONLY)?;
         if file.metadata()?.len() < length_bytes {
@@ -30,10 +32,11 @@ impl FileMap {
         let length = usize::try_from(length_bytes).map_err(io::Error::other)?;
         let mut options = MmapOptions::new();
         options.len(length);
-        // SAFETY: the bytes of a closed segment are never written again while somebody holds it (`SegmentHold`, kept
-        // beside the map), and the lock on the data directory keeps other processes' engines out.
+        // SAFETY: a closed segment is never written while a `SegmentHold` on it exists, and the
+        // caller keeps one next to the map. The lock on the data directory excludes the engines of
+        // other processes.
         let map = unsafe { options.map(&file) }?;
-        // Only a hint: without it the kernel reads less ahead.
+        // This is only a hint. Without it the kernel does less read-ahead.
         map.advise(Advice::Sequential).ok();
         Ok(FileMap { map })
     }

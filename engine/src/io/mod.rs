@@ -1,6 +1,21 @@
-//! The seams to the machine: disk, clock, transport and runtime, each with a real and a simulated side.
+//! Advanced: the interfaces between the engine and the machine.
 //!
-//! The only module with `unsafe` code. No tokio-uring type appears in a public signature.
+//! Most applications do not need this module, because [`Engine::open`](crate::Engine::open) sets up
+//! the I/O. Use it to supply your own clock or disk, or to run your own code on a shard's thread.
+//!
+//! The engine reaches the machine through four traits, called seams. Each has real implementations
+//! (io_uring, or blocking calls) and a deterministic simulated one.
+//!
+//! | seam | provides |
+//! |---|---|
+//! | [`disk::Disk`] | files, directories and syncs, with buffers from an [`arena::Arena`] |
+//! | [`transport::Transport`] | ordered, framed connections |
+//! | [`runtime::Runtime`] | single-threaded tasks and timers |
+//! | [`clock::Clock`] | lease clocks and wall time |
+//!
+//! An [`Environment`] bundles the four for one thread, and a [`ShardMain`] runs on it.
+//!
+//! This is the only module with `unsafe` code. No tokio-uring type appears in a public signature.
 
 pub mod arena;
 pub mod blocking;

@@ -1,6 +1,8 @@
-//! Asks the machine, before anything starts, what the ring needs and what would make it slow.
+//! Checks before startup whether the machine supports io_uring, and whether anything would slow it
+//! down.
 //!
-//! Only reports: whoever opens the engine decides. Each finding says what is missing and what to do.
+//! This module only reports; the caller decides what to do. Each finding names the problem and its
+//! fix.
 
 use std::fmt;
 use std::io;
@@ -17,7 +19,7 @@ use super::file_system::{KernelVersion, kernel_release};
 pub use super::file_system::{StorageFinding, probe_storage};
 use crate::id::BLOCK_BYTES;
 
-/// What the ring's disk, sockets and turns are made of.
+/// The io_uring operations that the ring's disk, transport and runtime use.
 const OPERATIONS: [(u8, &str); 10] = [
     (opcode::Nop::CODE, "NOP"),
     (opcode::ReadFixed::CODE, "READ_FIXED"),
@@ -31,46 +33,46 @@ const OPERATIONS: [(u8, &str); 10] = [
     (opcode::SendMsg::CODE, "SENDMSG"),
 ];
 
-/// Where the system says who may make rings. Source: kernel sysctl documentation, since Linux 6.6.
+/// The sysctl that restricts io_uring. Source: kernel sysctl documentation, since Linux 6.6.
 const RING_SYSCTL: &str = "/proc/sys/kernel/io_uring_disabled";
 
 /// The first kernel with io_uring. Source: io_uring_setup(2).
 const RING_SINCE: KernelVersion = KernelVersion(5, 1);
-/// The first kernel that tells whether a file takes direct writes. Source: statx(2),
+/// The first kernel that reports whether a file supports direct I/O. Source: statx(2),
 /// `STATX_DIOALIGN`.
 const DIRECT_KNOWN_SINCE: KernelVersion = KernelVersion(6, 1);
 
-/// One thing the machine lacks.
+/// A feature or resource that the machine lacks.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Finding {
-    /// The kernel has no io_uring, or an early one.
+    /// The kernel has no io_uring, or lacks a required operation.
     KernelTooOld {
         /// The running kernel.
         release: String,
-        /// What it cannot do; `io_uring_setup` itself, or an operation.
+        /// The missing feature: `io_uring_setup` itself, or an operation.
         lacks: &'static str,
     },
-    /// An administrator switched io_uring off.
+    /// An administrator disabled io_uring.
     RingDisabled {
-        /// `kernel.io_uring_disabled`: 1 without privileges, 2 for all.
+        /// `kernel.io_uring_disabled`: 1 disables it for unprivileged processes, 2 for all.
         io_uring_disabled: u32,
     },
-    /// A seccomp filter or a security module forbids it, as containers' default profiles do.
+    /// A seccomp filter or a security module forbids io_uring, as default container profiles do.
     RingForbidden {
-        /// What the system said.
+        /// The underlying OS error.
         source: io::Error,
     },
-    /// The system has it but made none now.
+    /// The kernel supports io_uring, but creating a ring failed.
     RingRefused {
-        /// What the system said.
+        /// The underlying OS error.
         source: io::Error,
     },
-    /// The arenas cannot be registered with their rings.
+    /// The memlock limit is too low to register the arenas with their rings.
     MemlockTooLow {
         /// The limit of locked memory.
         limit_bytes: u64,
-        /// What the arenas need.
+        /// The total size of the arenas.
         needed_bytes: u64,
     },
     /// The data directory's file system has no `O_DIRECT`.
@@ -78,22 +80,22 @@ pub enum Finding {
         /// The data directory.
         directory: PathBuf,
     },
-    /// Its device wants longer blocks than the log has.
+    /// The device needs a larger alignment than the log's block size.
     AlignmentTooLarge {
         /// The data directory.
         directory: PathBuf,
-        /// What `statx` says `O_DIRECT` needs.
+        /// The `O_DIRECT` alignment that `statx` reports.
         alignment_bytes: u32,
     },
-    /// No file can be made in the data directory.
+    /// No file can be created in the data directory.
     DirectoryUnusable {
         /// The data directory.
         directory: PathBuf,
-        /// What the system said.
+        /// The underlying OS error.
         source: io::Error,
     },
-    /// A kernel before 6.1 does not tell whether writes really bypass the page cache, so the engine
-    /// does without shared syncs and writes zeros to every new segment.
+    /// A kernel before 6.1 does not report whether writes really bypass the page cache, so the
+    /// engine uses no shared syncs and zero-fills every new segment.
     #[non_exhaustive]
     DirectUnconfirmed {
         /// The running kernel.
@@ -102,7 +104,8 @@ pub enum Finding {
 }
 
 impl Finding {
-    /// Tells whether no ring can serve here. Other findings cost speed, or stop every kind of disk.
+    /// Returns whether this finding rules out io_uring. Other findings either only cost performance
+    /// or affect every I/O mode.
     #[must_use]
     pub fn forbids_ring(&self) -> bool {
         match self {
@@ -190,10 +193,11 @@ impl std::error::Error for Finding {
     }
 }
 
-/// Looks for everything the ring would lack here. Empty means full speed.
+/// Runs all checks. An empty result means that io_uring can run at full speed.
 ///
-/// `arenas_bytes` is the sum of all shards' arenas. The data directory exists; a nameless file is made and
-/// dropped in it. It blocks for a moment: call it before the shards start.
+/// `arenas_bytes` is the total size of all shards' arenas. The data directory must exist; the probe
+/// creates an anonymous temporary file in it. The call blocks briefly, so make it before the shards
+/// start.
 #[must_use]
 pub fn probe(data_directory: &Path, arenas_bytes: u64) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -217,7 +221,7 @@ fn probe_ring() -> Option<Finding> {
     Some(Finding::KernelTooOld { release: kernel_release(), lacks })
 }
 
-/// Why `io_uring_setup` failed. Source: io_uring_setup(2).
+/// Classifies a failure of `io_uring_setup`. Source: io_uring_setup(2).
 fn ring_refused(refused: io::Error, sysctl: Option<u32>, release: String) -> Finding {
     match (Errno::from_io_error(&refused), sysctl) {
         (Some(Errno::NOSYS), _) if KernelVersion::of(&release) < RING_SINCE => {
@@ -226,7 +230,7 @@ fn ring_refused(refused: io::Error, sysctl: Option<u32>, release: String) -> Fin
         (Some(Errno::PERM), Some(io_uring_disabled @ 1..)) => {
             Finding::RingDisabled { io_uring_disabled }
         }
-        // Podman's default profile answers ENOSYS, and Docker's EPERM.
+        // Podman's default profile returns ENOSYS, and Docker's returns EPERM.
         (Some(Errno::PERM | Errno::ACCESS | Errno::NOSYS), _) => {
             Finding::RingForbidden { source: refused }
         }
@@ -263,8 +267,9 @@ fn probe_direct(directory: &Path) -> Option<Finding> {
     }
 }
 
-/// What `O_DIRECT` wants positions and memory to be multiples of, `None` where it is refused. A kernel that
-/// does not know (before 6.1) is taken to want what every device we met wants: a block or less.
+/// Returns the alignment that `O_DIRECT` needs for positions and memory, or `None` if `O_DIRECT` is
+/// unsupported. Kernels before 6.1 do not report it. They are assumed to need at most a block, like
+/// every device tested so far.
 fn direct_alignment(directory: &Path) -> io::Result<Option<u32>> {
     let file = scratch_file(directory)?;
     if !disk_calls::set_direct(&file)? {
@@ -280,12 +285,12 @@ fn direct_alignment(directory: &Path) -> io::Result<Option<u32>> {
     Ok((alignment > 0).then_some(alignment))
 }
 
-/// A file that no other process sees and that is gone when closed.
+/// Creates an anonymous file that is deleted when it is closed.
 fn scratch_file(directory: &Path) -> io::Result<rustix::fd::OwnedFd> {
     let access = OFlags::RDWR | OFlags::CLOEXEC;
     let permissions = Mode::RUSR | Mode::WUSR;
     match rustix::fs::open(directory, access | OFlags::TMPFILE, permissions) {
-        // No nameless files there (open(2)): a name that is removed at once.
+        // The file system lacks O_TMPFILE (open(2)), so create a named file and unlink it.
         Err(Errno::OPNOTSUPP | Errno::ISDIR) => {
             let path = directory.join(format!(".probe-{:016x}", fastrand::u64(..)));
             let file =
@@ -297,8 +302,8 @@ fn scratch_file(directory: &Path) -> io::Result<rustix::fd::OwnedFd> {
     }
 }
 
-/// Raises this process's limit on open files to the most it may be: two files a partition are more than the 1,024 that
-/// most systems begin with. Returns what it is now; `None` is no limit.
+/// Raises the soft limit on open files to the hard limit, and returns the resulting limit (`None`
+/// means unlimited). At two files per partition, the usual default of 1,024 is too low.
 pub(crate) fn raise_open_files() -> Option<u64> {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };

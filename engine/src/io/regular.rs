@@ -1,5 +1,5 @@
-//! Opens files by name. What is no regular file is refused at once: a pipe would wait for its other end, and reading one for
-//! bytes that never come.
+//! Opens regular files only. Anything else is rejected immediately, because opening or reading a
+//! FIFO could block forever.
 
 use std::fs::File;
 use std::io;
@@ -8,21 +8,22 @@ use std::path::Path;
 use rustix::fs::{FileType, Mode, OFlags};
 use rustix::io::Errno;
 
-/// Opens a regular file as `access` says, and closes it when another program is started.
+/// Opens a regular file with the flags `access` and `O_CLOEXEC`.
 ///
 /// # Errors
 ///
-/// The system's; `InvalidInput` for a pipe, a socket or a device. With `CREATE` an empty file may be left.
+/// An OS error, or `InvalidInput` for a FIFO, a socket or a device. With `CREATE`, an empty file
+/// may be left behind.
 pub(crate) fn open_regular(path: &Path, access: OFlags) -> io::Result<File> {
     let permissions = Mode::RUSR | Mode::WUSR | Mode::RGRP;
     let file = rustix::fs::open(path, access | OFlags::CLOEXEC | OFlags::NONBLOCK, permissions)?;
     match FileType::from_raw_mode(rustix::fs::fstat(&file)?.st_mode) {
         FileType::RegularFile => {}
-        // A directory opens for reading without complaint.
+        // Opening a directory read-only succeeds, so it must be rejected here.
         FileType::Directory => return Err(Errno::ISDIR.into()),
         _ => return Err(io::Error::new(io::ErrorKind::InvalidInput, "it is not a regular file")),
     }
-    // On a ring it would have operations come back undone instead of waiting for the device.
+    // With O_NONBLOCK set, ring operations would return EAGAIN instead of waiting for the device.
     rustix::fs::fcntl_setfl(&file, rustix::fs::fcntl_getfl(&file)? - OFlags::NONBLOCK)?;
     Ok(file.into())
 }

@@ -1,6 +1,6 @@
-//! The runtime seam: tasks of one thread, time to wait, and a turn to give away.
+//! The runtime seam: single-threaded tasks, timers and yielding.
 //!
-//! Waking is `std::task::Waker`; every runtime here accepts a wake from any thread.
+//! Tasks are woken through `std::task::Waker`. Every runtime accepts wake-ups from any thread.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,17 +9,19 @@ use std::time::Duration;
 
 use super::ring::RingTurn;
 
-/// A future of one thread, boxed.
+/// A boxed future that is not `Send`.
 pub type LocalFuture<T> = Pin<Box<dyn Future<Output = T>>>;
 
-/// Runs the tasks of one thread. Held as `Rc<dyn Runtime>` by what lives on that thread.
+/// Runs the tasks of one thread. Code on that thread holds it as `Rc<dyn Runtime>`.
 pub trait Runtime: std::fmt::Debug + 'static {
-    /// Starts a task on this thread. It runs until it ends or the runtime is dropped. If it panics, so does the whole
-    /// thread: somebody waits for what it has left undone.
+    /// Spawns a task on this thread. The task runs until it finishes or the runtime is dropped.
+    ///
+    /// A panic in the task propagates to the whole thread, because other tasks may depend on its
+    /// unfinished work.
     fn spawn(&self, task: LocalFuture<()>);
 
-    /// Starts a task that is not the thread's own. On a real machine its panic ends nothing but itself; a simulation
-    /// ends with any.
+    /// Spawns an application task. On a real runtime a panic ends only that task; a simulation
+    /// stops on any panic.
     fn spawn_guest(&self, task: LocalFuture<()>) {
         self.spawn(task);
     }
@@ -27,49 +29,52 @@ pub trait Runtime: std::fmt::Debug + 'static {
     /// Resolves after at least `duration` of this runtime's time.
     fn sleep(&self, duration: Duration) -> LocalFuture<()>;
 
-    /// As [`sleep`](Self::sleep), for what rests again and again as long as the thread lives.
+    /// Like [`sleep`](Self::sleep), for a loop that sleeps repeatedly throughout the thread's life.
     ///
-    /// While somebody sleeps the system sets and clears a timer whenever the thread parks, and a lone append parks it
-    /// twice. On a ring a rest is a timer of its own, set once. Source: ADR-0023.
+    /// While a `sleep` is pending, the runtime arms and cancels a timer each time the thread parks,
+    /// and a single append parks it twice. On io_uring, `rest` uses a ring timeout that is armed
+    /// once. Source: `docs/design/shard-scheduling.md`.
     fn rest(&self, duration: Duration) -> LocalFuture<()> {
         self.sleep(duration)
     }
 
-    /// How long a [`rest`](Self::rest) takes at the least, however short it is meant to be.
+    /// Returns the timer granularity: the shortest time that a [`rest`](Self::rest) can take.
     fn rest_min(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// How many turns a thread may take behind the beginning of a short write before it sleeps; 0 where it always sleeps.
+    /// Returns how many times a thread may yield and poll, after it starts a small write, before it
+    /// sleeps. Zero disables this busy polling.
     ///
-    /// Source: ADR-0023.
+    /// Source: `docs/design/shard-scheduling.md`.
     fn awake_turns_max(&self) -> u32 {
         0
     }
 
-    /// Lets everything else that is ready run once, and lets the ring submit, before it resolves.
+    /// Yields: lets every other ready task run once, and lets the ring submit.
     ///
-    /// On tokio-uring this is a no-op through the ring: a plain yield would keep it from submitting. On a real machine
-    /// other threads that wait for this core run first.
+    /// On tokio-uring this sends a no-op through the ring, because a plain yield would prevent
+    /// submission. A real runtime also yields the core to other runnable threads first.
     fn turn(&self) -> Turn;
 
-    /// As [`turn`](Self::turn), for a thread that has more to do: it keeps its core. Where others want that, it would get it back
-    /// only after milliseconds.
+    /// Like [`turn`](Self::turn), but keeps the core, for a thread that has more work. On a
+    /// contended core, the thread would otherwise not run again for milliseconds.
     fn busy_turn(&self) -> Turn {
         self.turn()
     }
 }
 
-/// Lets other threads that wait for this core run.
+/// Yields the core to other runnable threads.
 ///
-/// A shard gives turns away while it waits for callers, and does not sleep: a caller that the system has put on the
-/// shard's core would only run once the shard's time is up. Source: docs/BENCHMARKS.md, "Callers on the shard's core".
+/// A shard that lingers for more appends yields in a loop instead of sleeping. Without this call, a
+/// writer thread on the same core would run only after the shard's time slice ends. Source:
+/// docs/design/shard-scheduling.md.
 pub(super) fn give_core_away() {
     rustix::thread::sched_yield();
 }
 
-/// A turn given away. Those of a shard that is waiting for callers follow each other closely, so on a ring none is
-/// allocated.
+/// The future that [`Runtime::turn`] returns. A lingering shard yields in a tight loop, so on
+/// io_uring this does not allocate.
 #[must_use = "the turn is given away by waiting for it"]
 pub struct Turn(TurnKind);
 
@@ -79,7 +84,7 @@ enum TurnKind {
 }
 
 impl Turn {
-    /// A turn of a runtime without a ring.
+    /// Wraps the yield future of a runtime that does not use io_uring.
     pub fn new(turn: LocalFuture<()>) -> Turn {
         Turn(TurnKind::Other(turn))
     }

@@ -1,4 +1,4 @@
-//! Both real runtimes as a shard uses them: disk, transport, and the way out.
+//! Tests of both real runtimes as a shard uses them: disk, transport and shutdown.
 
 use std::any::Any;
 use std::io::Write;
@@ -107,7 +107,7 @@ fn runtimes_conform() {
     }
 }
 
-/// A peer that speaks nonsense, then one that breaks off in mid frame.
+/// One peer sends an invalid length, then another disconnects in the middle of a frame.
 struct BadPeers;
 
 impl ShardMain for BadPeers {
@@ -146,7 +146,8 @@ fn bad_peers_end_only_their_own_connection() {
 const BUSY_OPERATIONS: u8 = 32;
 const BUSY_BYTES: usize = 16 * BLOCK_BYTES;
 
-/// Leaves with reads, writes and sockets in flight, held by a task, dropped, and half awaited.
+/// Exits with reads, writes and socket operations in flight. Some futures are held by a task, some
+/// are dropped, and some are awaited.
 struct LeaveBusy<'a> {
     path: PathBuf,
     region: &'a mut Weak<Region>,
@@ -205,14 +206,14 @@ fn begin(operation: impl Future<Output = ()> + 'static) -> LocalFuture<()> {
     let mut operation: LocalFuture<()> = Box::pin(operation);
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     if operation.as_mut().poll(&mut context).is_ready() {
-        // A helper thread was quicker.
+        // A helper thread already finished it.
         return Box::pin(std::future::ready(()));
     }
     operation
 }
 
-// L35. Method: every write that was begun has landed whole when `run` returns, and nothing holds the arena
-// any more, neither the ring nor a buffer.
+// L35. When `run` returns, every started write must be complete, and neither the ring nor a buffer
+// may still reference the arena.
 fn assert_left_clean(run: impl FnOnce(LeaveBusy<'_>)) {
     let directory = conformance::scratch_directory();
     let path = directory.path().join("busy");
@@ -265,7 +266,7 @@ fn panic_goes_on_after_the_wait() {
     assert_whole(&path);
 }
 
-/// Checks the disk, after it made sure that its arena is unregistered.
+/// Asserts that the arena is not registered, then runs the disk conformance checks.
 struct CheckUnregistered;
 
 impl ShardMain for CheckUnregistered {
@@ -279,8 +280,8 @@ impl ShardMain for CheckUnregistered {
     }
 }
 
-/// Runs the test named `name` alone in a second process and tells whether this is that process: limits
-/// and capabilities belong to a process, so a test that gives some up needs its own.
+/// Reruns the test `name` alone in a child process, and returns whether this is the child. Limits
+/// and capabilities are per process, so a test that lowers them needs its own.
 fn is_second_process(name: &str) -> bool {
     const SECOND: &str = "PALISADE_TEST_SECOND_PROCESS";
     if std::env::var_os(SECOND).is_some() {

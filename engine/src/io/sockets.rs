@@ -9,21 +9,22 @@ use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 
 use super::transport::TransportError;
 
-/// Connections the system holds that nobody has accepted yet.
+/// The length of the queue of connections that are not yet accepted.
 const BACKLOG: i32 = 1024;
-/// After so long without a byte the system asks whether the other side is still there, and again at each interval. One
-/// that lost its power never closes: it would keep its place for ever.
+/// The idle time before TCP keepalive probes start. A peer that lost power never closes its
+/// connection, which would otherwise hold a connection slot forever.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A TCP socket for `address`; small frames are sent at once, not gathered.
+/// Creates a TCP socket for the address family of `address`, with `TCP_NODELAY` set.
 pub(super) fn open(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_tcp_nodelay(true)?;
     Ok(socket)
 }
 
-/// A listening socket. The address of a process that just ended can be used at once; one in use cannot.
+/// Creates a listening socket. `SO_REUSEADDR` lets it bind the address of a process that just
+/// exited, but not an address in use.
 pub(super) fn listen(address: SocketAddr) -> io::Result<(Socket, SocketAddr)> {
     let socket = open(address)?;
     socket.set_reuse_address(true)?;
@@ -37,15 +38,16 @@ pub(super) fn listen(address: SocketAddr) -> io::Result<(Socket, SocketAddr)> {
     Ok((socket, local))
 }
 
-/// Ends both directions: every operation that waits on the socket, and every later one, ends at once.
+/// Shuts down both directions. Every pending or later operation on the socket completes
+/// immediately.
 pub(super) fn shut_down(socket: &impl AsFd) {
-    // Fails only where there is nothing to end: not connected, or reset by the peer.
+    // This fails only if the socket is not connected or was reset by the peer.
     if let Err(error) = SockRef::from(socket).shutdown(Shutdown::Both) {
         tracing::trace!(%error, "the connection had ended before");
     }
 }
 
-/// Says that `operation` failed.
+/// Builds the error for a failed `operation`.
 pub(super) fn failed(
     operation: &'static str,
     address: SocketAddr,

@@ -1,4 +1,4 @@
-//! The real [`Clock`]: `clock_gettime` calls that the vDSO answers without entering the kernel.
+//! The real [`Clock`]: `clock_gettime` calls that the vDSO serves without entering the kernel.
 
 use std::time::Duration;
 
@@ -6,15 +6,17 @@ use rustix::time::{ClockId, Timespec, clock_gettime};
 
 use super::clock::{Clock, ClockReading, WallTime};
 
-/// The machine's own clocks.
+/// The [`Clock`] that reads the operating system's clocks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemClock;
 
-/// Between the two clocks of a reading the thread may lose its processor. A reading that took longer than this looks as
-/// if the clocks had parted and is taken again. Above two ticks of the coarse clock, well below `CLOCKS_PARTED_MAX`.
+/// The thread can be preempted between the two clock reads, which would look as if the clocks had
+/// diverged. A reading that took longer than this is repeated. The value is above two ticks of the
+/// coarse clock and well below the divergence that invalidates a lease.
 const READING_MAX: Duration = Duration::from_millis(9);
 
-/// On a machine so busy that each of these is disturbed, the last one has to do; a lease then reads as not usable.
+/// The maximum number of attempts. If every attempt is preempted, the last reading is used, and a
+/// lease then appears unusable.
 const READINGS_MAX: u32 = 8;
 
 impl Clock for SystemClock {
@@ -38,7 +40,8 @@ impl Clock for SystemClock {
     }
 }
 
-/// Reads both clocks close together. The coarse clock around them costs a few nanoseconds, another fine one would add half.
+/// Repeats `read` until it runs without a long preemption. The coarse clock that detects this costs
+/// a few nanoseconds, whereas a third precise read would add 50 %.
 fn undisturbed(
     mut coarse: impl FnMut() -> Duration,
     mut read: impl FnMut() -> ClockReading,
@@ -56,7 +59,8 @@ fn undisturbed(
     reading
 }
 
-/// A clock set before its zero (possible for wall time only) reads as zero: unknown.
+/// Converts a timespec. A negative time (possible only for wall time) becomes zero, which means
+/// unknown.
 fn since_zero(time: Timespec) -> Duration {
     Duration::try_from(time).unwrap_or(Duration::ZERO)
 }

@@ -1,4 +1,4 @@
-//! The tasks a thread has spawned, so that they can be stopped before its runtime is left.
+//! Tracks a thread's spawned tasks, so that they can be stopped before its runtime shuts down.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -20,7 +20,7 @@ pub(super) struct Tasks {
     panicked: Rc<Panicked>,
 }
 
-/// The first panic of a task, for the thread's main future to go on with.
+/// The first panic of a task, which the thread's main future resumes.
 struct Panicked {
     panic: Cell<Option<Box<dyn Any + Send>>>,
     main: RefCell<Waker>,
@@ -39,7 +39,8 @@ impl std::fmt::Debug for Panicked {
 }
 
 impl Tasks {
-    /// Starts a task. Its panic goes on in [`run`](Self::run): somebody waits for what it has left undone.
+    /// Spawns a task. Its panic is resumed in [`run`](Self::run), because other tasks may depend on
+    /// its unfinished work.
     pub(super) fn spawn(&self, task: LocalFuture<()>) {
         let panicked = self.panicked.clone();
         self.start(async move {
@@ -51,7 +52,7 @@ impl Tasks {
         });
     }
 
-    /// Starts a task whose panic ends nothing but itself.
+    /// Spawns a task whose panic ends only that task.
     pub(super) fn spawn_guest(&self, task: LocalFuture<()>) {
         self.start(async move {
             if AssertUnwindSafe(task).catch_unwind().await.is_err() {
@@ -62,12 +63,12 @@ impl Tasks {
 
     fn start(&self, task: impl Future<Output = ()> + 'static) {
         let mut running = self.running.borrow_mut();
-        // Those that ended are let go here, so that the set does not grow with every task ever spawned.
+        // Reap finished tasks, so that the set does not grow with every spawn.
         while running.try_join_next().is_some() {}
         running.spawn_local(task);
     }
 
-    /// Runs the thread's main future to its end, or to the first panic of a task.
+    /// Runs the thread's main future until it finishes or a task panics.
     pub(super) async fn run(&self, main: impl Future<Output = ()>) {
         let mut main = pin!(main);
         poll_fn(|context| {
@@ -80,7 +81,7 @@ impl Tasks {
         .await;
     }
 
-    /// Drops every task that still runs. What a task spawns while it is dropped goes, too.
+    /// Drops every running task, including tasks that are spawned during those drops.
     pub(super) async fn stop(&self) {
         loop {
             let mut running = std::mem::take(&mut *self.running.borrow_mut());

@@ -1,35 +1,36 @@
-//! The transport seam: frames between processes, in order, over connections that may end at any moment.
+//! The transport seam: ordered frames between processes, over connections that may fail at any
+//! time.
 
 use std::future::Future;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
 
-/// The longest frame anybody may send or must accept; a longer length prefix ends the connection unread.
+/// The maximum frame size. A larger length prefix closes the connection before the frame is read.
 pub const FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Opens and accepts connections. One per thread; not `Send`.
+/// Opens and accepts connections. Each thread has its own, and it is not `Send`.
 pub trait Transport: Clone + std::fmt::Debug + 'static {
-    /// What accepts.
+    /// The listener type.
     type Listener: Listener<Connection = Self::Connection>;
-    /// What carries frames.
+    /// The connection type.
     type Connection: Connection;
 
-    /// Listens on `address`; port 0 takes a free one, see [`Listener::local_address`].
+    /// Listens on `address`. Port 0 picks a free port; see [`Listener::local_address`].
     ///
     /// # Errors
     ///
-    /// [`TransportError`] with the address: it is in use, or not this machine's.
+    /// [`TransportError`]: the address is in use or does not belong to this machine.
     fn listen(
         &self,
         address: SocketAddr,
     ) -> impl Future<Output = Result<Self::Listener, TransportError>>;
 
-    /// Connects to `address`. The caller bounds the wait: dropping the future gives the attempt up.
+    /// Connects to `address`. There is no timeout; drop the future to cancel the attempt.
     ///
     /// # Errors
     ///
-    /// [`TransportError`] with the address: nobody listens there, or it cannot be reached.
+    /// [`TransportError`]: the connection was refused, or the address is unreachable.
     fn connect(
         &self,
         address: SocketAddr,
@@ -38,73 +39,79 @@ pub trait Transport: Clone + std::fmt::Debug + 'static {
 
 /// Accepts connections.
 pub trait Listener: 'static {
-    /// What it accepts.
+    /// The type of accepted connections.
     type Connection: Connection;
 
-    /// The address it listens on.
+    /// Returns the address that the listener is bound to.
     fn local_address(&self) -> SocketAddr;
 
-    /// Waits for the next connection. Dropping the future loses none.
+    /// Waits for the next connection. Dropping the future does not lose a connection.
     ///
     /// # Errors
     ///
-    /// [`TransportError`]: nothing was accepted; the listener may be used again after a pause.
+    /// [`TransportError`]: no connection was accepted. The call may be retried after a pause.
     fn accept(&self) -> impl Future<Output = Result<Self::Connection, TransportError>>;
 }
 
-/// Carries frames both ways. `Clone` shares one connection: one task may send while another receives.
+/// A bidirectional stream of frames. Clones share the connection, so one task can send while
+/// another receives.
 pub trait Connection: Clone + 'static {
-    /// The other side.
+    /// Returns the peer's address.
     fn peer(&self) -> SocketAddr;
 
-    /// Sends one frame made of `parts` in order, without joining them first where the system allows it.
-    /// At most one send at a time; a second one waits. Dropping the future before it resolves may end the
-    /// connection, as the frame may have gone out in part.
+    /// Sends the concatenation of `parts` as one frame, with vectored I/O where possible.
+    ///
+    /// Concurrent sends are serialised. Dropping the future before it resolves may close the
+    /// connection, because part of the frame may have been sent.
     ///
     /// # Errors
     ///
-    /// [`TransportError`]: the connection is over; whether the frame arrived is unknown.
+    /// [`TransportError`]: the connection has failed, and it is unknown whether the frame arrived.
     fn send(&self, parts: Vec<Bytes>) -> impl Future<Output = Result<(), TransportError>>;
 
-    /// Receives the next frame; `None` when the peer closed between frames. One receiver at a time.
-    /// Dropping the future loses nothing: the next call goes on where it was.
+    /// Receives the next frame, or `None` if the peer closed the connection between frames.
+    ///
+    /// Only one task may receive at a time. Dropping the future loses no data; the next call
+    /// continues the same frame.
     ///
     /// # Errors
     ///
-    /// [`TransportError`]: the connection is over, in mid frame or by an oversized length.
+    /// [`TransportError`]: the connection ended in the middle of a frame, or a frame was too large.
     fn receive(&self) -> impl Future<Output = Result<Option<Bytes>, TransportError>> {
         self.receive_up_to(FRAME_BYTES_MAX)
     }
 
-    /// Does the same with a limit of its own, for a peer that has not said yet who it is.
+    /// Like [`receive`](Self::receive), with a lower size limit for a peer that has not completed
+    /// its handshake.
     ///
     /// # Errors
     ///
-    /// Those of [`receive`](Self::receive): a frame over `bytes_max` ends the connection unread.
+    /// The errors of [`receive`](Self::receive). A frame over `bytes_max` closes the connection
+    /// without being read.
     fn receive_up_to(
         &self,
         bytes_max: usize,
     ) -> impl Future<Output = Result<Option<Bytes>, TransportError>>;
 
-    /// Ends the connection now: pending and later calls on it fail or return `None`.
+    /// Closes the connection immediately. Pending and later calls fail or return `None`.
     fn close(&self);
 }
 
-/// Why a connection could not be made or is over.
+/// The reason why a connection could not be established or has failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransportError {
-    /// The system refused or the peer broke off.
+    /// A socket call failed, or the peer aborted the connection.
     #[error("{operation} {address}: {source}")]
     Io {
         /// `listen`, `connect`, `accept`, `send` or `receive`.
         operation: &'static str,
-        /// The local address of a listener, else the peer's.
+        /// The local address for a listener, otherwise the peer's address.
         address: SocketAddr,
-        /// What the system said.
+        /// The underlying OS error.
         source: std::io::Error,
     },
-    /// The peer announced, or the caller offered, a frame that is too long.
+    /// A frame that was received or passed to `send` exceeds the size limit.
     #[error(
         "a frame of {bytes} bytes on the connection to {address}; at most {bytes_max} are allowed"
     )]

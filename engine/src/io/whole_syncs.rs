@@ -1,8 +1,8 @@
-//! Syncs of whole file systems that miss no failed write-back.
+//! Syncs whole file systems without missing a failed write-back.
 //!
-//! `syncfs` reports a failure once to each descriptor that was open when it happened. A descriptor
-//! opened later learns nothing if another program has been told, so one is kept from before the
-//! first write. Source: syncfs(2).
+//! `syncfs` reports a failure once to each descriptor that was open when the failure occurred. A
+//! descriptor opened later misses it if another program has already seen it. This module therefore
+//! keeps a descriptor open from before the first write. Source: syncfs(2).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -16,8 +16,9 @@ use rustix::fs::OFlags;
 use super::file_system::{FileSystem, KernelVersion};
 use super::regular::open_regular;
 
-/// The directory through which a file system is synced, or `None` if its `syncfs` proves nothing.
-/// It is locked during a sync, because only one of two concurrent calls would be told of a failure.
+/// The open directory through which a file system is synced, or `None` if its `syncfs` proves
+/// nothing. It is locked during a sync, because only one of two concurrent calls would see a
+/// failure.
 type Witness = Arc<Mutex<Option<File>>>;
 
 /// The file systems that one disk writes to, by device number. Every call blocks.
@@ -27,8 +28,8 @@ pub(super) struct WholeSyncs {
 }
 
 impl WholeSyncs {
-    /// Starts to watch the file system on which `file` lies or will lie. Call it before writing to
-    /// the file.
+    /// Opens the witness for the file system that holds, or will hold, `file`. Call this before
+    /// writing to the file.
     pub(super) fn watch(&self, file: &Path) -> io::Result<()> {
         self.witness_above(file).map(drop)
     }
@@ -50,12 +51,12 @@ impl WholeSyncs {
                 let reason = "a sync of this file system would prove nothing";
                 return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
             };
-            // After a failure the witness is gone for good: the next `syncfs` would succeed,
-            // although the file whose write-back failed may be among those of a later call.
+            // A failure drops the witness permanently. The next `syncfs` would succeed, although a
+            // later call may include the file whose write-back failed.
             rustix::fs::syncfs(&directory)?;
-            // Where the file system keeps no journal, or an idle one, the device's cache is left
-            // alone, or is flushed before the last blocks reach it. The sync of a file flushes it.
-            // Source: linux/fs/sync.c, xfs_file_fsync.
+            // If the file system has no journal, or an idle one, `syncfs` does not flush the
+            // device's cache, or flushes it before the last blocks arrive. An fsync of a file does
+            // flush it. Source: linux/fs/sync.c, xfs_file_fsync.
             rustix::fs::fsync(&file)?;
             *witness = Some(directory);
         }
@@ -83,7 +84,7 @@ impl WholeSyncs {
 mod tests {
     use super::*;
 
-    // Like FUSE, procfs answers `syncfs` with success and does nothing.
+    // Like FUSE, procfs returns success from `syncfs` and does nothing.
     #[test]
     fn file_system_that_is_not_known_to_sync_is_refused() {
         let refused = WholeSyncs::default().sync(&["/proc/version".into()]).unwrap_err();

@@ -1,18 +1,19 @@
-//! Writes a new file full of zeros, so that later writes change neither its length nor its extents.
+//! Zero-fills a new file, so that later writes change neither its length nor its extent map.
 
 use super::arena::{Arena, SharedExtent};
 use super::disk::{DiskError, DiskFile, WriteMode};
 use crate::id::{BLOCK_BYTES, Position};
 
-/// The bytes of one write of zeros, when the arena has them. One at a time: several in flight wait for each other in the
-/// file system. Source: ADR-0013.
+/// The size of one write of zeros, if the arena has the space. The writes are sequential, because
+/// concurrent ones block each other in the file system. Source: docs/design/segment-allocation.md.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// The share of the arena that one maker's zeros take at most: one in this many. Appends need the rest.
+/// One zero buffer takes at most 1/`ARENA_SHARE` of the arena. Appends need the rest.
 const ARENA_SHARE: usize = 32;
 
-/// One extent of zeros that serves every write of `wanted_bytes` in all: as much, a piece, or what the arena can spare; `None` if
-/// that is no block.
+/// Allocates a zeroed extent that is reused for every write of a fill of `wanted_bytes`. Its size
+/// is limited by the fill, by `PIECE_BYTES` and by the arena's free space. Returns `None` if not
+/// even one block is free.
 pub(crate) fn zeros(arena: &Arena, wanted_bytes: u64) -> Option<SharedExtent> {
     let bytes_max = arena.capacity_bytes() / ARENA_SHARE;
     let mut piece_bytes = PIECE_BYTES;
@@ -33,11 +34,11 @@ pub(crate) fn zeros(arena: &Arena, wanted_bytes: u64) -> Option<SharedExtent> {
     }
 }
 
-/// Writes zeros from `start` to `end_position`, both whole blocks. They are not synced.
+/// Writes zeros from `start` to `end_position`, which are both block-aligned. Does not sync.
 ///
 /// # Errors
 ///
-/// The first [`DiskError`]: what was written is unknown.
+/// The first [`DiskError`]. It is unknown how much was written.
 pub(crate) async fn write_zeros<F: DiskFile>(
     file: &F,
     zeros: &SharedExtent,

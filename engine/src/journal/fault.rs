@@ -1,4 +1,4 @@
-//! What was found in a journal that is not as it was written.
+//! The faults that recovery can find in a journal.
 
 use std::fmt;
 use std::ops::Range;
@@ -6,36 +6,39 @@ use std::path::PathBuf;
 
 use crate::id::{JournalId, Position};
 
-/// A place in a journal of an earlier run that is not as it was written. The records it concerns, if any, are in the
-/// reports of their partitions.
+/// A corrupt or torn range in a journal from before the restart. Any affected records are listed in
+/// the reports of their partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalFault {
-    /// Which journal. A damaged one is moved to `set-aside` under the same name once every partition is open.
+    /// The journal's id. Once every partition is open, a corrupt journal is moved to `set-aside`
+    /// under the same name.
     pub journal: JournalId,
-    /// Its file, where it was found.
+    /// The path at which the journal was found.
     pub path: PathBuf,
-    /// The bytes.
+    /// The byte range in the file.
     pub positions: Range<Position>,
-    /// What is wrong with them.
+    /// The kind of fault.
     pub kind: JournalFaultKind,
 }
 
-/// What can be wrong with a journal.
+/// The kinds of fault in a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum JournalFaultKind {
-    /// The header of the file cannot be believed. Its frames are read all the same.
+    /// The file's header is invalid. Its frames are still read.
     Header,
-    /// A frame that had been durable is damaged.
+    /// A frame that had been durable is corrupt.
     Frame,
-    /// The file is shorter than it was made, or wiped.
+    /// The file is shorter than its preallocated size, or was zeroed.
     CutShort,
-    /// A frame is not whole, and nothing says that it had been durable: it was being written when the run ended.
+    /// A frame is incomplete and there is no evidence that it had been durable, so it was being
+    /// written when the engine stopped.
     Torn,
 }
 
 impl JournalFaultKind {
-    /// Tells whether records are lost or in danger. A torn frame is what a crash leaves.
+    /// Returns whether records are lost or at risk. A torn frame is the normal result of a crash
+    /// and is not damage.
     #[must_use]
     pub fn is_damage(self) -> bool {
         self != JournalFaultKind::Torn

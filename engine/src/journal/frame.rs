@@ -1,4 +1,4 @@
-//! A frame while it is being filled, in the buffer the device will read from.
+//! Builds a journal frame directly in the buffer that is written to the device.
 
 use std::ops::Range;
 
@@ -6,7 +6,8 @@ use crate::format::{FRAME_ENTRY_BYTES, FRAME_HEADER_BYTES, FrameEntry, FrameHead
 use crate::id::{BLOCK_BYTES, Offset, PartitionId};
 use crate::io::arena::Extent;
 
-/// A piece of the frame: whose it is, where its batches lie, and what `O` wants to remember of it.
+/// One partition's batches in a frame: their table entry, their byte range, and the caller's data
+/// `O`.
 #[derive(Debug)]
 pub(crate) struct FramePiece<O> {
     entry: FrameEntry,
@@ -14,7 +15,7 @@ pub(crate) struct FramePiece<O> {
     pub(crate) owner: O,
 }
 
-/// Takes the groups of many partitions, one behind the other.
+/// Collects the groups of many partitions into one frame.
 #[derive(Debug)]
 pub(crate) struct FrameBuilder<O> {
     extent: Extent,
@@ -23,7 +24,8 @@ pub(crate) struct FrameBuilder<O> {
 }
 
 impl<O> FrameBuilder<O> {
-    /// Begins a frame in `extent`, which is whole blocks long. `pieces` is empty: the list of an earlier frame.
+    /// Starts a frame in `extent`, whose length must be whole blocks. `pieces` must be empty; it is
+    /// passed in to reuse an earlier frame's allocation.
     pub(crate) fn new(extent: Extent, pieces: Vec<FramePiece<O>>) -> FrameBuilder<O> {
         assert!(extent.len().is_multiple_of(BLOCK_BYTES) && !extent.is_empty());
         assert!(pieces.is_empty(), "a frame begins without pieces");
@@ -34,13 +36,13 @@ impl<O> FrameBuilder<O> {
         self.pieces.is_empty()
     }
 
-    /// Tells whether batches of that length, and their entry, still fit.
+    /// Returns whether batches of that size and their table entry still fit.
     pub(crate) fn fits(&self, batches_bytes: usize) -> bool {
         let table_bytes = (self.pieces.len() + 1) * FRAME_ENTRY_BYTES;
         self.filled_bytes + batches_bytes + table_bytes <= self.extent.len()
     }
 
-    /// Copies whole batches to the end. They must fit.
+    /// Appends a copy of whole batches, which must fit.
     pub(crate) fn push(
         &mut self,
         partition: PartitionId,
@@ -57,12 +59,13 @@ impl<O> FrameBuilder<O> {
         self.pieces.push(FramePiece { entry, range, owner });
     }
 
-    /// Header, batches and table, padded: what the frame takes in the file.
+    /// Returns the frame's size in the file: header, batches, table and padding.
     pub(super) fn padded_bytes(&self) -> usize {
         (self.filled_bytes + self.pieces.len() * FRAME_ENTRY_BYTES).next_multiple_of(BLOCK_BYTES)
     }
 
-    /// Completes `header` with what was gathered and writes it, the table and the padding.
+    /// Fills in the entry count and table position of `header`, then writes the header, table and
+    /// padding.
     pub(super) fn finish(mut self, header: FrameHeader) -> (Extent, Vec<FramePiece<O>>) {
         let header = FrameHeader {
             entries: u32::try_from(self.pieces.len()).expect("fewer than blocks in a frame"),

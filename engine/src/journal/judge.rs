@@ -1,7 +1,7 @@
-//! Decides what of a journal counts after a crash: which frames, which of them are damaged, and what was torn.
+//! Classifies a journal's frames after a crash as valid, corrupt or torn. It does no I/O.
 //!
-//! A frame that was not whole on the medium is corruption if a later header says that it had been durable. Otherwise
-//! it was being written when the run ended: nobody was told of it, nor of any frame behind it. Pure.
+//! An incomplete frame is corrupt if a later header shows that it had been durable. Otherwise it
+//! was being written at the time of the crash, and neither it nor any later frame was acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -11,29 +11,30 @@ use super::walk::{FoundFrame, Part, WalkedJournal};
 use crate::format::{FIRST_FRAME_POSITION, FrameSequence};
 use crate::id::{BLOCK_BYTES, PartitionId, Position};
 
-/// A frame that had been durable, and of which nobody can tell whose batches it held.
+/// A frame that had been durable and whose table is unreadable, so its partitions are unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LostFrame {
     pub(super) sequence: FrameSequence,
-    /// Where it lay, as far as its neighbours tell.
+    /// The frame's byte range, estimated from its neighbours if necessary.
     pub(super) positions: Range<Position>,
 }
 
-/// What of a journal counts.
+/// The content of a journal that recovery uses.
 #[derive(Debug, Default)]
 pub(super) struct JudgedJournal {
-    /// What each partition has in it, in order.
+    /// Each partition's batches, in order.
     pub(super) parts: BTreeMap<PartitionId, Vec<Part>>,
-    /// In order.
+    /// The lost frames, in order.
     pub(super) lost: Vec<LostFrame>,
     pub(super) faults: Vec<(Range<Position>, JournalFaultKind)>,
     pub(super) broken_end: Option<BrokenEnd>,
 }
 
-/// The frame behind the last that counts has reached the medium and is not whole.
+/// A torn tail: the frame after the last valid one was only partly written.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct BrokenEnd {
-    /// Whose batches are dropped with it and the frames behind it; `None` if that cannot be read.
+    /// The partitions whose batches are dropped with that frame and later ones, or `None` if they
+    /// are unknown.
     partitions: Option<BTreeSet<PartitionId>>,
 }
 
@@ -49,14 +50,15 @@ impl BrokenEnd {
     }
 }
 
-/// Takes the frames from the tail to the first that is neither whole nor known to have been durable.
+/// Accepts frames from the journal's tail up to the first one that is neither intact nor known to
+/// have been durable.
 pub(super) fn judge(walked: WalkedJournal) -> JudgedJournal {
     let WalkedJournal { mut frames, headless, durable, tail, end, missing, has_header } = walked;
     let mut judged = JudgedJournal::default();
     if !has_header {
         judged.faults.push((Position::ZERO..FIRST_FRAME_POSITION, JournalFaultKind::Header));
     }
-    // More frames than blocks were never needed at a time, whatever a header says.
+    // Whatever a header claims, a journal never has more live frames than blocks.
     let needed_max = end.0 / BLOCK_BYTES as u64;
     let mut sequence = tail.max(FrameSequence(durable.0.saturating_sub(needed_max)));
     let mut next_position = FIRST_FRAME_POSITION;
@@ -93,17 +95,17 @@ pub(super) fn judge(walked: WalkedJournal) -> JudgedJournal {
         sequence = FrameSequence(sequence.0 + 1);
     }
     for position in headless {
-        // One of those that are lost already, or one that was being written.
+        // The corrupt header belongs either to a frame already counted as lost, or to a torn frame.
         if !judged.lost.iter().any(|lost| lost.positions.contains(&position)) {
             let block = position..position.plus(BLOCK_BYTES as u64);
             judged.faults.push((block, JournalFaultKind::Torn));
-            // Without its number nobody can tell that it is not the newest.
+            // Its sequence number is unreadable, so it could be the newest frame.
             judged.broken_end = Some(BrokenEnd { partitions: None });
         }
     }
     if let Some(missing) = missing {
         judged.faults.push((missing.clone(), JournalFaultKind::CutShort));
-        // Whatever lay there may have been the newest.
+        // The missing range may have held the newest frame.
         judged.lost.push(LostFrame { sequence: FrameSequence(u64::MAX), positions: missing });
     }
     judged
@@ -151,7 +153,7 @@ mod tests {
         }
     }
 
-    /// Which frames count, which are lost, and the kinds of faults.
+    /// Returns the accepted frames, the lost frames and the kinds of fault.
     fn judged(walked: WalkedJournal) -> (Vec<u64>, Vec<u64>, Vec<JournalFaultKind>) {
         let judged = judge(walked);
         let parts = judged.parts.into_values().flatten().map(|part| part.sequence.0);

@@ -1,6 +1,9 @@
-//! Makes a journal's file: written with zeros from end to end, then its header, then its name, each durable before the
-//! next. So a file of that name that is short, or has no header, was damaged later. Its trace, an empty file, comes last and
-//! before its first frame: a journal that has left only that was taken away.
+//! Creates, lists and removes journal files.
+//!
+//! A new file is zero-filled, then gets its header, then its final name, and each step is durable
+//! before the next. A journal that is short or has no header was therefore corrupted later. An
+//! empty marker file (`.made`) is created last, before the first frame is written, so a marker
+//! without its journal shows that the journal was deleted.
 
 use std::path::{Path, PathBuf};
 
@@ -10,21 +13,21 @@ use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::io::runtime::Runtime;
 use crate::io::zeros::{write_zeros, zeros};
 
-/// The directory, in the data directory, of the journals of all shards.
+/// The subdirectory of the data directory that holds the journals of all shards.
 const JOURNALS: &str = "journals";
 
 const EXTENSION: &str = ".journal";
 
-/// What the name has behind it until the file is whole.
+/// The suffix of a journal file until it is fully initialised.
 const UNFINISHED: &str = ".new";
 
-/// What the name of its trace has behind it.
+/// The suffix of the marker file which records that a journal was created.
 const TRACE: &str = ".made";
 
-/// What the name has behind it of the empty file that says that its shard met a device error.
+/// The suffix of the marker file which records that the journal's shard saw a device error.
 const FAILED: &str = ".failed";
 
-/// How long to wait for memory.
+/// The pause before an allocation is retried when the arena is full.
 const RETRY_AFTER: std::time::Duration = std::time::Duration::from_millis(2);
 
 /// The path of a journal's file.
@@ -32,12 +35,13 @@ pub(crate) fn journal_path(directory: &Path, journal: JournalId) -> PathBuf {
     directory.join(JOURNALS).join(format!("{journal}{EXTENSION}"))
 }
 
-/// The path of what says that the journal was there.
+/// The path of the marker file which records that the journal was created.
 fn trace_path(directory: &Path, journal: JournalId) -> PathBuf {
     directory.join(JOURNALS).join(format!("{journal}{EXTENSION}{TRACE}"))
 }
 
-/// Tells whether a journal had been made, of which the file is gone.
+/// Returns whether the journal's creation marker exists. This is checked when the journal itself is
+/// missing.
 pub(super) async fn has_trace<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -50,8 +54,9 @@ fn failure_path(directory: &Path, journal: JournalId) -> PathBuf {
     directory.join(JOURNALS).join(format!("{journal}{EXTENSION}{FAILED}"))
 }
 
-/// Says for the next open that the shard of a journal, made or not, has met a device error. Not synced: it is of use only
-/// until the machine starts anew (ADR-0038).
+/// Records for the next open that the journal's shard saw a device error. The journal need not
+/// exist. The marker is not synced, because it matters only until the next reboot; see
+/// `docs/design/crash-recovery.md`.
 pub(crate) async fn note_failure<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -61,7 +66,7 @@ pub(crate) async fn note_failure<D: Disk>(
     touch(disk, &failure_path(directory, journal)).await
 }
 
-/// Tells whether the shard of a journal has [said so](note_failure).
+/// Returns whether [`note_failure`] was called for the journal.
 pub(crate) async fn has_failed<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -85,7 +90,7 @@ async fn exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, DiskError> {
     }
 }
 
-/// Reads the journal's id from the name of its file; `None` for other files.
+/// Parses a journal id from a file name. Returns `None` for other files.
 fn journal_id_of_name(name: &str) -> Option<JournalId> {
     let digits = name.strip_suffix(EXTENSION)?;
     let is_ours =
@@ -93,7 +98,7 @@ fn journal_id_of_name(name: &str) -> Option<JournalId> {
     is_ours.then(|| u64::from_str_radix(digits, 16).ok().map(JournalId)).flatten()
 }
 
-/// Lists the journals that lie in a data directory, or have left a trace there.
+/// Lists the journals that have a file or a marker in a data directory.
 pub(crate) async fn list_journals<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -108,7 +113,8 @@ pub(crate) async fn list_journals<D: Disk>(
     Ok(found)
 }
 
-/// Removes files that a crash kept from becoming journals. Only while no shard of this engine makes one.
+/// Removes journal files whose creation was interrupted by a crash. No shard may be creating a
+/// journal during the call.
 pub(crate) async fn remove_unfinished_journals<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -128,8 +134,8 @@ async fn names<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>, DiskE
     }
 }
 
-/// Makes the file and returns it once it and its name are durable. After an error nothing of it is left, or
-/// nothing names it and the next open removes it.
+/// Creates the file, and returns it once its content and name are durable. After an error the file
+/// is either gone or unreferenced, and the next open removes it.
 pub(crate) async fn make_journal<D: Disk>(
     disk: &D,
     runtime: &dyn Runtime,
@@ -152,14 +158,15 @@ pub(crate) async fn make_journal<D: Disk>(
     }
     disk.rename(&unfinished, &path).await?;
     disk.sync_directory(&journals).await?;
-    // Not before the name is durable: a power cut must leave no trace of a journal that never was.
+    // Create the marker only after the name is durable. Otherwise a power cut could leave a marker
+    // for a journal that never existed.
     touch(disk, &trace_path(directory, header.journal)).await?;
     disk.sync_directory(&journals).await?;
-    // By its new name: errors say the path a file was opened by.
+    // Reopen the file, because errors report the path that it was opened with.
     disk.open(&path, OpenMode::Write).await
 }
 
-/// Removes a journal's file and its trace; what is gone already is no error.
+/// Removes a journal's file and its markers. Missing files are ignored.
 pub(crate) async fn remove_journal<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -185,7 +192,8 @@ async fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
     }
 }
 
-/// Moves a journal's file into `aside`, a directory of the data directory, and returns its new path.
+/// Moves a journal's file into `aside`, a subdirectory of the data directory, and returns its new
+/// path.
 pub(crate) async fn set_journal_aside<D: Disk>(
     disk: &D,
     directory: &Path,

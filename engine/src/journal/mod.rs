@@ -1,8 +1,10 @@
-//! The journal of a shard: one sequential durable write for the small groups of any number of partitions.
+//! A shard's journal: a write-ahead log that makes the small groups of many partitions durable with
+//! one sequential write.
 //!
-//! The file is written with zeros in advance and circular. A frame is needed until every group in it has become
-//! durable in its segment; then its room is used again. Which groups go here is decided above, and so is when
-//! they are written to their segments. `O` is whoever owns a group; nothing here asks it anything.
+//! The file is circular and zero-filled in advance. A frame is live until every group in it is
+//! durable in its segment, and then its space is reused. The layer above decides which groups are
+//! journaled and when they are written back. The type parameter `O` is the owner of a group, and is
+//! opaque to this module.
 
 mod fault;
 mod frame;

@@ -1,4 +1,5 @@
-//! What a journal of an earlier run holds of each partition, and what it has lost of it. Nothing is written here.
+//! Reads a journal after a restart, and reports each partition's recovered and lost records. It
+//! writes nothing.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -12,31 +13,31 @@ use crate::id::{JournalId, Offset, PartitionId, Position};
 use crate::io::disk::{Disk, OpenMode};
 use crate::io::runtime::Runtime;
 
-/// A place where records had been, or may have been, and cannot be read.
+/// An unreadable byte range that held, or may have held, records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DamagedPlace {
     pub(crate) path: PathBuf,
-    /// Empty for a file that is gone.
+    /// The byte range, which is empty if the file is missing.
     pub(crate) positions: Range<Position>,
 }
 
-/// Something that goes on where a log ends.
+/// An item that extends a log during replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Following<'a> {
-    /// A whole batch.
+    /// An intact batch.
     Batch(BatchHeader, &'a [u8]),
     /// Records that had been durable and cannot be read.
     Lost { offsets: Range<Offset>, place: DamagedPlace },
 }
 
-/// What follows the end of a partition's segments.
+/// The journal's content past the end of a partition's segments.
 #[derive(Debug)]
 pub(crate) struct Behind<'a> {
-    /// Each goes on where the one before ends.
+    /// The items in log order. Each starts where the previous one ends.
     pub(crate) following: Vec<Following<'a>>,
-    /// The end of the log with them.
+    /// The log end offset after those items.
     pub(crate) end: Offset,
-    /// A damaged place that may have held records from `end` on; nobody can tell whether, or how many.
+    /// A corrupt range that may have held an unknown number of records from `end` on.
     pub(crate) doubt: Option<DamagedPlace>,
 }
 
@@ -49,14 +50,14 @@ impl Behind<'_> {
     }
 }
 
-/// What one journal of an earlier run holds.
+/// The content of one journal from before the restart.
 #[derive(Debug)]
 pub(crate) struct Replay {
     journal: JournalId,
     path: PathBuf,
-    /// `None` if the file is gone.
+    /// `None` if the file is missing.
     judged: Option<JudgedJournal>,
-    /// Whether it has left a trace. Those of earlier releases left none.
+    /// Whether the file or its creation marker exists. Earlier releases wrote no marker.
     was_made: bool,
 }
 
@@ -70,8 +71,9 @@ impl Replay {
         DamagedPlace { path: self.path.clone(), positions: positions.clone() }
     }
 
-    /// What it holds of a partition behind `end`, where its segments end, from the frame `from` on. A `gap` is where the
-    /// last of them had held more, or may have.
+    /// Returns a partition's records from frame `from` on that follow `end`, the end of its
+    /// segments. `gap` is a range at the end of the last segment that held, or may have held, more
+    /// records.
     pub(crate) fn behind(
         &self,
         partition: PartitionId,
@@ -81,7 +83,7 @@ impl Replay {
     ) -> Behind<'_> {
         let mut behind = Behind { following: Vec::new(), end, doubt: None };
         let Some(journal) = &self.judged else {
-            // Or frames below the mark had been written, so the file was there.
+            // A mark above the first frame also proves that the file existed.
             let was_there = self.was_made || from > FrameSequence(1);
             let gone = was_there.then(|| self.place(&(Position::ZERO..Position::ZERO)));
             behind.doubt = gap.or(gone);
@@ -90,14 +92,16 @@ impl Replay {
         let parts = journal.parts.get(&partition).map(Vec::as_slice).unwrap_or_default();
         let first = parts.partition_point(|part| part.sequence < from);
         let mut lost = journal.lost.iter().filter(|lost| lost.sequence >= from).peekable();
-        // A damaged place since the last part. What it held of this partition ends where the next part begins.
+        // A corrupt range since the last part. Any records that it held for this partition end
+        // where the next part starts.
         let mut doubt: Option<DamagedPlace> = None;
         for part in &parts[first..] {
             while let Some(frame) = lost.next_if(|lost| lost.sequence < part.sequence) {
                 doubt.get_or_insert_with(|| self.place(&frame.positions));
             }
             if part.base_offset > behind.end {
-                // Behind a group that never became durable: nobody was told of it. Unless something was damaged.
+                // Unless corruption explains the gap, this part follows a group that never became
+                // durable, so it was never acknowledged.
                 let Some(place) = gap.take().or(doubt) else { return behind };
                 behind.lose(part.base_offset, place);
             }
@@ -112,7 +116,7 @@ impl Replay {
                 }
             }
             if behind.end > end {
-                // It goes on where the segments end: nothing is missing between them.
+                // The journal continues the segments directly, so nothing is missing between them.
                 gap = None;
             }
         }
@@ -121,18 +125,19 @@ impl Replay {
         behind
     }
 
-    /// Tells whether it ends in a frame that is not whole.
+    /// Returns whether the journal ends in a torn frame.
     pub(crate) fn is_end_broken(&self) -> bool {
         self.judged.as_ref().is_some_and(|judged| judged.broken_end.is_some())
     }
 
-    /// Tells whether it ends in a frame that is not whole, with which something of a partition may be dropped.
+    /// Returns whether the journal ends in a torn frame that may cause records of `partition` to be
+    /// dropped.
     pub(crate) fn has_broken_end(&self, partition: PartitionId) -> bool {
         let end = self.judged.as_ref().and_then(|judged| judged.broken_end.as_ref());
         end.is_some_and(|end| end.may_concern(partition))
     }
 
-    /// Tells whether it may hold something of a partition.
+    /// Returns whether the journal may hold records of `partition`.
     pub(crate) fn may_hold(&self, partition: &PartitionId) -> bool {
         let holds = |judged: &JudgedJournal| {
             judged.parts.contains_key(partition) || !judged.lost.is_empty()
@@ -140,7 +145,7 @@ impl Replay {
         self.judged.as_ref().is_some_and(holds)
     }
 
-    /// Everything in it that is not as it was written.
+    /// Returns all faults found in the journal.
     pub(crate) fn faults(&self) -> impl Iterator<Item = JournalFault> {
         let faults = self.judged.iter().flat_map(|judged| &judged.faults);
         faults.map(|(positions, kind)| JournalFault {
@@ -164,11 +169,12 @@ fn take_batches<'a>(behind: &mut Behind<'a>, mut batches: &'a [u8]) {
     }
 }
 
-/// Reads one journal of a data directory. One that is gone is missed by the partitions that need it.
+/// Reads one journal of a data directory. A missing file is not an error here; the partitions that
+/// need it report the loss.
 ///
 /// # Errors
 ///
-/// [`ReplayError`]: what it holds is unknown, so nothing that needs it may be opened.
+/// [`ReplayError`]: the journal's content is unknown, so no partition that needs it may be opened.
 pub(crate) async fn replay<D: Disk>(
     disk: &D,
     runtime: &dyn Runtime,

@@ -1,4 +1,4 @@
-//! What follows a partition's segments in a journal, with damage in front of, inside and behind it.
+//! Tests of journal replay, with corruption before, inside and after a partition's records.
 
 use super::super::judge::LostFrame;
 use super::super::walk::Part;
@@ -32,7 +32,7 @@ fn damaged(sequence: u64, offset: u64, next_offset: Option<u64>) -> Part {
     Part { sequence: FrameSequence(sequence), base_offset: Offset(offset), content }
 }
 
-/// The batches and the holes behind offset 10, as ranges, and whether the end is in doubt.
+/// Returns the batches and holes after offset 10 as ranges, and whether the log's end is uncertain.
 fn behind(parts: Vec<Part>, lost: &[u64], from: u64) -> (Vec<(u64, u64, bool)>, bool) {
     behind_gap(parts, lost, from, None)
 }

@@ -1,6 +1,5 @@
-//! Where the next frame goes in the circular file, and what is still needed of it.
-//!
-//! Pure: positions only.
+//! Allocates space for frames in the circular journal file. It works on positions only and does no
+//! I/O.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -8,12 +7,12 @@ use std::ops::Range;
 use crate::format::FIRST_FRAME_POSITION;
 use crate::id::Position;
 
-/// The room between the header and the end of a journal file.
+/// The space between the header and the end of a journal file.
 #[derive(Debug)]
 pub(super) struct Space {
     end: u64,
     head: u64,
-    /// The frames that are needed, oldest first.
+    /// The live frames, oldest first.
     live: VecDeque<Range<u64>>,
 }
 
@@ -22,7 +21,7 @@ impl Space {
         Space { end: file_bytes, head: FIRST_FRAME_POSITION.0, live: VecDeque::new() }
     }
 
-    /// Where a frame of `bytes` would go; `None` while frames that are needed are in the way.
+    /// Returns the position for a frame of `bytes`, or `None` if it would overlap a live frame.
     pub(super) fn room_for(&self, bytes: usize) -> Option<Position> {
         let bytes = bytes as u64;
         let first = FIRST_FRAME_POSITION.0;
@@ -36,7 +35,7 @@ impl Space {
         (!is_wrapped && first + bytes <= behind_end).then_some(Position(first))
     }
 
-    /// Takes the room that [`room_for`](Self::room_for) names.
+    /// Allocates the range that [`room_for`](Self::room_for) finds.
     pub(super) fn place(&mut self, bytes: usize) -> Option<Position> {
         let position = self.room_for(bytes)?;
         self.head = position.0 + bytes as u64;
@@ -44,12 +43,13 @@ impl Space {
         Some(position)
     }
 
-    /// Gives up the oldest frame.
+    /// Frees the oldest frame's space.
     pub(super) fn release_oldest(&mut self) {
         self.live.pop_front();
     }
 
-    /// The bytes from the oldest needed frame to the head, what was skipped at the end included.
+    /// Returns the bytes from the oldest live frame to the head, including any space skipped at the
+    /// end of the file.
     pub(super) fn occupied_bytes(&self) -> u64 {
         match self.live.front() {
             None => 0,

@@ -1,4 +1,5 @@
-//! What a shard knows of its journal: its file, the frames that are needed, and who waits for the next one.
+//! The in-memory state of a shard's journal: its file, its live frames, and the owners that wait
+//! for the next frame.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -14,28 +15,29 @@ use crate::id::{BLOCK_BYTES, JournalId, Position};
 use crate::io::arena::SharedExtent;
 use crate::io::disk::Disk;
 
-/// Room in which a frame with one group of the largest kind that comes here fits.
+/// A frame size that fits the largest group that is ever journaled.
 pub(crate) const FRAME_ROOM_LARGE: usize = 40 << 10;
 
-/// Waiting bytes from which a frame is worth submitting beside others in flight.
+/// With this many bytes waiting, a frame is submitted even while others are in flight.
 const FRAME_BYTES_TARGET: usize = 64 << 10;
 
-/// Frames in flight at a time. One at a time gathers most; a second one overlaps the device's latency when
-/// there is enough to write.
+/// The maximum number of frames in flight. One at a time gives the best batching, and more hide the
+/// device's latency when there is enough to write.
 const FRAMES_IN_FLIGHT_MAX: usize = 4;
 
-/// Half the room for a frame, as long as any group still fits.
+/// Halves a frame size, but keeps it large enough for any journaled group.
 pub(crate) fn shorter_frame(room: usize) -> usize {
     (room / 2).next_multiple_of(BLOCK_BYTES).max(FRAME_ROOM_LARGE)
 }
 
-/// Frames kept for the next ones.
+/// The maximum number of released frame records that are kept for reuse.
 const SPARE_MAX: usize = 1024;
 
-/// The shortest journal that is used: a few frames fit.
+/// The minimum size of a usable journal, which fits a few frames.
 const JOURNAL_BYTES_MIN: u64 = 128 << 10;
 
-/// What a piece of a frame holds on to until it is durable in its segment.
+/// The shared state of a frame. Each of its groups holds a reference until the group is durable in
+/// its segment.
 #[derive(Debug)]
 pub(crate) struct LiveFrame {
     sequence: FrameSequence,
@@ -64,27 +66,28 @@ pub(crate) type FrameNumber = FrameSequence;
 struct Submitted<O> {
     hold: FrameHold,
     is_written: bool,
-    /// What its header says of frames that are not needed any more.
+    /// The `tail` in this frame's header.
     tail: FrameSequence,
     memory_bytes: usize,
     owners: Vec<O>,
 }
 
-/// Where the file is.
+/// The state of the journal's file.
 #[derive(Debug)]
 enum JournalFile<F> {
-    /// Nobody has wanted it yet, or there was no room for it.
+    /// The file has not been needed yet, or its creation failed.
     Unmade,
     Making,
     Made {
         file: F,
         space: Space,
     },
-    /// Not used any more in this run: what is in it is needed by somebody who cannot store it.
+    /// The file takes no more frames until the next restart, for example because a partition cannot
+    /// write its groups back.
     Frozen,
 }
 
-/// A frame that has its place.
+/// A finished frame with its position in the file, ready to be written.
 pub(crate) struct SealedFrame<F, O> {
     pub(crate) file: F,
     pub(crate) bytes: SharedExtent,
@@ -94,7 +97,7 @@ pub(crate) struct SealedFrame<F, O> {
     pub(crate) pieces: Vec<FramePiece<O>>,
 }
 
-/// The journal of one shard. `O` owns groups, and clones cheaply.
+/// The journal of one shard. `O` is the owner of a group and must be cheap to clone.
 #[derive(Debug)]
 pub(crate) struct Journal<D: Disk, O> {
     id: JournalId,
@@ -104,26 +107,27 @@ pub(crate) struct Journal<D: Disk, O> {
     waiting: VecDeque<O>,
     waiting_bytes: usize,
     frames: VecDeque<Submitted<O>>,
-    /// Frames that nobody needs any more, for the next ones: so none is allocated in steady state.
+    /// Released frame records, kept for reuse so that the steady state does not allocate.
     spare: Vec<Submitted<O>>,
     next: FrameSequence,
-    /// Frames below are durable.
+    /// Frames below this sequence are durable.
     durable: FrameSequence,
-    /// Frames below are known, on the medium, not to be needed: only their room is used again, so that a
-    /// torn frame never lies where a needed one is looked for.
+    /// The highest `tail` in a durable frame header. Only frames below it may be overwritten, so
+    /// that recovery never finds a torn frame where it expects a live one.
     durable_tail: FrameSequence,
-    /// Frames below have given up their room.
+    /// Frames below this sequence have released their space.
     released: FrameSequence,
     memory_bytes: usize,
-    /// Bytes in frames that no segment write has been issued for.
+    /// The bytes of journaled groups whose write-back to a segment has not started.
     unstored_bytes: usize,
-    /// From which frame on owners may have to store something.
+    /// The first frame whose owners may still need to start a write-back.
     store_from: FrameSequence,
     has_failed: bool,
 }
 
 impl<D: Disk, O: Clone> Journal<D, O> {
-    /// A journal that is made when it is first wanted; shorter than 128 KiB it never is.
+    /// Returns a journal whose file is created on first use. A size below 128 KiB disables the
+    /// journal.
     pub(crate) fn new(id: JournalId, file_bytes: u64, memory_bytes_max: usize) -> Journal<D, O> {
         Journal {
             id,
@@ -153,17 +157,17 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         self.id
     }
 
-    /// How long the file is made.
+    /// Returns the size with which the file is created.
     pub(crate) fn file_bytes(&self) -> u64 {
         self.file_bytes
     }
 
-    /// Tells whether groups may go here.
+    /// Returns whether the journal accepts groups.
     pub(crate) fn is_made(&self) -> bool {
         matches!(self.file, JournalFile::Made { .. })
     }
 
-    /// Has the caller make the file if nobody else does.
+    /// Returns whether the caller must create the file. If so, the file is marked as being created.
     pub(crate) fn begin_making(&mut self) -> bool {
         let is_due = matches!(self.file, JournalFile::Unmade);
         if is_due {
@@ -172,7 +176,8 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         is_due
     }
 
-    /// The file is there, or it could not be made and may be wanted again.
+    /// Records the result of creating the file. After a failure (`None`), creation may be tried
+    /// again.
     pub(crate) fn end_making(&mut self, file: Option<D::File>) {
         self.file = match file {
             Some(file) => JournalFile::Made { file, space: Space::new(self.file_bytes) },
@@ -180,23 +185,23 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         };
     }
 
-    /// Ends the use of the file; what was written stays needed.
+    /// Stops writing to the file. The frames already written stay live.
     pub(crate) fn freeze(&mut self) {
         self.file = JournalFile::Frozen;
     }
 
-    /// The number the next frame gets.
+    /// Returns the sequence number of the next frame.
     pub(crate) fn next_sequence(&self) -> FrameSequence {
         self.next
     }
 
-    /// Ends the use of the file after a write that failed: nothing is waited for any more.
+    /// Stops using the file after a failed write. Frames in flight are no longer awaited.
     pub(crate) fn fail(&mut self) {
         self.has_failed = true;
         self.freeze();
     }
 
-    /// When the oldest frame in flight was submitted.
+    /// Returns the time when the oldest frame in flight was submitted.
     pub(crate) fn oldest_submitted(&self) -> Option<Duration> {
         if self.has_failed {
             return None;
@@ -209,46 +214,46 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         self.frames.iter().rev().take_while(|frame| !frame.hold.is_durable()).count()
     }
 
-    /// Bytes of frames held in memory.
+    /// Returns the memory that live frames use.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.memory_bytes
     }
 
-    /// The bytes that wait for a frame.
+    /// Returns the bytes that wait for a frame.
     pub(crate) fn waiting_bytes(&self) -> usize {
         self.waiting_bytes
     }
 
-    /// Notes that an owner has `bytes` for the next frame.
+    /// Queues an owner that has `bytes` for the next frame.
     pub(crate) fn wait(&mut self, owner: O, bytes: usize) {
         self.waiting_bytes += bytes;
         self.waiting.push_back(owner);
     }
 
-    /// Notes that an owner who waits already has `bytes` instead of what it had `before`.
+    /// Changes the size of an already queued owner from `before` to `bytes`.
     pub(crate) fn wait_on(&mut self, before: usize, bytes: usize) {
         self.waiting_bytes = self.waiting_bytes - before + bytes;
     }
 
-    /// How many owners wait for the next frame.
+    /// Returns the number of queued owners.
     pub(crate) fn waiting(&self) -> usize {
         self.waiting.len()
     }
 
-    /// The owner that has waited longest; `bytes_of` says how much it has been noted with.
+    /// Dequeues the oldest owner. `bytes_of` must return the size that it is queued with.
     pub(crate) fn take_waiting(&mut self, bytes_of: impl Fn(&O) -> usize) -> Option<O> {
         let owner = self.waiting.pop_front()?;
         self.waiting_bytes -= bytes_of(&owner);
         Some(owner)
     }
 
-    /// Puts an owner back to the front: the frame is full.
+    /// Returns an owner to the front of the queue, because the frame is full.
     pub(crate) fn put_back(&mut self, owner: O, bytes: usize) {
         self.waiting.push_front(owner);
         self.waiting_bytes += bytes;
     }
 
-    /// The room to lend for the next frame, if it may go now.
+    /// Returns the buffer size for the next frame, or `None` if no frame should be submitted now.
     pub(crate) fn frame_room_due(&self) -> Option<usize> {
         let JournalFile::Made { space, .. } = &self.file else { return None };
         let in_flight = self.frames_in_flight();
@@ -257,8 +262,8 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         if self.waiting.is_empty() || !is_due {
             return None;
         }
-        // No more than is needed: what is given back of a longer piece of memory lies between frames that stay
-        // for long, and then nothing long is found any more.
+        // Allocate no more than is needed. The freed rest of a larger buffer would sit between
+        // long-lived frames and fragment the arena.
         let table_bytes = self.waiting.len() * FRAME_ENTRY_BYTES;
         let wanted = FRAME_HEADER_BYTES + self.waiting_bytes + table_bytes;
         let mut room = wanted.next_multiple_of(BLOCK_BYTES).min(FRAME_BYTES_MAX);
@@ -275,7 +280,8 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         self.memory_bytes + room <= self.memory_bytes_max && space.room_for(room).is_some()
     }
 
-    /// Gives a filled frame its place. There is one: [`frame_room_due`](Self::frame_room_due) has said so.
+    /// Assigns a filled frame its position and sequence number.
+    /// [`frame_room_due`](Self::frame_room_due) must have confirmed that there is space.
     pub(crate) fn seal<P>(
         &mut self,
         builder: FrameBuilder<(O, P)>,
@@ -325,7 +331,8 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         self.frames.front().map_or(self.next, |frame| frame.hold.sequence).min(self.durable)
     }
 
-    /// Notes that a frame is on the medium. Adds the owners in every frame that is durable now to `owners`, in order.
+    /// Records that a frame's write has completed. Appends to `owners`, in order, the owners in
+    /// every frame that has become durable.
     pub(crate) fn complete(&mut self, number: FrameNumber, owners: &mut Vec<O>) {
         let first = self.frames.front().expect("a frame in flight is needed").hold.sequence;
         let place = usize::try_from(number.0 - first.0).expect("few frames are needed");
@@ -343,7 +350,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         self.release();
     }
 
-    /// Gives up the oldest frames that nobody needs any more.
+    /// Releases the oldest frames that are no longer referenced.
     pub(crate) fn reclaim(&mut self) {
         while let Some(frame) = self.frames.front() {
             if Rc::strong_count(&frame.hold) > 1 || !frame.hold.is_durable() {
@@ -365,7 +372,8 @@ impl<D: Disk, O: Clone> Journal<D, O> {
 
     fn release(&mut self) {
         let JournalFile::Made { space, .. } = &mut self.file else { return };
-        // With nothing needed there is nothing to mistake a torn frame for, and no frame to say so with.
+        // With no live frame, all space can be released: a torn frame cannot be mistaken for a live
+        // one, and no later header would publish the new tail.
         let end = if self.frames.is_empty() { self.next } else { self.durable_tail };
         while self.released < end {
             space.release_oldest();
@@ -373,12 +381,13 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         }
     }
 
-    /// Notes that `bytes` of groups are on their way to their segments, or given up.
+    /// Records that `bytes` of groups are being written back to their segments, or were discarded.
     pub(crate) fn note_stored(&mut self, bytes: usize) {
         self.unstored_bytes -= bytes;
     }
 
-    /// Tells whether the oldest groups should be written to their segments now.
+    /// Returns whether the oldest groups should be written back now, to free journal space or
+    /// memory.
     pub(crate) fn wants_room(&self) -> bool {
         let is_occupied = match &self.file {
             JournalFile::Made { space, .. } => {
@@ -393,7 +402,8 @@ impl<D: Disk, O: Clone> Journal<D, O> {
                 || self.memory_bytes > self.memory_bytes_max / 4 * 3)
     }
 
-    /// An owner in the oldest durable frame whose groups may not be on their way yet.
+    /// Returns an owner from the oldest durable frame whose groups may not have been written back
+    /// yet.
     pub(crate) fn next_to_store(&mut self) -> Option<(O, FrameSequence)> {
         let first = self.frames.front()?.hold.sequence;
         self.store_from = self.store_from.max(first);
@@ -407,7 +417,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         }
     }
 
-    /// Puts an owner back that could not store now.
+    /// Requeues an owner that could not start its write-back.
     pub(crate) fn store_later(&mut self, owner: O, sequence: FrameSequence) {
         let found = self.frames.iter_mut().find(|frame| frame.hold.sequence == sequence);
         if let Some(frame) = found {

@@ -1,4 +1,5 @@
-//! Walks the file of one journal and notes every frame that lies there, whole or not. Decides nothing about them.
+//! Scans a journal file and records every frame in it, intact or not. The `classify` module decides
+//! which frames count.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,10 +15,10 @@ use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile};
 use crate::io::runtime::Runtime;
 
-/// The bytes of one read.
+/// The size of one read.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// How long to wait for memory.
+/// The pause before an allocation is retried when the arena is full.
 const RETRY_AFTER: Duration = Duration::from_millis(2);
 
 const _: () = assert!(WINDOW_BYTES >= 2 * FRAME_BYTES_MAX);
@@ -27,15 +28,15 @@ const _: () = assert!(WINDOW_BYTES >= 2 * FRAME_BYTES_MAX);
 pub(crate) enum ReplayError {
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// A newer release wrote it; use that one.
+    /// A newer release wrote the journal. Use that release.
     #[error("{}: {source}", path.display())]
     Newer { path: PathBuf, source: FormatError },
 }
 
-/// Batches of one partition that follow each other in a frame: whole ones, or one that is damaged.
+/// Consecutive intact batches of one partition in a frame, or a single corrupt batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Part {
-    /// In which frame.
+    /// The frame that holds the batches.
     pub(super) sequence: FrameSequence,
     /// The offset of its first record.
     pub(super) base_offset: Offset,
@@ -44,40 +45,40 @@ pub(super) struct Part {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PartContent {
-    /// Checked.
+    /// Validated batches.
     Whole(Vec<u8>),
-    /// `next_offset` is known if only the records are damaged, and not the batch's header.
+    /// A corrupt batch. `next_offset` is known if its header is intact.
     Damaged { next_offset: Option<Offset>, positions: Range<Position> },
 }
 
-/// A frame whose header is sound.
+/// A frame with a valid header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FoundFrame {
     pub(super) positions: Range<Position>,
     pub(super) is_whole: bool,
-    /// What it holds; `None` if its table is damaged.
+    /// The frame's content, or `None` if its table is corrupt.
     pub(super) parts: Option<Vec<(PartitionId, Part)>>,
 }
 
-/// What lies in a journal's file.
+/// The raw result of scanning a journal file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct WalkedJournal {
     pub(super) frames: BTreeMap<FrameSequence, FoundFrame>,
-    /// Where frames start whose headers are damaged.
+    /// The positions of frames whose headers are corrupt.
     pub(super) headless: Vec<Position>,
-    /// The furthest that headers say had been durable. They say so even if the rest of their frame is damaged.
+    /// The highest `durable` in any valid header, even if the rest of its frame is corrupt.
     pub(super) durable: FrameSequence,
-    /// The furthest that headers say was not needed any more.
+    /// The highest `tail` in any valid header.
     pub(super) tail: FrameSequence,
     /// Where the file ends.
     pub(super) end: Position,
-    /// What it lacks of the length it was made with.
+    /// The range by which the file falls short of its preallocated size.
     pub(super) missing: Option<Range<Position>>,
-    /// Whether the file's own header is sound.
+    /// Whether the file's own header is valid.
     pub(super) has_header: bool,
 }
 
-/// Walks the file of `journal`.
+/// Scans the file of `journal`.
 pub(super) async fn walk<D: Disk>(
     disk: &D,
     runtime: &dyn Runtime,
@@ -103,8 +104,8 @@ pub(super) async fn walk<D: Disk>(
             walked.missing = (end < made).then_some(end..made);
         }
         Err(source @ FormatError::NewerVersion { .. }) => return Err(newer(source)),
-        // A journal gets its name once its header is durable. Where nothing is left of that the file was cut or wiped, and
-        // its frames may have been, too.
+        // A journal gets its name only after its header is durable. If nothing is left of the
+        // header, the file was truncated or zeroed, and frames may be missing too.
         Ok(_) | Err(_) => {
             let is_wiped = head.iter().all(|byte| *byte == 0);
             let is_gone = is_wiped || end < FIRST_FRAME_POSITION;
@@ -118,7 +119,7 @@ pub(super) async fn walk<D: Disk>(
             Ok(header) if header.journal == journal && header.position == position => {
                 let bytes = reader.at(position, header.padded_bytes()).await?;
                 let frame = found_frame(bytes, &header);
-                // Behind one that is damaged, or partly written over, others may lie inside.
+                // A corrupt or partly overwritten frame may have other frames inside its range.
                 let next = if frame.is_whole { frame.positions.end } else { next_block(position) };
                 walked.durable = walked.durable.max(header.durable);
                 walked.tail = walked.tail.max(header.tail);
@@ -159,8 +160,8 @@ fn found_frame(bytes: &[u8], header: &FrameHeader) -> FoundFrame {
     FoundFrame { positions, is_whole, parts: Some(parts) }
 }
 
-/// Tells the batches of an entry that are whole from those that are damaged. They follow each other from the
-/// entry's offset.
+/// Splits an entry's batches into intact and corrupt parts. The batches must be consecutive from
+/// the entry's base offset.
 fn parts_of(
     batches: &[u8],
     start: Position,
@@ -200,7 +201,7 @@ fn parts_of(
     parts
 }
 
-/// A window over the file that moves forward.
+/// A forward-moving read buffer over the file.
 struct Reader<'a, D: Disk> {
     runtime: &'a dyn Runtime,
     disk: &'a D,
@@ -211,7 +212,7 @@ struct Reader<'a, D: Disk> {
 }
 
 impl<D: Disk> Reader<'_, D> {
-    /// The bytes from `position`, at least `bytes` of them unless the file ends before.
+    /// Returns the bytes from `position` on: at least `bytes` of them, unless the file ends first.
     async fn at(&mut self, position: Position, bytes: usize) -> Result<&[u8], DiskError> {
         let held_end = self.start.0 + self.window.as_ref().map_or(0, Extent::len) as u64;
         let wanted_end = (position.0 + bytes as u64).min(self.file_end.0);

@@ -1,6 +1,8 @@
-//! A shard's connection to another node: made again whenever it breaks, used by all partitions that need it.
+//! A shard's connection to another node. All of the shard's partitions share it, and it reconnects
+//! after a failure.
 //!
-//! Decides nothing: what arrives goes to the [`LinkOwner`], what is in the outbox is sent.
+//! The link holds no protocol logic. It sends the messages in the outbox and passes received ones
+//! to the [`LinkOwner`].
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -20,74 +22,74 @@ use crate::id::{NodeId, StorageId};
 use crate::io::runtime::Runtime;
 use crate::io::transport::{Connection, Transport, TransportError};
 
-/// How long making a connection may take, greetings included.
+/// The timeout for connecting, including the handshake.
 pub(crate) const GREETING_WAIT: Duration = Duration::from_secs(2);
 
-/// The longest greeting: who is not known yet can have no more than this kept.
+/// The maximum size of a hello, which bounds the memory that a peer can use before the handshake.
 pub(crate) const HELLO_BYTES_MAX: usize = 4 << 10;
 
-/// Who has nothing to say for so long says just that, so that the other side knows it is there.
+/// After this much idle time, an empty frame is sent as a heartbeat.
 const SIGN_EVERY: Duration = Duration::from_millis(250);
 
-/// Who is not heard for so long is taken to be gone. A node that ends while it is cut off says no goodbye: its connections
-/// look well for ever, and nothing sent on them arrives.
+/// A peer that sends nothing for this long is considered dead. A node that stops during a network
+/// partition never closes its connections, so they would look healthy forever.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
 
-/// The pause before a broken connection is made again; it doubles up to the longest.
+/// The backoff before reconnecting. It doubles from the minimum to the maximum.
 const RETRY_AFTER_MIN: Duration = Duration::from_millis(5);
 const RETRY_AFTER_MAX: Duration = Duration::from_millis(320);
 
-/// Why a conversation between replicas ended.
+/// The reason why a connection between replicas ended.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LinkError {
     /// The connection broke.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// The other side speaks something else, or its bytes were damaged.
+    /// The peer uses another protocol, or its bytes were corrupt.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// The other side belongs to another cluster.
+    /// The peer belongs to another cluster.
     #[error("{address} belongs to another cluster")]
     OtherCluster {
-        /// Where it is.
+        /// The peer's address.
         address: SocketAddr,
     },
-    /// Another node answers at the address.
+    /// A different node is listening at the address.
     #[error("node {found} answers at {address}, not {expected}")]
     OtherNode {
-        /// Where it is.
+        /// The peer's address.
         address: SocketAddr,
-        /// Who should be there.
+        /// The node that should be at the address.
         expected: NodeId,
-        /// Who is.
+        /// The node that answered.
         found: NodeId,
     },
-    /// Nobody answered in time.
+    /// The peer did not respond before the timeout.
     #[error("{address} did not answer in time")]
     Silent {
-        /// Where it is.
+        /// The peer's address.
         address: SocketAddr,
     },
 }
 
-/// Who uses the links of a shard.
+/// The callbacks through which a shard uses its links.
 pub(crate) trait LinkOwner {
-    /// Where a node is reached; `None` while nobody has said.
+    /// Returns a node's address, or `None` if it is not known yet.
     fn address_of(&self, node: NodeId) -> Option<SocketAddr>;
-    /// Resolves when somebody says where nodes are reached, from this call on.
+    /// Resolves at the next update of the node addresses after this call.
     fn told_addresses(&self) -> OwnedNotified;
-    /// The node answers, with this storage.
+    /// Called when the handshake with a node succeeds, with the node's storage id.
     fn connected(self: Rc<Self>, node: NodeId, storage: StorageId);
-    /// It does not any more; what was on its way may have arrived or not.
+    /// Called when the connection ends. Messages in flight may or may not have arrived.
     fn disconnected(self: Rc<Self>, node: NodeId);
-    /// It says something.
+    /// Called with the messages of each received frame.
     fn received(self: Rc<Self>, node: NodeId, messages: Vec<Message>);
-    /// A frame has gone out: there may be room for more.
+    /// Called after a frame is sent, when the outbox may accept more.
     fn sent(self: Rc<Self>);
 }
 
-/// The way to one node.
+/// The link to one node.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) node: NodeId,
@@ -100,19 +102,19 @@ impl Link {
         Link { node, peer: RefCell::default(), is_closed: Cell::new(false) }
     }
 
-    /// The storage that answers there now.
+    /// Returns the storage id of the connected peer.
     pub(crate) fn storage(&self) -> Option<StorageId> {
         self.peer.borrow().as_ref().map(|(storage, _)| *storage)
     }
 
-    /// Sends a message; without a connection it goes nowhere.
+    /// Queues a message, or drops it if the link is disconnected.
     pub(crate) fn send(&self, message: Message) {
         if let Some((_, outbox)) = &*self.peer.borrow() {
             outbox.send(message);
         }
     }
 
-    /// Ends the link for good.
+    /// Closes the link permanently.
     pub(crate) fn close(&self) {
         self.is_closed.set(true);
         if let Some((_, outbox)) = &*self.peer.borrow() {
@@ -120,7 +122,7 @@ impl Link {
         }
     }
 
-    /// The bytes of entries that wait here.
+    /// Returns the size of the queued entries.
     pub(crate) fn waiting_bytes(&self) -> usize {
         self.peer.borrow().as_ref().map_or(0, |(_, outbox)| outbox.bytes())
     }
@@ -155,7 +157,7 @@ pub(crate) async fn keep_link<T: Transport>(
         if link.is_closed.get() {
             return;
         }
-        // Whoever says where nodes are has just heard of one that came back.
+        // An address update suggests that a node has just come back, so retry immediately.
         retry_after = match select(pin!(told), runtime.sleep(retry_after)).await {
             Either::Left(_) => RETRY_AFTER_MIN,
             Either::Right(_) => (2 * retry_after).min(RETRY_AFTER_MAX),
@@ -221,8 +223,8 @@ async fn serve<C: Connection>(
     ended
 }
 
-/// Sends what is in the outbox and hands over what comes, each in its order, until either ends or the other side is
-/// silent.
+/// Sends the outbox's messages and delivers received ones, both in order, until either direction
+/// ends or the peer times out.
 pub(crate) async fn converse<C: Connection>(
     connection: &C,
     runtime: &dyn Runtime,

@@ -1,8 +1,9 @@
-//! What replicas say to each other, many partitions in one frame.
+//! The messages between replicas. One frame carries messages for many partitions.
 //!
-//! A connection begins with a [`Hello`] from each side: the magic `PREPLICA`, a version byte, and who speaks. Every
-//! later frame is a `u32` length of the heads, a `u32` count of messages, their heads one after the other, and then the
-//! entries that belong to them, in the same order. Lengths are checked against what is there before anything is made.
+//! A connection starts with a [`Hello`] from each side: the magic `PREPLICA`, a version byte, and
+//! the sender's identity. Every later frame has a `u32` length of the message heads, a `u32` count
+//! of messages, the heads back to back, and then their entries in the same order. Every length is
+//! checked against the available bytes before anything is allocated.
 
 use bytes::Bytes;
 
@@ -22,19 +23,19 @@ const MAGIC: [u8; 8] = *b"PREPLICA";
 const VERSION: u8 = 1;
 const WHAT: Structure = Structure::ReplicaMessage;
 
-/// The shortest head: a kind, a partition and an epoch.
+/// The minimum size of a message head: a kind, a partition and an epoch.
 const HEAD_BYTES_MIN: usize = 1 + 20 + 8;
 
-/// Tells whether the first frame of a connection is a replica's, and not a client's.
+/// Returns whether the first frame of a connection comes from a replica rather than a client.
 #[must_use]
 pub fn is_hello(frame: &[u8]) -> bool {
     frame.starts_with(&MAGIC)
 }
 
-/// Who speaks on a connection.
+/// The handshake message, which identifies its sender.
 ///
-/// Each side names the newest version that it speaks, and both then use the lower of the two. A
-/// later version may only append fields to the hello, so that this one can still answer it.
+/// Each side sends the newest version that it supports, and both then use the lower one. A later
+/// version may only append fields to the hello, so that this version can still answer it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hello {
     pub(crate) cluster: u128,
@@ -72,7 +73,7 @@ impl Hello {
     }
 }
 
-/// The beginning of an epoch, and the wish for its promise.
+/// An owner's request to start an epoch on a replica, which must promise that epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Begin {
     pub(crate) name: PartitionName,
@@ -80,10 +81,10 @@ pub(crate) struct Begin {
     pub(crate) settings: StoredSettings,
 }
 
-/// Entries of a log, or none.
+/// A possibly empty run of consecutive log entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Entries {
-    /// The point of the last entry before them.
+    /// The point just before the first entry, like Raft's `prevLogTerm` and `prevLogIndex`.
     pub(crate) before: LogPoint,
     /// Whole batches and markers, back to back.
     pub(crate) parts: Vec<Bytes>,
@@ -95,37 +96,38 @@ impl Entries {
     }
 }
 
-/// What an owner sends to a follower.
+/// An owner's replication request to a follower, like Raft's AppendEntries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Append {
-    /// Counts what was sent to this follower in this epoch.
+    /// The message's sequence number for this follower in this epoch.
     pub(crate) number: u64,
     pub(crate) entries: Entries,
     pub(crate) committed: LogPoint,
     pub(crate) log_start: Offset,
-    /// The follower answers at once, not only when the entries are durable.
+    /// Whether the follower must reply immediately, and not only when the entries are durable.
     pub(crate) asks: bool,
 }
 
-/// Where a log begins whose earlier entries are gone (`PROTOCOL.md` 16). The default is an empty log.
+/// The new start of a log whose earlier entries were trimmed (`PROTOCOL.md` 16). The default is an
+/// empty log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reset {
-    /// In front of what is left.
+    /// The point before the first remaining entry.
     pub(crate) to: LogPoint,
-    /// Who appended what is gone, to tell a repeated batch from a new one.
+    /// The producer state of the trimmed entries, for deduplication.
     pub(crate) producers: Vec<ProducerEntry>,
 }
 
-/// Why a replica does not do what it was asked.
+/// The reason why a replica cannot serve a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unable {
-    /// The epoch has not begun there: it may have lost its memory of it.
+    /// The epoch has not been started on the replica, or the replica has forgotten it.
     NotBegun,
-    /// It has no such point.
+    /// The replica's log does not contain the requested point.
     NotThere,
-    /// It takes no part: stopped, closed, or it does not know what it holds.
+    /// The replica is offline: it is stopped or closed, or the content of its log is unknown.
     Out,
-    /// A limit was met; ask again.
+    /// The replica is at a resource limit. Retry later.
     Busy,
 }
 
@@ -137,42 +139,46 @@ pub(crate) struct Message {
     pub(crate) body: Body,
 }
 
-/// What it says.
+/// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Body {
     Begin(Box<Begin>),
-    /// The promise of the epoch is durable; this is the log.
+    /// The reply to `Begin`: the promise is durable, and this is the state of the replica's log.
     Begun {
         last: LogPoint,
         committed: LogPoint,
         log_start: Offset,
-        /// Records it had reported are missing: the answer counts for no seal.
+        /// Whether the replica lost records that it had acknowledged. If so, this reply does not
+        /// count towards a seal.
         has_lost_end: bool,
     },
-    /// A higher epoch has been promised.
+    /// The replica has promised a higher epoch.
     Refused {
         promised: Epoch,
         descriptor: Option<Box<Descriptor>>,
     },
     Unable(Unable),
     Append(Append),
-    /// Everything up to `durable` is matched and synced; `number` was the last that came.
+    /// The follower has matched and synced the log up to `durable`. `number` is the last message
+    /// that it received.
     Report {
         number: u64,
         durable: LogPoint,
     },
-    /// The point before the entries of `number` is missing; `has` is the highest one below it.
+    /// The follower lacks the point before the entries of message `number`. `has` is its highest
+    /// point below that.
     Missing {
         number: u64,
         has: LogPoint,
     },
-    /// Wants the entries behind `after` up to `until`.
+    /// A request for the entries after `after`, up to `until`.
     Fetch {
         after: LogPoint,
         until: LogPoint,
     },
     Fetched(Entries),
-    /// Drop everything and begin anew: what an owner sends, or the answer to a fetch, whose number is 0.
+    /// Tells a replica to discard its log and restart at a new point. An owner sends it to a
+    /// follower, and a replica sends it with number 0 in reply to a fetch.
     Reset {
         number: u64,
         reset: Reset,
@@ -180,12 +186,13 @@ pub(crate) enum Body {
 }
 
 impl Message {
-    /// The bytes of entries it carries.
+    /// Returns the size of the message's entries.
     pub(crate) fn entries_bytes(&self) -> usize {
         self.entries().map_or(0, Entries::bytes)
     }
 
-    /// The bytes it adds to a frame, but for what every head has: entries, and the producers of what is gone.
+    /// Returns the variable part of the message's size in a frame: its entries, or a reset's
+    /// producer state.
     pub(crate) fn frame_bytes(&self) -> usize {
         let producers = match &self.body {
             Body::Reset { reset, .. } => reset.producers.len(),
@@ -248,7 +255,7 @@ impl Message {
         }
     }
 
-    /// Decodes one head; the entries it announces are taken off `bodies`.
+    /// Decodes one message head, and splits its entries off the front of `bodies`.
     fn decode(fields: &mut FieldReader<'_>, bodies: &mut Bytes) -> Result<Message, FormatError> {
         let kind = fields.u8()?;
         let stream = StreamId(fields.u128()?);
@@ -312,7 +319,7 @@ impl Body {
     }
 }
 
-/// Makes one frame of messages; entries are not copied.
+/// Encodes messages as one frame, without copying their entries.
 pub(crate) fn encode_frame(messages: Vec<Message>) -> Vec<Bytes> {
     let mut heads = FieldVec::default();
     heads.u32(0);
@@ -329,7 +336,7 @@ pub(crate) fn encode_frame(messages: Vec<Message>) -> Vec<Bytes> {
     frame
 }
 
-/// Takes a frame apart; entries are slices of it.
+/// Decodes a frame. The entries are slices of it.
 pub(crate) fn decode_frame(frame: &Bytes) -> Result<Vec<Message>, FormatError> {
     let heads_bytes = FieldReader::at(frame, 0, WHAT).u32()? as usize;
     let heads = FieldReader::at(frame, 4, WHAT).raw(heads_bytes)?;
@@ -381,7 +388,7 @@ fn decode_entries(
     Ok(Entries { before, parts })
 }
 
-/// Checks that `entries` are whole batches and markers that follow `before` and each other.
+/// Checks that `entries` are valid batches and markers that continue from `before` without a gap.
 fn check_entries(mut before: LogPoint, entries: &[u8]) -> Result<(), FormatError> {
     let mut at = 0;
     while at < entries.len() {

@@ -1,7 +1,8 @@
-//! The rules by which the copies of a partition agree, what they say to each other, and the connections between them.
+//! The replication protocol's rules, messages and connections.
 //!
-//! `PROTOCOL.md` is the normative text; each rule names its number. Rules are values and functions: no I/O, no clock, no
-//! randomness. What is done by them on a log lies in `partition/`.
+//! `docs/PROTOCOL.md` is the normative text, and the code cites its rule numbers. The rules are
+//! pure values and functions, without I/O, clocks or randomness. `partition/` applies them to a
+//! log.
 
 #[cfg(test)]
 mod golden_tests;

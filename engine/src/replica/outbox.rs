@@ -1,4 +1,5 @@
-//! What waits to be sent on one connection. Filled from any thread; what came in one turn leaves in one frame.
+//! The send queue of one connection. Any thread may add to it, and messages that are queued
+//! together are sent in one frame.
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -9,17 +10,18 @@ use crossbeam::queue::SegQueue;
 
 use super::message::Message;
 
-/// The bytes of entries from which a frame is full. The other side looks at a frame once all of it is there, and a longer one
-/// it would have to move while it arrives.
+/// A frame is full once it holds this many bytes of entries. The receiver processes only complete
+/// frames, and would have to reallocate its buffer while a larger one arrives.
 const FRAME_ENTRIES_MAX: usize = 512 << 10;
 
-/// The messages of one frame: their heads stay far below the longest frame.
+/// The maximum number of messages per frame, which keeps their heads far below the frame size
+/// limit.
 const FRAME_MESSAGES_MAX: usize = 8_192;
 
-/// The queue of one connection.
+/// The send queue of one connection.
 ///
-/// It needs no limit of its own: owners stop at theirs ([`bytes`](Self::bytes)), and followers say one thing for each
-/// thing they were told.
+/// It needs no limit of its own. Owners apply backpressure based on [`bytes`](Self::bytes), and
+/// followers send at most one reply per request.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     messages: SegQueue<Message>,
@@ -29,7 +31,7 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// Puts a message behind the others. After the end of the connection it goes nowhere.
+    /// Queues a message, or drops it if the connection has ended.
     pub(crate) fn send(&self, message: Message) {
         if self.is_closed() {
             return;
@@ -39,7 +41,7 @@ impl Outbox {
         self.sender.wake();
     }
 
-    /// The bytes of entries that have not been sent.
+    /// Returns the size of the entries that have not been sent yet.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }
@@ -54,7 +56,8 @@ impl Outbox {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// Waits for something to send, and takes as much as fits a frame. `None` once closed.
+    /// Waits for messages and takes as many as fit into one frame. Returns `None` once the outbox
+    /// is closed.
     pub(crate) async fn next(&self) -> Option<Vec<Message>> {
         poll_fn(|task| {
             self.sender.register(task.waker());
@@ -69,7 +72,7 @@ impl Outbox {
         .await
     }
 
-    /// Notes that a frame with so many bytes of entries has been sent.
+    /// Records that a frame with `entries_bytes` of entries has been sent.
     pub(crate) fn note_sent(&self, entries_bytes: usize) {
         self.bytes.fetch_sub(entries_bytes, Ordering::Relaxed);
     }
@@ -97,7 +100,8 @@ mod tests {
     use crate::io::transport::FRAME_BYTES_MAX;
     use crate::replica::message::{Body, Reset, encode_frame};
 
-    /// A copy of many partitions was away for longer than they keep records, and many producers had written those.
+    /// A node with many replicas was down for longer than their retention, and each partition has
+    /// many producers.
     #[test]
     fn resets_of_many_partitions_go_out_in_frames_that_may_be_sent() {
         let outbox = Outbox::default();

@@ -1,26 +1,27 @@
-//! A place between two entries of a log, markers included.
+//! A point between two entries of a log. Markers count as entries.
 
 use std::fmt;
 
 use crate::id::{Epoch, Offset};
 
-/// Behind the last of some entries: its epoch, and the offset that is next.
+/// The point after a log entry: that entry's epoch and the next offset.
 ///
-/// Ordered by epoch, then by offset (`PROTOCOL.md` 6 and 12): of two logs the one that ends at the higher point has
-/// everything that can have been committed in either. The default is the beginning of every log.
+/// Points are ordered by epoch and then by offset (`PROTOCOL.md` 6 and 12). Of two logs, the one
+/// that ends at the higher point contains everything that can have been committed in either. The
+/// default is the start of every log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogPoint {
     /// The epoch of the last entry, a batch or a marker.
     pub epoch: Epoch,
-    /// The offset behind it.
+    /// The offset after that entry.
     pub end: Offset,
 }
 
 impl LogPoint {
-    /// In front of the first entry of every log.
+    /// The point before the first entry of every log.
     pub const START: LogPoint = LogPoint { epoch: Epoch::NONE, end: Offset::ZERO };
 
-    /// The point behind an entry of `epoch` that ends at `end`.
+    /// Returns the point after an entry of `epoch` that ends at `end`.
     #[must_use]
     pub fn new(epoch: Epoch, end: Offset) -> LogPoint {
         LogPoint { epoch, end }

@@ -1,7 +1,9 @@
-//! What the owner of an epoch knows of each copy: what it has been sent, what it has synced, and so what is committed.
+//! The owner's view of each replica in an epoch: how much it was sent and has synced, and hence the
+//! committed point. It does no I/O.
 //!
-//! Pure. `PROTOCOL.md` 10 and 13: a copy counts by its own reports in this epoch, under the storage id in the set, and
-//! nothing is committed before the epoch's marker is durable on `w` members.
+//! By `PROTOCOL.md` 10 and 13, a replica counts only through its own reports in this epoch, under
+//! the storage id in the set. Nothing is committed before the epoch's marker is durable on `w`
+//! members.
 
 use std::collections::VecDeque;
 
@@ -10,71 +12,76 @@ use super::rules::{Rule, Rules};
 use crate::format::{Member, ReplicaSet};
 use crate::id::{Epoch, NodeId, Offset, StorageId};
 
-/// Bytes of entries one copy may have been sent without an answer, unless one group alone is longer.
+/// The maximum size of the unacknowledged entries sent to one replica, unless a single group is
+/// larger.
 const UNANSWERED_BYTES_MAX: usize = 4 << 20;
 
-/// Messages with entries one copy may have been sent without an answer.
+/// The maximum number of unacknowledged messages with entries sent to one replica.
 const UNANSWERED_MAX: usize = 256;
 
-/// How far an owner has come with a copy.
+/// The replication state of one replica, as its owner sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// It cannot be reached, or another storage answers in its place.
+    /// The replica is unreachable, or its node answers with another storage id.
     Away,
-    /// It has been asked to begin the epoch.
+    /// The replica has been asked to begin the epoch.
     Beginning,
-    /// It is sent what comes.
+    /// The replica is sent new entries as they are appended.
     Following,
-    /// It is sent what lies on disk; a task does that.
+    /// A catch-up task sends the replica entries from disk.
     CatchingUp,
-    /// It begins anew where the owner's log begins.
+    /// The replica is being reset to the start of the owner's log.
     Resetting,
-    /// It has promised a higher epoch.
+    /// The replica has promised a higher epoch.
     Refused(Epoch),
-    /// It takes no part until it is reached anew.
+    /// The replica is offline until it is contacted again.
     Out,
 }
 
-/// How far a copy has come, as its owner knows.
+/// The replication progress of one replica, as its owner knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CopyStatus {
-    /// Which copy.
+    /// The replica.
     pub member: Member,
-    /// Whether it is a member of the epoch's set; a learner counts for nothing yet.
+    /// Whether the replica is a member of the epoch's set. If not, it is a learner and does not
+    /// count towards the quorum.
     pub is_voter: bool,
-    /// Behind the last entry it has matched and synced in this epoch.
+    /// The point up to which the replica has matched and synced the log in this epoch.
     pub matched: LogPoint,
-    /// Whether it is sent what comes as it comes: a learner is ready to be a member then.
+    /// Whether the replica is caught up and receives entries as they are appended. A learner is
+    /// then ready to become a member.
     pub is_following: bool,
 }
 
-/// One copy other than the owner's own.
+/// The owner's state for one remote replica.
 #[derive(Clone, Debug)]
 pub(crate) struct Copy {
     pub(crate) member: Member,
-    /// Whether it is a member of the epoch's set: a learner is sent everything and counts for nothing.
+    /// Whether the replica is a member of the epoch's set. A learner receives every entry but does
+    /// not count towards the quorum.
     pub(crate) is_voter: bool,
     pub(crate) stage: Stage,
-    /// Behind the last entry it was sent.
+    /// The point after the last entry sent.
     pub(crate) sent: LogPoint,
-    /// Behind the last entry it has matched and synced in this epoch.
+    /// The point up to which the replica has matched and synced the log in this epoch.
     pub(crate) matched: LogPoint,
-    /// What it has been told is committed, and where the owner's log begins.
+    /// The committed point and log start that were last sent to the replica.
     pub(crate) told: (LogPoint, Offset),
-    /// It is to say what it has, even if there is nothing to send: its last reports may be lost.
+    /// Whether to request a report even if there is nothing to send, because the last reports may
+    /// have been lost.
     pub(crate) must_ask: bool,
-    /// The number of the last message.
+    /// The number of the last message sent.
     pub(crate) number: u64,
-    /// The last message it has answered, whatever it said.
+    /// The number of the last message that the replica answered, with any result.
     pub(crate) answered: u64,
-    /// Complaints about messages before this one are old.
+    /// Rejections of messages numbered below this are stale.
     attempt: u64,
     unanswered: VecDeque<(LogPoint, usize)>,
     unanswered_bytes: usize,
 }
 
 impl Copy {
-    /// One whose messages are numbered from behind `number`.
+    /// Creates the state for a replica whose next message is numbered `number + 1`.
     fn new(member: Member, is_voter: bool, number: u64) -> Copy {
         Copy {
             member,
@@ -92,7 +99,8 @@ impl Copy {
         }
     }
 
-    /// Goes on from `point`, which the copy is thought to have: what was sent before is forgotten.
+    /// Restarts sending from `point`, which the replica is believed to have, and forgets the
+    /// messages in flight.
     pub(crate) fn send_from(&mut self, point: LogPoint) {
         self.sent = point;
         self.attempt = self.number + 1;
@@ -110,22 +118,23 @@ impl Copy {
         }
     }
 
-    /// Tells whether a complaint about message `number` is about what is sent now.
+    /// Returns whether a reply to message `number` belongs to the current attempt.
     pub(crate) fn is_current(&self, number: u64) -> bool {
         number >= self.attempt
     }
 
-    /// Tells whether it may be sent more.
+    /// Returns whether the flow-control window allows more entries to be sent.
     pub(crate) fn has_room(&self) -> bool {
         self.unanswered.len() < UNANSWERED_MAX && self.unanswered_bytes < UNANSWERED_BYTES_MAX
     }
 
-    /// Tells whether there is news of what is committed, or of the log start, that it has not been told.
+    /// Returns whether the committed point or the log start has advanced since it was last sent to
+    /// the replica.
     pub(crate) fn is_untold(&self, committed: LogPoint, log_start: Offset) -> bool {
         self.told.0 < committed || self.told.1 < log_start
     }
 
-    /// Notes a message with entries up to `after`; returns its number.
+    /// Records a sent message with entries up to `after`, and returns its number.
     pub(crate) fn note_sent(&mut self, after: LogPoint, bytes: usize) -> u64 {
         self.number += 1;
         if bytes > 0 {
@@ -136,8 +145,8 @@ impl Copy {
         self.number
     }
 
-    /// Takes a report of what the copy has matched and synced in this epoch. An answer to a reset ends it; one to an
-    /// earlier message does not.
+    /// Applies a report of what the replica has matched and synced in this epoch. A reply to a
+    /// reset completes the reset, but a reply to an earlier message does not.
     pub(crate) fn take_report(&mut self, number: u64, durable: LogPoint) {
         if self.stage == Stage::Resetting && self.is_current(number) {
             self.stage = Stage::Following;
@@ -150,11 +159,12 @@ impl Copy {
     }
 }
 
-/// A round of questions to all copies: from which message on an answer counts for it.
+/// A round of leadership confirmation. For each replica, it holds the first message number whose
+/// reply counts.
 #[derive(Clone, Debug)]
 pub(crate) struct Ask(Vec<(Member, u64)>);
 
-/// All copies of one epoch.
+/// The progress of all remote replicas in one epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
     epoch: Epoch,
@@ -163,12 +173,13 @@ pub(crate) struct Progress {
     is_member: bool,
     rules: Rules,
     pub(crate) copies: Vec<Copy>,
-    /// The last number of any copy that was dropped. It may come back, and takes what has a lower number for late.
+    /// The highest message number of any removed learner. A learner that is added again would
+    /// ignore lower numbers as stale.
     dropped: u64,
 }
 
 impl Progress {
-    /// Nobody has answered yet.
+    /// Creates the progress of a new epoch, in which no replica has replied yet.
     pub(crate) fn new(epoch: Epoch, set: &ReplicaSet, own: StorageId, rules: Rules) -> Progress {
         let others = set.members.iter().filter(|member| member.storage != own);
         Progress {
@@ -181,7 +192,8 @@ impl Progress {
         }
     }
 
-    /// Sends to these copies, too, and to no other learners. They count for nothing until a term names them members.
+    /// Replaces the set of learners. They receive entries, but do not count towards the quorum
+    /// until a term makes them members.
     pub(crate) fn set_learners(&mut self, learners: &[Member]) {
         let is_kept = |copy: &Copy| copy.is_voter || learners.contains(&copy.member);
         let dropped = self.copies.iter().filter(|copy| !is_kept(copy)).map(|copy| copy.number);
@@ -194,7 +206,7 @@ impl Progress {
         }
     }
 
-    /// The copy on a node, if the storage there is the one that is meant.
+    /// Returns the replica on `node`, if `storage` matches its storage id.
     pub(crate) fn copy_of(&mut self, node: NodeId, storage: StorageId) -> Option<&mut Copy> {
         let is_matched = self.rules.keeps(Rule::StorageMatched);
         self.copies.iter_mut().find(|copy| {
@@ -202,13 +214,16 @@ impl Progress {
         })
     }
 
-    /// That copy.
+    /// Returns the state of the given member.
     pub(crate) fn copy(&mut self, member: Member) -> Option<&mut Copy> {
         self.copies.iter_mut().find(|copy| copy.member == member)
     }
 
-    /// The highest point that `w` members have, the owner's own log being durable up to `own`. `None` until the marker
-    /// of the epoch is on `w`: before that nothing of this epoch, or of an earlier one, is committed by it.
+    /// Returns the highest point that `w` members have synced, given that the owner's log is
+    /// durable up to `own`.
+    ///
+    /// Returns `None` until the epoch's marker is on `w` members. Before that, this epoch commits
+    /// nothing, not even entries of earlier epochs.
     pub(crate) fn committed(&self, own: LogPoint) -> Option<LogPoint> {
         let counts = |copy: &&Copy| copy.is_voter || !self.rules.keeps(Rule::LearnersIgnored);
         let others = self.copies.iter().filter(counts).map(|copy| copy.matched);
@@ -219,7 +234,7 @@ impl Progress {
         is_of_epoch.then_some(point)
     }
 
-    /// Tells whether enough members can be reached to commit anything.
+    /// Returns whether enough members are reachable to commit.
     pub(crate) fn reaches_quorum(&self) -> bool {
         let is_there = |copy: &&Copy| {
             copy.is_voter && !matches!(copy.stage, Stage::Away | Stage::Out | Stage::Refused(_))
@@ -228,7 +243,7 @@ impl Progress {
         there >= self.ack_quorum
     }
 
-    /// The promise by which a member takes no part.
+    /// Returns the higher epoch that a member has promised, if any member rejected this epoch.
     pub(crate) fn refused_by(&self) -> Option<Epoch> {
         self.copies.iter().find_map(|copy| match copy.stage {
             Stage::Refused(promised) if copy.is_voter => Some(promised),
@@ -236,7 +251,8 @@ impl Progress {
         })
     }
 
-    /// Has every copy asked whether it is still in this epoch, with whatever it is sent next.
+    /// Starts a confirmation round: the next message to each replica asks whether it is still in
+    /// this epoch.
     pub(crate) fn ask_all(&mut self) -> Ask {
         let ask = |copy: &mut Copy| {
             copy.must_ask = true;
@@ -245,8 +261,9 @@ impl Progress {
         Ask(self.copies.iter_mut().map(ask).collect())
     }
 
-    /// Tells whether `w` members have answered a round. A seal quorum would not be enough: it may have promised a higher
-    /// epoch whose owner commits with the others.
+    /// Returns whether `w` members have answered a round. A seal quorum is not enough, and is used
+    /// only if a test clears `needs_quorum`: the other members may already be committing under a
+    /// higher epoch.
     pub(crate) fn is_answered(&self, ask: &Ask, needs_quorum: bool) -> bool {
         let has_answered = |copy: &&Copy| {
             let asked = ask.0.iter().find(|(member, _)| *member == copy.member);
@@ -259,7 +276,8 @@ impl Progress {
         answered >= if needs_quorum { self.ack_quorum } else { seal_quorum }
     }
 
-    /// The highest promise for which the epoch can commit nothing more: too many have refused it.
+    /// Returns the highest promised epoch, if so many members have rejected this epoch that it can
+    /// no longer commit.
     pub(crate) fn ended_by(&self) -> Option<Epoch> {
         let refused = |copy: &Copy| match copy.stage {
             Stage::Refused(promised) if copy.is_voter => Some(promised),

@@ -1,6 +1,8 @@
-//! The rules that a test can leave out, to show that its checkers see what breaks then (`PROTOCOL.md` 9).
+//! The safety rules that a test can disable, to prove that its checkers detect the resulting
+//! violation (`PROTOCOL.md` 9).
 
-/// A rule of the protocol that the engine keeps. What happens without it stands in the last table of `PROTOCOL.md`.
+/// A safety rule of the protocol. The last table of `PROTOCOL.md` lists what breaks without each
+/// rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Rule {
@@ -14,24 +16,25 @@ pub enum Rule {
     StorageMatched,
     /// An epoch is not resumed after a restart.
     NeverResumed,
-    /// What an owner makes durable after it has promised higher counts for nothing.
+    /// Writes that an owner syncs after it has promised a higher epoch do not count towards a
+    /// commit.
     LateWritesIgnored,
-    /// An owner starts from exactly the point that won.
+    /// A new owner starts from exactly the point that the seal selected.
     StartsFromWinner,
     /// A follower commits no further than it has matched in this epoch.
     CommittedOnlyMatched,
-    /// A log is cut only at the first entry that differs.
+    /// A log is truncated only at the first conflicting entry.
     CutAtDifference,
     /// Logs are compared by epoch first, not by length.
     EpochBeforeLength,
     /// Learners do not count for `w`.
     LearnersIgnored,
-    /// A fresh read asks `w` members.
+    /// A linearizable read is confirmed by `w` members.
     FreshReadAsksQuorum,
 }
 
 impl Rule {
-    /// Every one of them.
+    /// All rules.
     pub const ALL: [Rule; 12] = [
         Rule::PromiseDurable,
         Rule::MarkerFirst,
@@ -48,20 +51,20 @@ impl Rule {
     ];
 }
 
-/// The rules an engine keeps: all of them, but in tests.
+/// The rules that an engine enforces. Only tests disable one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
     left_out: Option<Rule>,
 }
 
 impl Rules {
-    /// All rules but one.
+    /// Returns all rules except `rule`.
     #[must_use]
     pub fn without(rule: Rule) -> Rules {
         Rules { left_out: Some(rule) }
     }
 
-    /// Tells whether `rule` is kept.
+    /// Returns whether `rule` is enforced.
     #[must_use]
     pub fn keeps(self, rule: Rule) -> bool {
         self.left_out != Some(rule)

@@ -1,35 +1,40 @@
-//! When the answers to a promise seal the sets of earlier terms, and from where the next owner starts
-//! (`PROTOCOL.md` 7 and 9).
+//! Decides when enough promises have sealed the replica sets of earlier terms, and where the next
+//! owner's log starts (`PROTOCOL.md` 7 and 9).
 
 use super::point::LogPoint;
 use crate::format::{Member, ReplicaSet};
 
-/// What one replica said when it had made the promise durable.
+/// One replica's reply after it made a promise durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// Who, and with which storage: the same node with another one has promised nothing in an earlier set.
+    /// The node and its storage id. A reply from the same node with different storage does not
+    /// count for an earlier set.
     pub member: Member,
-    /// Where its durable log ended at the moment of the promise.
+    /// The end of the replica's durable log at the time of the promise.
     pub last: LogPoint,
 }
 
-/// How many members must have promised before nothing older can be committed in the set: `|R| - w + 1`.
+/// Returns how many members must promise before no older epoch can commit in the set:
+/// `|R| - w + 1`.
 #[must_use]
 pub fn seal_quorum(set: &ReplicaSet) -> usize {
     (set.members.len() + 1).saturating_sub(usize::from(set.ack_quorum))
 }
 
-/// Returns the point from which the next owner starts, once every one of `seal_sets` is sealed: the highest answer of
-/// their members. `None` until then, and for no sets at all, which say nothing: before the first term of a partition
-/// there is nothing to seal, and its owner starts from an empty log.
+/// Returns the point from which the next owner starts, once every set in `seal_sets` is sealed.
+/// That point is the highest answer from their members.
 ///
-/// Answers of others than members, under their storage id in the set, count for nothing. Answers may repeat.
+/// Returns `None` until then. It also returns `None` if `seal_sets` is empty: a partition's first
+/// term has nothing to seal, and its owner starts from an empty log.
+///
+/// An answer counts only if its node and storage id match a member of the set. Duplicate answers
+/// are allowed.
 #[must_use]
 pub fn decide(seal_sets: &[ReplicaSet], answers: &[Answer]) -> Option<LogPoint> {
     decide_with(seal_sets, answers, seal_quorum)
 }
 
-/// [`decide`] with another quorum: for the tests that show what a smaller one breaks.
+/// [`decide`] with a custom quorum, for the tests that show what a smaller quorum breaks.
 pub(crate) fn decide_with(
     seal_sets: &[ReplicaSet],
     answers: &[Answer],
@@ -109,7 +114,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever `w` members had before they promised is at or below the point that wins.
+        /// Every entry that `w` members had before they promised is at or below the selected point.
         #[test]
         fn nothing_committed_is_above_the_winner(
             replicas in 1u32..8,
@@ -137,7 +142,8 @@ mod tests {
             prop_assert!(decide(&sets, &answers).is_some());
         }
 
-        /// One answer fewer than the quorum can miss what was committed: the checker above would see it.
+        /// One answer fewer than the quorum can miss committed entries, so the property above can
+        /// fail.
         #[test]
         fn smaller_quorum_misses_something(replicas in 2u32..8, ack in any::<prop::sample::Index>()) {
             let ack_quorum = u8::try_from(ack.index(replicas as usize - 1) + 1).unwrap();

@@ -1,5 +1,7 @@
-//! Closes a segment: its footer behind its last group, the rest of the file given back. And finds the footer
-//! again, or rebuilds it: it is a cache, checked against the checkpoint before it is believed.
+//! Closes a segment by writing its footer after the last group and truncating the rest of the file.
+//!
+//! It also loads and rebuilds footers. A footer is a cache, and is checked against the checkpoint
+//! before it is used.
 
 use super::index::SparseIndex;
 use super::scan::{ScanError, ScanRange, ScanReport, scan_segment};
@@ -7,29 +9,29 @@ use crate::format::{ClosedSegment, DurableMark, FIRST_GROUP_POSITION, Footer, Se
 use crate::id::{BLOCK_BYTES, Offset, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
 
-/// Why no footer was written. The segment is as readable as before.
+/// The reason why a footer could not be written. The segment stays readable.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CloseSegmentError {
-    /// The disk refused.
+    /// A disk operation failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The arena has no room now; try again later.
+    /// The arena is full. Retry later.
     #[error("the arena has no {bytes} bytes to write the footer from")]
     ArenaFull {
-        /// What was asked.
+        /// The size of the failed allocation.
         bytes: usize,
     },
 }
 
-/// Writes the footer behind the segment's last group and has `sync` make the file durable: with it every group, whoever wrote
-/// it. The file keeps its length, so that more groups may go over the footer.
+/// Writes the footer after the segment's last group, and returns the position after the footer.
 ///
-/// Returns the position behind the footer.
+/// It then calls `sync`, which also makes every group in the file durable, including those of an
+/// earlier process. The file keeps its length, so later groups may overwrite the footer.
 ///
 /// # Errors
 ///
-/// [`CloseSegmentError`]: whether the groups are durable is unknown, too.
+/// [`CloseSegmentError`]: it is also unknown whether the groups are durable.
 pub async fn write_footer<D: Disk>(
     disk: &D,
     file: &D::File,
@@ -45,11 +47,11 @@ pub async fn write_footer<D: Disk>(
     Ok(footer.end_position.plus(bytes as u64))
 }
 
-/// Closes the segment: writes its footer and gives back what the file has behind it.
+/// Closes the segment: writes its footer and truncates the file after it.
 ///
 /// # Errors
 ///
-/// [`CloseSegmentError`]: the segment is not closed; its groups are as before.
+/// [`CloseSegmentError`]: the segment is not closed, and its groups are unchanged.
 pub async fn close_segment<D: Disk>(
     disk: &D,
     file: &D::File,
@@ -61,12 +63,12 @@ pub async fn close_segment<D: Disk>(
     Ok(sync(file).await?)
 }
 
-/// Reads the footer of a closed segment; `None` when it is missing, damaged, or not about the very end that
-/// the checkpoint names.
+/// Reads the footer of a closed segment. Returns `None` if it is missing or corrupt, or does not
+/// match the checkpoint's entry exactly.
 ///
 /// # Errors
 ///
-/// [`ScanError`]: unknown.
+/// [`ScanError`]: the file could not be read.
 pub async fn load_footer<D: Disk>(
     disk: &D,
     file: &D::File,
@@ -92,12 +94,12 @@ pub async fn load_footer<D: Disk>(
     }))
 }
 
-/// Rebuilds the footer of a closed segment from its groups. Every group is checked; what is corrupt is in the
-/// report.
+/// Rebuilds the footer of a closed segment by scanning it. Every group is validated, and the report
+/// lists corrupt ranges.
 ///
 /// # Errors
 ///
-/// [`ScanError`]: unknown.
+/// [`ScanError`]: the file could not be scanned.
 pub async fn rebuild_footer<D: Disk>(
     disk: &D,
     file: &D::File,
@@ -129,12 +131,12 @@ pub async fn rebuild_footer<D: Disk>(
     Ok((footer, report))
 }
 
-/// Finds an index of a closed segment that leads to `offset`: from its footer, or else from its groups. That of a footer may lack what
-/// a run before the last one wrote.
+/// Loads an index of a closed segment that covers `offset`, from the footer if possible and
+/// otherwise by a scan. A footer's index may lack the groups written before a restart.
 ///
 /// # Errors
 ///
-/// [`ScanError`]: unknown.
+/// [`ScanError`]: the file could not be read.
 pub async fn load_index<D: Disk>(
     disk: &D,
     file: &D::File,
@@ -152,11 +154,12 @@ pub async fn load_index<D: Disk>(
     Ok(report.index)
 }
 
-/// How many bytes a segment's file lacks that was made with `file_bytes` and whose groups end at `end`. One with a footer
-/// there was cut by its own closing.
+/// Returns how many bytes are missing from a segment file that was preallocated with `file_bytes`
+/// and whose groups end at `end`. A file with a footer at `end` was truncated when it was closed,
+/// and misses nothing.
 ///
-/// Where nothing is left of the header the file was wiped: all of it is missing. A checkpoint names a segment once its header
-/// is durable.
+/// If nothing is left of the header, the file was wiped and all of it counts as missing, because a
+/// checkpoint references a segment only after its header is durable.
 pub(crate) async fn missing_bytes<D: Disk>(
     disk: &D,
     file: &D::File,
@@ -177,7 +180,7 @@ pub(crate) async fn missing_bytes<D: Disk>(
     Ok(if has_footer { 0 } else { missing_bytes })
 }
 
-/// Reads exactly `bytes`, or `None` where the file ends before.
+/// Reads exactly `bytes`, or returns `None` if the file ends first.
 async fn read<D: Disk>(
     disk: &D,
     file: &D::File,

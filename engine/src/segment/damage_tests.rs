@@ -1,4 +1,5 @@
-//! Random damage to a segment: nothing panics, nothing vanishes in silence, nothing unwritten is read.
+//! Property tests that corrupt a segment at random: nothing panics, no loss goes unreported, and no
+//! read returns data that was never written.
 
 use proptest::prelude::{ProptestConfig, Strategy, any, prop, proptest};
 use proptest::prop_oneof;
@@ -41,8 +42,8 @@ fn inflict(segment: &TestSegment, damage: &Damage) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    // Whatever is done to the file: neither the walk nor the reader panics, every record read is one that was
-    // written, and every offset is read or reported.
+    // For any corruption, neither the scan nor the reader panics, every record read was really
+    // written, and every offset is either read or reported.
     #[test]
     fn damage_is_reported_and_never_read(
         groups in prop::collection::vec(prop::collection::vec(0..12_u32, 1..4), 1..12),
@@ -68,7 +69,7 @@ proptest! {
         if !matches!(report.tail, Tail::CutShort { .. }) {
             assert!(report.end.offset >= known.offset, "durable records vanish in silence");
         }
-        // What the walk calls sound is what the reader reads.
+        // The reader must be able to read every record that the scan accepts.
         let (records, damaged) = segment.read_all();
         assert!(records <= written.offset.0 - 100);
         for offset in (100..report.end.offset.0).map(Offset) {
@@ -77,7 +78,7 @@ proptest! {
         }
     }
 
-    // Any subset of the window in flight may have landed: the walk ends at the first hole.
+    // Any subset of the writes in flight may have landed. The scan must end at the first hole.
     #[test]
     fn walk_ends_at_the_first_hole(landed in prop::collection::vec(any::<bool>(), 1..8)) {
         let mut segment = TestSegment::new(FILE_BYTES);

@@ -1,24 +1,24 @@
-//! Checks a whole group in memory: its header, every batch, and that they belong together. Pure.
+//! Validates a group in memory: its header, each batch, and their consistency. It does no I/O.
 
 use std::ops::Range;
 
 use crate::format::{BatchHeader, Chain, FormatError, GROUP_HEADER_BYTES, GroupHeader};
 use crate::id::{Offset, Position, SegmentId};
 
-/// A group whose header validates, and whose place and segment are what it says.
+/// A group whose header is valid and matches the segment and position where it was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FoundGroup {
     /// The header.
     pub header: GroupHeader,
-    /// Its crc, which enters the chain.
+    /// The header's crc, which is mixed into the chain.
     pub header_crc: u32,
 }
 
-/// Decodes the header of a group of `segment` at `position`, if one starts at the head of `bytes`.
+/// Decodes the group header at the start of `bytes`, which were read from `segment` at `position`.
 ///
 /// # Errors
 ///
-/// [`FormatError`]: none starts here; a header of another segment or place counts as none.
+/// [`FormatError`]: no group starts here. A header for another segment or position is rejected too.
 pub fn find_group(
     bytes: &[u8],
     segment: SegmentId,
@@ -36,9 +36,9 @@ pub fn find_group(
     Ok(FoundGroup { header, header_crc })
 }
 
-/// Walks the batches of a group in order, without looking at their payloads.
+/// An iterator over the batches of a group. It does not check payloads.
 ///
-/// Ends after the last batch the header counts, or with the first error.
+/// It ends after the number of batches in the group header, or at the first error.
 #[derive(Debug)]
 pub struct GroupBatches<'a> {
     group: &'a [u8],
@@ -49,7 +49,8 @@ pub struct GroupBatches<'a> {
 }
 
 impl<'a> GroupBatches<'a> {
-    /// Starts in front of the first batch. `group` starts with the group's header and may be cut short.
+    /// Starts before the first batch. `group` must begin with the group header and may be
+    /// truncated.
     #[must_use]
     pub fn new(group: &'a [u8], header: &GroupHeader) -> GroupBatches<'a> {
         let end = group.len().min(header.length_bytes as usize);
@@ -62,13 +63,13 @@ impl<'a> GroupBatches<'a> {
         }
     }
 
-    /// The offset the next batch starts at.
+    /// Returns the base offset of the next batch.
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.next_offset
     }
 
-    /// Where the next batch starts, from the head of the group.
+    /// Returns the position of the next batch, relative to the start of the group.
     #[must_use]
     pub fn next_at(&self) -> usize {
         self.at
@@ -119,12 +120,15 @@ impl Iterator for GroupBatches<'_> {
     }
 }
 
-/// Checks every batch of a group, payloads included, and hands their headers to `visit` once all are sound.
-/// Returns the chain behind the group, if the chain in its header is right.
+/// Validates every batch of a group, including payloads, and passes their headers to `visit` once
+/// all are valid.
+///
+/// Returns the chain after the group, computed from the chain in its header. The caller must check
+/// that starting value.
 ///
 /// # Errors
 ///
-/// [`FormatError`]: the group is not whole.
+/// [`FormatError`]: the group is truncated or corrupt.
 pub fn check_group(
     group: &[u8],
     found: &FoundGroup,

@@ -1,15 +1,17 @@
-//! The sparse index of a segment: where some of its groups start, by offset and by append time.
+//! The sparse index of a segment, which maps offsets and append times to the positions of some of
+//! its groups.
 //!
-//! A cache. Look-ups land at or below what is sought, and the reader walks on from there.
+//! The index is a cache. A lookup returns a group at or before the target, and the reader scans
+//! forward from there.
 
 use crate::format::{ClosedSegment, FIRST_GROUP_POSITION, INDEX_ENTRIES_MAX, IndexEntry};
 use crate::id::{Offset, Position};
 use crate::io::clock::WallTime;
 
-/// The least distance between the groups of two entries, until the index is full.
+/// The minimum distance between indexed groups. It doubles each time the index is full.
 pub const INDEX_SPACING_BYTES: u64 = 64 << 10;
 
-/// Some groups of a segment, in order.
+/// A sample of a segment's groups, in order.
 #[derive(Clone, Debug)]
 pub struct SparseIndex {
     entries: Vec<IndexEntry>,
@@ -23,17 +25,17 @@ impl Default for SparseIndex {
 }
 
 impl SparseIndex {
-    /// Takes over the entries of a footer, which has checked their order.
+    /// Creates an index from a footer's entries, whose order was validated during decoding.
     #[must_use]
     pub fn from_entries(entries: Vec<IndexEntry>) -> SparseIndex {
         SparseIndex { entries, ..SparseIndex::default() }
     }
 
-    /// Notes the next group of the segment; most are left out.
+    /// Offers the segment's next group to the index, which skips most groups.
     ///
     /// # Panics
     ///
-    /// If the group lies before one noted already.
+    /// If the group is not after the last indexed one.
     pub fn note(&mut self, entry: IndexEntry) {
         if let Some(last) = self.entries.last() {
             assert!(last.position < entry.position, "groups are noted in order");
@@ -47,14 +49,16 @@ impl SparseIndex {
         self.entries.push(entry);
     }
 
-    /// Tells whether a walk to `offset` can begin at an entry. The index of a segment that an earlier run began may lack what that wrote.
+    /// Returns whether the index has a starting point for a scan to `offset`. The index may lack
+    /// the groups written before a restart.
     #[must_use]
     pub fn covers(&self, offset: Offset) -> bool {
         let first = self.entries.first();
         first.is_some_and(|first| first.position == FIRST_GROUP_POSITION || first.offset <= offset)
     }
 
-    /// Adds the segment's first group if it is not there: damaged, it is where a walk begins all the same.
+    /// Adds the segment's first group if it is missing. A scan starts there even if that group is
+    /// corrupt.
     pub(super) fn begin_at_first(&mut self, closed: &ClosedSegment) {
         if !self.covers(closed.base_offset) {
             let (offset, time) = (closed.base_offset, closed.first_time);
@@ -62,8 +66,8 @@ impl SparseIndex {
         }
     }
 
-    /// The entry from which a walk finds `offset`: the last one below it, or the first one at it; `None` when
-    /// the walk has to start at the segment's first group.
+    /// Returns the entry from which to scan for `offset`: the first entry at that offset, or else
+    /// the last one below it. `None` means that the scan starts at the segment's first group.
     #[must_use]
     pub fn locate(&self, offset: Offset) -> Option<IndexEntry> {
         let at_or_above = self.entries.partition_point(|entry| entry.offset < offset);
@@ -73,14 +77,14 @@ impl SparseIndex {
         }
     }
 
-    /// The entry from which a walk finds the first batch appended at or after `time`.
+    /// Returns the entry from which to scan for the first batch appended at or after `time`.
     #[must_use]
     pub fn locate_time(&self, time: WallTime) -> Option<IndexEntry> {
         let at_or_after = self.entries.partition_point(|entry| entry.time < time);
         Some(self.entries[at_or_after.checked_sub(1)?])
     }
 
-    /// Forgets the groups at `end` and behind.
+    /// Removes the entries at or after `end`.
     pub fn truncate(&mut self, end: Position) {
         let kept = self.entries.partition_point(|entry| entry.position < end);
         self.entries.truncate(kept);
@@ -110,7 +114,7 @@ mod tests {
         IndexEntry { offset: Offset(offset), position: Position(position), time: WallTime(offset) }
     }
 
-    // L32: offsets beyond 2^31 records apart, positions above 4 GiB.
+    // L32: offsets more than 2^31 apart, and positions above 4 GiB.
     #[test]
     fn look_ups_are_exact_with_large_numbers() {
         let mut index = SparseIndex::default();

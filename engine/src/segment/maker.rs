@@ -1,8 +1,10 @@
-//! Makes segment files: written with zeros from end to end, so that later durable writes change no size and
-//! no extent, then named by a random id that is never used again.
+//! Creates, recycles and opens segment files. Each file is named by a random id that is never
+//! reused.
 //!
-//! Writing zeros in advance makes a durable 4 KiB append 71 us instead of 148-169 us. Where they cost more than they
-//! save, the rest of the file is only allocated (ADR-0035).
+//! A new file is zero-filled, so that later durable writes change neither its size nor its extent
+//! map. This cuts a durable 4 KiB append from 148-169 µs to 71 µs. Where the zeros cost more than
+//! they save, the rest of the file is only reserved with `fallocate`; see
+//! `docs/design/segment-allocation.md`.
 
 use std::path::{Path, PathBuf};
 
@@ -11,20 +13,20 @@ use crate::id::{BLOCK_BYTES, PartitionId, Position, SegmentId};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::io::zeros::{write_zeros, zeros};
 
-/// Bytes of zeros before the first rest of a maker.
+/// The number of zeros written before the throttle is first called.
 const FIRST_PIECE_BYTES: u64 = 256 << 10;
 
 const EXTENSION: &str = ".segment";
 
-/// What a file that was a segment is called until it is one again.
+/// The extension of a former segment file that is waiting to be reused.
 const RECYCLED_EXTENSION: &str = ".recycled";
 
-/// How the making of a file goes on.
+/// The next step in preallocating a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NextPiece {
-    /// With so many bytes of zeros.
+    /// Write this many bytes of zeros.
     Zeros(u64),
-    /// All that is left is allocated and not written, where the file system can.
+    /// Reserve the rest of the file without writing it, if the file system supports that.
     Allocated,
 }
 
@@ -32,49 +34,50 @@ impl NextPiece {
     const ALL: NextPiece = NextPiece::Zeros(u64::MAX);
 }
 
-/// Why no segment was made. Nothing of it is left, unless removing it failed too; then its name is not in any
-/// checkpoint and the next open removes it.
+/// The reason why a segment could not be created. The file is removed. If that fails too, no
+/// checkpoint references it and the next open removes it.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MakeError {
-    /// The disk refused; see [`DiskError::is_full`].
+    /// A disk operation failed; see [`DiskError::is_full`].
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The arena has no room for the zeros now; try again later.
+    /// The arena is too full for a buffer of zeros. Retry later.
     #[error("the arena has no {bytes} bytes to write zeros from")]
     ArenaFull {
-        /// The least that was asked.
+        /// The smallest allocation that was tried.
         bytes: usize,
     },
 }
 
-/// Why a segment file was not opened.
+/// The reason why a segment file could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenSegmentError {
-    /// The disk refused.
+    /// A disk operation failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// Its header is unreadable: the file is set aside, never removed.
+    /// The header is unreadable. The file is treated as orphaned and never deleted.
     #[error("{}: {source}", path.display())]
     Header {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The decoding error.
         source: FormatError,
     },
-    /// Its header is whole and names another partition or segment: set aside, never removed.
+    /// The header is valid but names another partition or segment. The file is treated as orphaned
+    /// and never deleted.
     #[error("{}: belongs to segment {} of {}", path.display(), found.segment, found.partition)]
     Foreign {
         /// The file.
         path: PathBuf,
-        /// What its header says.
+        /// The header that was found.
         found: SegmentHeader,
     },
-    /// The arena has no room for one block now; try again later.
+    /// The arena has no free block. Retry later.
     #[error("the arena has no {bytes} bytes to read into")]
     ArenaFull {
-        /// What was asked.
+        /// The size of the failed allocation.
         bytes: usize,
     },
 }
@@ -85,19 +88,19 @@ pub fn segment_path(directory: &Path, segment: SegmentId) -> PathBuf {
     directory.join(format!("{segment}{EXTENSION}"))
 }
 
-/// Reads the segment's id from the name of its file; `None` for other files.
+/// Parses a segment id from a file name. Returns `None` for other files.
 #[must_use]
 pub fn segment_id_of_name(name: &str) -> Option<SegmentId> {
     id_of_digits(name.strip_suffix(EXTENSION)?)
 }
 
-/// The path of the file that was `former`'s and waits to become another segment's.
+/// The path under which the file of segment `former` waits to be reused.
 #[must_use]
 pub fn recycled_path(directory: &Path, former: SegmentId) -> PathBuf {
     directory.join(format!("{former}{RECYCLED_EXTENSION}"))
 }
 
-/// Tells whether a file of this name waits to become a segment. Nothing is in it that counts.
+/// Returns whether `name` is that of a recycled file, which holds no live data.
 #[must_use]
 pub fn is_recycled_name(name: &str) -> bool {
     name.strip_suffix(RECYCLED_EXTENSION).is_some_and(|digits| id_of_digits(digits).is_some())
@@ -109,15 +112,16 @@ fn id_of_digits(digits: &str) -> Option<SegmentId> {
     is_ours.then(|| u64::from_str_radix(digits, 16).ok().map(SegmentId)).flatten()
 }
 
-/// Makes a segment's file of `header.file_bytes`, and returns it once it and its name are durable.
+/// Creates a segment file of `header.file_bytes`, and returns it once its content and name are
+/// durable.
 ///
 /// # Errors
 ///
-/// [`MakeError`]: there is no such segment.
+/// [`MakeError`]: the segment was not created.
 ///
 /// # Panics
 ///
-/// If the length is not whole blocks, or has no room behind the header.
+/// If the size is not a whole number of blocks, or leaves no space after the header.
 pub async fn make_segment<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -130,12 +134,13 @@ pub async fn make_segment<D: Disk>(
     make_segment_paced(disk, directory, header, async |_| NextPiece::ALL, sync).await
 }
 
-/// As [`make_segment`]; waits for `rest` after each piece of zeros, with how much of the file is written, which says what the
-/// next piece is, and leaves it to `sync` to make the file and its name durable.
+/// Like [`make_segment`], but throttled. After each chunk of zeros it awaits `throttle`, which
+/// receives the bytes written so far and returns the next step. `sync` must make the file and its
+/// name durable.
 ///
 /// # Errors
 ///
-/// As [`make_segment`].
+/// The errors of [`make_segment`].
 pub(crate) async fn make_segment_paced<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -152,22 +157,23 @@ pub(crate) async fn make_segment_paced<D: Disk>(
         Err(error) => Err(error),
     };
     if let Err(error) = filled {
-        // Give the room back. That this fails too changes nothing: no checkpoint names the file.
+        // Free the space. A failure here is harmless, because no checkpoint references the file.
         let _ = disk.remove(&path).await;
         return Err(error);
     }
     Ok(file)
 }
 
-/// Makes a segment out of the file at `from`, which was another one: its blocks keep what they hold, and only what it
-/// lacks is written with zeros. The former segment's groups carry its id, so nothing takes them for the new one's.
-/// Returns the file once it and its name are durable.
+/// Turns the recycled file at `from` into a new segment, and returns it once its content and name
+/// are durable.
 ///
-/// The header is durable before the file gets a segment's name, so under that name it is never somebody else's.
+/// Existing blocks keep their content, and only a missing tail is zero-filled. The old groups carry
+/// the old segment's id, so they cannot be mistaken for new ones. The new header is durable before
+/// the rename, so a segment's name never leads to another segment's header.
 ///
 /// # Errors
 ///
-/// [`MakeError`]: there is no such segment, and the file is gone.
+/// [`MakeError`]: the segment was not created, and the file is removed.
 pub async fn reuse_segment<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -176,7 +182,7 @@ pub async fn reuse_segment<D: Disk>(
 ) -> Result<D::File, MakeError> {
     let path = segment_path(directory, header.segment);
     if let Err(error) = rewrite(disk, from, header).await {
-        // Give the room back. If this fails the next open removes it.
+        // Free the space. If this fails, the next open removes the file.
         let _ = disk.remove(from).await;
         return Err(error);
     }
@@ -188,7 +194,7 @@ pub async fn reuse_segment<D: Disk>(
     match named.await {
         Ok(file) => Ok(file),
         Err(error) => {
-            // As above, under the name it may have by now.
+            // Free the space, under whichever name the file has by now.
             let _ = disk.remove(&path).await;
             let _ = disk.remove(from).await;
             Err(error.into())
@@ -203,7 +209,7 @@ async fn rewrite<D: Disk>(disk: &D, from: &Path, header: &SegmentHeader) -> Resu
     Ok(file.sync().await?)
 }
 
-/// Opens a segment's file and checks that it is what its name says.
+/// Opens a segment file and checks that its header matches the partition and the segment id.
 ///
 /// # Errors
 ///

@@ -1,4 +1,5 @@
-//! Reads batches of a closed segment from its map. Same checks and same answers as from the disk.
+//! Reads batches from a memory-mapped closed segment, with the same checks and results as a read
+//! from disk.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ use super::reader::{
 use crate::format::{FormatError, StoredBatch};
 use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 
-/// A closed segment in memory, from the start of its file to behind its last group.
+/// A mapped closed segment, from the start of its file to the end of its last group.
 #[derive(Clone, Debug)]
 pub struct SegmentMap {
     bytes: Bytes,
@@ -28,7 +29,7 @@ pub struct SegmentMap {
 }
 
 impl SegmentMap {
-    /// Takes the bytes of `segment`, which starts at `base_offset` and is read up to `end`.
+    /// Wraps the bytes of `segment`, which starts at `base_offset` and is readable up to `end`.
     ///
     /// # Panics
     ///
@@ -46,17 +47,18 @@ impl SegmentMap {
         SegmentMap { bytes, path, segment, base_offset, end, index }
     }
 
-    /// The records in it.
+    /// Returns the offsets of the segment's records.
     #[must_use]
     pub fn offsets(&self) -> Range<Offset> {
         self.base_offset..self.end.offset
     }
 
-    /// Reads batches with records from `from` on, about `bytes_max`; none at the end.
+    /// Reads about `bytes_max` of batches, starting with the one that contains `from`. Returns no
+    /// batches at the end of the segment.
     ///
     /// # Errors
     ///
-    /// [`SegmentReadError::Corrupt`] and [`SegmentReadError::NewerVersion`]: nothing was read.
+    /// [`SegmentReadError::Corrupt`] or [`SegmentReadError::NewerVersion`]: nothing was read.
     pub fn read(
         &self,
         from: Offset,
@@ -98,8 +100,8 @@ impl SegmentMap {
         }
     }
 
-    /// Finds the next group behind a place where none starts. Above `from` that is an error, which names what
-    /// cannot be read.
+    /// Finds the next valid group after a position where none starts. If that skips records at or
+    /// after `from`, it returns an error with the unreadable range.
     fn resume_behind(
         &self,
         from: Offset,
@@ -132,7 +134,7 @@ impl SegmentMap {
     }
 }
 
-/// Positions of a map fit an address: it was mapped.
+/// Converts a position inside the map, which always fits in a `usize`.
 fn offset_in_map(position: Position) -> usize {
     usize::try_from(position.0).expect("a position inside a map")
 }

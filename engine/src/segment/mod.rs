@@ -1,7 +1,7 @@
-//! Segment files: made in advance, written group by group, read back, walked after a crash, closed.
+//! Segment files: preallocation, writing groups, reading, recovery scans and closing.
 //!
-//! Knows nothing of partitions: what is committed, when to roll and what to keep is decided above. Generic
-//! over the disk.
+//! This module knows nothing of partitions. The layer above decides what is committed, when to roll
+//! and what to retain. The code is generic over the disk.
 
 pub mod closing;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Decides what a read takes from a piece of a segment in memory. Pure.
+//! Selects the batches that a read returns from an in-memory chunk of a segment. It does no I/O.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use super::reader::{PayloadCheck, SegmentCursor, SegmentRead};
 use crate::format::{BatchHeader, BatchKind, FormatError};
 use crate::id::{Offset, Position, SegmentId};
 
-/// Where a piece of a segment starts in its file, and what is read from it.
+/// A chunk of a segment, its position in the file, and the read to serve from it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadPlanner<'a> {
     pub(super) segment: SegmentId,
@@ -16,38 +16,38 @@ pub(super) struct ReadPlanner<'a> {
     pub(super) piece_start: Position,
 }
 
-/// What was decided.
+/// The batches selected from a chunk, and where the read continues.
 #[derive(Debug)]
 pub(super) struct ReadPlan {
-    /// The batches to hand out, with their bytes in the piece.
+    /// The batches to return, with their byte ranges in the chunk.
     pub(super) batches: Vec<(BatchHeader, Range<usize>)>,
-    /// The bytes of them.
+    /// The total size of those batches.
     pub(super) bytes: usize,
-    /// The offset behind the last batch taken, or where the read stands.
+    /// The offset after the last selected batch, or the read's start offset if there is none.
     pub(super) next_offset: Offset,
     /// The group in which the next read starts.
     pub(super) cursor: SegmentCursor,
-    /// Why it ends there.
+    /// The reason why the plan ends there.
     pub(super) stop: PlanStop,
 }
 
-/// Why a plan ends where it ends.
+/// The reason why a plan ends.
 #[derive(Debug)]
 pub(super) enum PlanStop {
-    /// Everything that was asked for, or that there is.
+    /// The read is satisfied, or has reached the end of the readable data.
     Done,
-    /// The group at the cursor is not all in the piece; it takes this many bytes.
+    /// The group at the cursor extends past the chunk, and needs this many bytes.
     NeedsBytes(usize),
     /// No group starts at the cursor.
     NoGroup,
-    /// These bytes of a group are damaged; the group's header tells which records they are.
+    /// Part of a group is corrupt. The offsets come from the headers that are still intact.
     Damaged { positions: Range<Position>, offsets: Range<Offset> },
-    /// A newer release has written at the cursor.
+    /// A newer release wrote the data at the cursor.
     Newer(FormatError),
 }
 
 impl ReadPlanner<'_> {
-    /// Walks the piece from `cursor`, which lies in it, for records from `next_offset` on.
+    /// Scans the chunk from `cursor`, which must be inside it, for records from `next_offset` on.
     pub(super) fn plan(&self, cursor: SegmentCursor, next_offset: Offset) -> ReadPlan {
         let stop = PlanStop::Done;
         let mut plan = ReadPlan { batches: Vec::new(), bytes: 0, next_offset, cursor, stop };
@@ -56,7 +56,8 @@ impl ReadPlanner<'_> {
             if cursor.position >= self.read.end.position || cursor.offset >= self.read.end.offset {
                 return plan;
             }
-            // Never before the first one: an answer without batches says that there are none.
+            // The size limit never applies before the first batch, because an empty result means
+            // the end of the data.
             if !plan.batches.is_empty() && plan.bytes >= self.read.bytes_max {
                 return plan;
             }
@@ -74,7 +75,7 @@ impl ReadPlanner<'_> {
             if found.header.end_position() > self.read.end.position {
                 return plan;
             }
-            // A marker at the very offset is part of what is asked for.
+            // A read that includes markers also wants a marker at exactly the start offset.
             let is_below = found.header.next_offset < plan.next_offset
                 || (found.header.next_offset == plan.next_offset && !self.read.markers);
             if !is_below && group.len() < found.header.length_bytes as usize {
@@ -90,7 +91,8 @@ impl ReadPlanner<'_> {
         }
     }
 
-    /// Takes batches of a group that is all in the piece. Returns whether to go on behind it.
+    /// Selects batches from a group that is entirely in the chunk. Returns whether to continue with
+    /// the next group.
     fn take_group(&self, plan: &mut ReadPlan, found: &FoundGroup, group: &[u8]) -> bool {
         let start = found.header.position;
         let group_end = start.plus(u64::from(found.header.length_bytes));

@@ -1,7 +1,9 @@
-//! Reads batches of a segment from the disk into arena memory, and hands them out as `Bytes` without a copy.
+//! Reads a segment's batches from disk into arena memory, and returns them as `Bytes` without
+//! copying.
 //!
-//! Every header and payload is checked. Damage is an error that names the records it hides and where reading
-//! resumes; it is never skipped in silence.
+//! Every header is validated, and every payload unless the caller defers that. Corruption is never
+//! skipped silently: it is an error that gives the unreadable records and the offset at which to
+//! resume.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -18,18 +20,18 @@ use crate::io::arena::{Extent, SharedExtent};
 use crate::io::clock::WallTime;
 use crate::io::disk::{Disk, DiskError, DiskFile};
 
-/// The least bytes of one read from the disk, as far as the segment goes.
+/// The minimum size of a disk read, unless the segment ends first.
 pub const READ_BYTES_MIN: usize = 64 << 10;
 
-/// The most bytes of one read from the disk, except for one group that is longer.
+/// The maximum size of a disk read, unless a single group is larger.
 pub const READ_BYTES_MAX: usize = 1 << 20;
 
-/// A group to start from: where it is, and the log end in front of it.
+/// The group at which a read starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentCursor {
     /// Where the group starts.
     pub position: Position,
-    /// The log end in front of it.
+    /// The log end offset before the group.
     pub offset: Offset,
 }
 
@@ -47,70 +49,72 @@ impl From<IndexEntry> for SegmentCursor {
     }
 }
 
-/// Where reading must end. Neither is ever passed.
+/// The limits of a read. A read passes neither of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentEnd {
-    /// Behind the last readable group.
+    /// The position after the last readable group.
     pub position: Position,
-    /// Behind the last readable record.
+    /// The offset after the last readable record.
     pub offset: Offset,
 }
 
-/// When the checksums of payloads are compared. Those of headers always are.
+/// When payload checksums are verified. Header checksums are always verified during the read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PayloadCheck {
-    /// While reading.
+    /// During the read.
     #[default]
     Now,
-    /// By whoever takes the batches, or not at all.
+    /// Later by the consumer of the batches, or never.
     Later,
 }
 
-/// Whose memory batches are handed out in.
+/// The memory in which batches are returned.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Sharing {
-    /// The arena's, without a copy; it counts as lent until the last reader lets go.
+    /// Arena memory, without a copy. It stays pinned until the last reader drops it.
     #[default]
     Lend,
-    /// Copies on the heap: the arena has lent as much as it may.
+    /// Copies on the heap, for when the budget for pinned arena memory is used up.
     Copy,
 }
 
-/// What to read.
+/// The parameters of a segment read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentRead {
     /// The first record wanted; the first batch may start below it.
     pub from: Offset,
-    /// A group at or below it: from the index, or from the answer before.
+    /// A group at or before `from`, taken from the index or from the previous result.
     pub cursor: SegmentCursor,
-    /// Where to end.
+    /// The limits of the read.
     pub end: SegmentEnd,
-    /// Reading ends before the batch that would exceed this; one batch is always read.
+    /// The read stops before a batch that would exceed this size, but always returns at least one
+    /// batch.
     pub bytes_max: usize,
-    /// Whether markers are read, too. A damaged one is `Corrupt` with an empty range of records.
+    /// Whether to return markers too. A corrupt marker gives `Corrupt` with an empty offset range.
     pub markers: bool,
     /// When payloads are checked.
     pub payloads: PayloadCheck,
-    /// Whose memory the batches come in.
+    /// The memory in which batches are returned.
     pub sharing: Sharing,
 }
 
-/// What was read.
+/// The result of a segment read.
 #[derive(Clone, Debug)]
 pub struct SegmentReadAnswer {
-    /// Whole batches, in order; none at the end.
+    /// Whole batches, in order. Empty at the end of the readable data.
     pub batches: Vec<StoredBatch>,
     /// Where the next read starts.
     pub next_offset: Offset,
-    /// The group in which it starts.
+    /// The group in which the next read starts.
     pub cursor: SegmentCursor,
 }
 
-/// Why nothing was read.
+/// The reason why a segment read failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SegmentReadError {
-    /// Bytes are damaged. What lies before has been read, and reading resumes at `offsets.end`.
+    /// The data is corrupt. Earlier reads returned everything before it, and reading can resume at
+    /// `offsets.end`.
     #[error(
         "{}: bytes {}..{} are damaged; records {}..{} cannot be read",
         path.display(), positions.start, positions.end, offsets.start, offsets.end
@@ -118,33 +122,33 @@ pub enum SegmentReadError {
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// The bytes.
+        /// The byte range in the file.
         positions: Range<Position>,
-        /// The records they held.
+        /// The records that the range held.
         offsets: Range<Offset>,
     },
-    /// A newer release has written here; use that release.
+    /// A newer release wrote this data. Use that release.
     #[error("{} at {position}: {source}", path.display())]
     NewerVersion {
         /// The file.
         path: PathBuf,
-        /// Where.
+        /// The position in the file.
         position: Position,
-        /// The versions.
+        /// The version found and the version supported.
         source: FormatError,
     },
-    /// The disk refused.
+    /// A disk operation failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The arena has no room now; try again later.
+    /// The arena is full. Retry later.
     #[error("the arena has no {bytes} bytes to read into")]
     ArenaFull {
-        /// What was asked.
+        /// The size of the failed allocation.
         bytes: usize,
     },
 }
 
-/// The reading end of a segment. `Clone` shares the file.
+/// Reads batches from a segment file. Clones share the file.
 #[derive(Clone, Debug)]
 pub struct SegmentReader<D: Disk> {
     disk: D,
@@ -153,7 +157,7 @@ pub struct SegmentReader<D: Disk> {
 }
 
 impl<D: Disk> SegmentReader<D> {
-    /// Reads `segment` from its open file.
+    /// Creates a reader for the open file of `segment`.
     #[must_use]
     pub fn new(disk: D, file: D::File, segment: SegmentId) -> SegmentReader<D> {
         SegmentReader { disk, file, segment }
@@ -165,13 +169,13 @@ impl<D: Disk> SegmentReader<D> {
         &self.file
     }
 
-    /// The segment's name.
+    /// The segment's id.
     #[must_use]
     pub fn segment(&self) -> SegmentId {
         self.segment
     }
 
-    /// Reads batches with records from `read.from` on.
+    /// Reads batches, starting with the one that contains `read.from`.
     ///
     /// # Errors
     ///
@@ -180,8 +184,8 @@ impl<D: Disk> SegmentReader<D> {
         self.read_in_pieces(read, piece_bytes_for(&read)).await
     }
 
-    /// The same, where `first_bytes` from the cursor are known to hold what is looked for: it takes one read of the
-    /// disk then, and not a second one for the rest of a long group.
+    /// Like [`read`](Self::read), for a caller who knows that the target is within `first_bytes` of
+    /// the cursor. This avoids a second disk read for the rest of a large group.
     pub(crate) async fn read_in_pieces(
         &self,
         read: SegmentRead,
@@ -218,9 +222,11 @@ impl<D: Disk> SegmentReader<D> {
         }
     }
 
-    /// Reads from a piece of the file that is in memory already and starts at `piece_start`, in which
-    /// `read.cursor` lies. `None` when that takes more than the piece, or there is anything wrong with it: the
-    /// file will say.
+    /// Serves a read from a chunk of the file that is already in memory. The chunk starts at
+    /// `piece_start` and contains `read.cursor`.
+    ///
+    /// Returns `None` if the chunk is too short or invalid. The caller then reads the file, which
+    /// reports any error.
     #[must_use]
     pub fn read_piece_of(
         &self,
@@ -234,12 +240,12 @@ impl<D: Disk> SegmentReader<D> {
         (!plan.batches.is_empty()).then(|| hand_out(piece, plan, read.sharing))
     }
 
-    /// Finds the first record appended at or after `time`, walking from `cursor`; `None` if there is none
-    /// before `end`. What is damaged on the way is passed over: it has no time.
+    /// Finds the first record appended at or after `time`, scanning from `cursor`. Returns `None`
+    /// if there is none before `end`. Corrupt ranges have no timestamp and are skipped.
     ///
     /// # Errors
     ///
-    /// [`SegmentReadError`], never `Corrupt`: unknown.
+    /// Any [`SegmentReadError`] except `Corrupt`.
     pub async fn offset_at(
         &self,
         time: WallTime,
@@ -287,8 +293,8 @@ impl<D: Disk> SegmentReader<D> {
         Ok(self.file.read(extent, position).await?)
     }
 
-    /// Finds the next group behind a place where none starts. Above `read.from` that is an error, which names
-    /// what cannot be read.
+    /// Finds the next valid group after a position where none starts. If that skips records at or
+    /// after `read.from`, it returns an error with the unreadable range.
     async fn resume_behind(
         &self,
         read: &SegmentRead,
@@ -334,12 +340,13 @@ impl<D: Disk> SegmentReader<D> {
     }
 }
 
-/// Room for what is asked and for the groups walked over to get there.
+/// Returns the size of a disk read: the requested bytes, plus the groups skipped between the cursor
+/// and the target.
 pub(crate) fn piece_bytes_for(read: &SegmentRead) -> usize {
     read.bytes_max.saturating_add(READ_BYTES_MIN).clamp(READ_BYTES_MIN, READ_BYTES_MAX)
 }
 
-/// Hands the batches of a piece out; what lies behind the last goes back to the arena.
+/// Returns the planned batches, and first frees the part of the chunk after the last one.
 fn hand_out_cut(mut piece: Extent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
     if let Some((_, last)) = plan.batches.last() {
         piece.truncate(last.end);
@@ -347,7 +354,7 @@ fn hand_out_cut(mut piece: Extent, plan: ReadPlan, sharing: Sharing) -> SegmentR
     hand_out(&piece.freeze(), plan, sharing)
 }
 
-/// Shares the piece's memory among the batches, or copies them out of it.
+/// Returns the planned batches as slices of the chunk or as copies, according to `sharing`.
 fn hand_out(piece: &SharedExtent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
     let ReadPlan { batches, next_offset, cursor, .. } = plan;
     if batches.is_empty() {

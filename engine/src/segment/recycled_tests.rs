@@ -1,4 +1,4 @@
-//! Tests of segments in files that were other segments' before: nothing of the former life is taken for log.
+//! Tests of recycled segment files: stale content is never mistaken for log data.
 
 use super::closing::{load_footer, load_index, rebuild_footer};
 use super::scan::Tail;
@@ -17,8 +17,9 @@ use crate::io::disk::{Disk, DiskFile, WriteMode};
 
 const NEW: SegmentId = SegmentId(0x123);
 
-/// Twenty groups, closed, in a file that then becomes the segment [`NEW`] of `file_bytes`. It begins at the very offset
-/// and chain at which the former one began: its groups lie where the former ones lay, number for number.
+/// Writes and closes a segment of twenty groups, then recycles its file as segment [`NEW`] of
+/// `file_bytes`. The new segment starts with the same offset and chain, so its groups have the same
+/// positions and numbers as the old ones.
 fn recycled(file_bytes: u64) -> TestSegment {
     let mut former = TestSegment::new(FILE_BYTES);
     for _ in 0..20 {
@@ -57,7 +58,8 @@ fn walk_ends_cleanly_in_front_of_the_former_groups() {
     assert_eq!(segment.read_all(), (19 * 4, Vec::new()));
 }
 
-/// Without the right id in front of them the former groups would follow: the test above can fail.
+/// Shows that the test above can fail: only the segment id distinguishes the stale groups from the
+/// next new ones.
 #[test]
 fn former_groups_lie_where_the_next_ones_go() {
     let mut segment = recycled(FILE_BYTES);
@@ -121,7 +123,7 @@ fn former_footer_and_claims_are_not_believed() {
     assert_eq!((claim.own, claim.before), (NOTHING_DURABLE, Offset::ZERO));
     assert!(claim.is_empty, "what another segment left is nothing of this one");
 
-    // It ends where the former one ended, and its own footer is missing.
+    // The new segment ends where the old one did, and has no footer of its own.
     for _ in 0..20 {
         segment.append(&[3, 1]);
     }

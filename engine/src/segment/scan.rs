@@ -1,9 +1,9 @@
-//! The walk over a segment after a crash: from a known place to the valid end, telling a clean end, a torn
-//! tail and corruption apart.
+//! The recovery scan of a segment. It runs from a known point to the valid end, and distinguishes a
+//! clean end, a torn tail and corruption. It writes nothing.
 //!
-//! A group that does not validate is corruption when it had been durable: below the checkpoint's durable mark,
-//! or below one that a later header of the same segment carries. Then its range is reported and the walk goes
-//! on behind it. Otherwise the log ends there. Nothing is written.
+//! An invalid group is corrupt if it had been durable, that is, if it is below the durable mark of
+//! the checkpoint or of a later header in the same segment. The scan then reports its range and
+//! continues after it. Any other invalid group ends the log.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -20,101 +20,103 @@ use crate::id::{BLOCK_BYTES, Epoch, Offset, Position, SegmentId};
 use crate::io::clock::WallTime;
 use crate::io::disk::{Disk, DiskError, DiskFile};
 
-/// What to walk, and what is known of it.
+/// The range to scan, and the facts already known about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScanRange {
-    /// The segment; groups of others are not believed.
+    /// The segment's id. Groups with another id are ignored.
     pub segment: SegmentId,
     /// Where to start.
     pub start: SegmentPoint,
-    /// Whether `start` carries the right chain. It does not behind a range that cannot be read, nor when the
-    /// segment before is gone; then the first group's own word is taken, if the group is known durable.
+    /// Whether `start` has the correct chain. It does not after an unreadable range, or if the
+    /// previous segment is gone. The first group's own chain is then trusted, provided that the
+    /// group is known to be durable.
     pub is_chain_known: bool,
-    /// What is known to be durable.
+    /// The point up to which the segment is known to be durable.
     pub durable: DurableMark,
-    /// Where to end, if the segment's end is known; else the walk finds it.
+    /// The segment's end, if it is known. Otherwise the scan finds it.
     pub end: Option<Position>,
 }
 
-/// Bytes that did not validate although they had been durable.
+/// A range that had been durable but failed validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CorruptRange {
-    /// The bytes.
+    /// The byte range in the file.
     pub positions: Range<Position>,
     /// The records that cannot be read.
     pub offsets: Range<Offset>,
 }
 
-/// What lies behind the valid end.
+/// The data after a segment's valid end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tail {
-    /// Nothing: zeros, the end of the file, or the end that was known.
+    /// There is none: the scan reached zeros, the end of the file, or the known end.
     Clean,
-    /// Bytes of groups that were in flight. They were never durable, and are dropped.
+    /// Parts of groups that were in flight. They were never durable and are dropped.
     Torn {
-        /// How many bytes, to the last that is not zero, or of the last header in a file that was another segment's
-        /// before.
+        /// The size up to the last non-zero block or, in a recycled file, up to the end of this
+        /// segment's last group.
         bytes: u64,
     },
-    /// The file is shorter than what had been durable: somebody cut it. What is left of the last group is
-    /// dropped, and the records up to `durable` are lost.
+    /// The file was truncated below its durable end. The rest of the last group is dropped, and the
+    /// records up to `durable` are lost.
     CutShort {
-        /// How many bytes of groups that are not whole.
+        /// The size of the incomplete groups.
         bytes: u64,
-        /// The log end that had been durable.
+        /// The log end offset that had been durable.
         durable: Offset,
     },
 }
 
-/// What a walk found.
+/// The result of a scan.
 #[derive(Clone, Debug)]
 pub struct ScanReport {
     /// The valid end.
     pub end: SegmentPoint,
-    /// Whether `end` carries the right chain; not so when what lies in front of it cannot be read.
+    /// Whether `end` has the correct chain. It does not if the range just before it is unreadable.
     pub is_chain_known: bool,
-    /// What lies behind it.
+    /// The data after the valid end.
     pub tail: Tail,
-    /// Whether the group behind the valid end has reached the medium and is not whole. Else it was never written, whatever
-    /// lies further on.
+    /// Whether the group at the valid end was partly written. If not, it was never written, even if
+    /// later groups were.
     pub has_broken_end: bool,
-    /// What cannot be read in front of it, in order.
+    /// The corrupt ranges before the valid end, in order.
     pub corrupt: Vec<CorruptRange>,
-    /// The groups walked.
+    /// The number of groups accepted.
     pub groups: u64,
-    /// Those of them that no header walked calls durable, in order: they may have been in flight.
+    /// The accepted groups that no scanned header shows to be durable, in order. They may have been
+    /// in flight.
     pub in_flight: VecDeque<GroupHeader>,
-    /// An index over them.
+    /// An index of the accepted groups.
     pub index: SparseIndex,
-    /// The append time of the first batch walked; unknown without one.
+    /// The append time of the first batch scanned, or unknown if there was none.
     pub first_time: WallTime,
-    /// The append time of the last batch walked; unknown without one.
+    /// The append time of the last batch scanned, or unknown if there was none.
     pub last_time: WallTime,
-    /// Every change of epoch met, the first batch's epoch included.
+    /// The first batch's epoch and every later change of epoch.
     pub epochs: Vec<EpochStart>,
-    /// The markers met.
+    /// The markers found.
     pub markers: Vec<EpochStart>,
 }
 
-/// Why a walk ended without an answer. Nothing was changed.
+/// The reason why a scan failed. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ScanError {
-    /// The disk refused.
+    /// A disk operation failed.
     #[error(transparent)]
     Disk(DiskError),
-    /// The arena has no room now; try again later.
+    /// The arena is full. Retry later.
     #[error("the arena has no {bytes} bytes to read into")]
     ArenaFull {
-        /// What was asked.
+        /// The size of the failed allocation.
         bytes: usize,
     },
-    /// A newer release has written here; use that release.
+    /// A newer release wrote this data. Use that release.
     #[error("at {position}: {source}")]
     NewerVersion {
-        /// Where.
+        /// The position in the file.
         position: Position,
-        /// The versions.
+        /// The version found and the version supported.
         source: FormatError,
     },
 }
@@ -128,11 +130,11 @@ impl From<WindowError> for ScanError {
     }
 }
 
-/// Walks a segment. `visit` sees the header of every batch that is taken, in order.
+/// Scans a segment, and calls `visit` with the header of every accepted batch, in order.
 ///
 /// # Errors
 ///
-/// [`ScanError`]: the segment's end is not known; open nothing.
+/// [`ScanError`]: the segment's end is unknown, so the partition must not be opened.
 pub async fn scan_segment<D: Disk>(
     disk: &D,
     file: &D::File,
@@ -160,7 +162,8 @@ pub async fn scan_segment<D: Disk>(
             }
         }
         let segment = range.segment;
-        // The claims of headers met earlier still hold, so one look to the end is enough while the walk goes on.
+        // The durable marks found by the first survey stay valid, so one survey to the end is
+        // enough for as long as the scan continues.
         let is_first = surveyed.is_none();
         let depth = if is_first { SurveyDepth::Whole } else { SurveyDepth::FirstReadable };
         let mut behind = survey(&mut window, segment, &point, end, depth).await?;
@@ -176,7 +179,7 @@ pub async fn scan_segment<D: Disk>(
     Ok(walk.report)
 }
 
-/// The state of a walk; all decisions, no I/O.
+/// The state of a scan. It makes all decisions and does no I/O.
 struct Walk<V> {
     range: ScanRange,
     report: ScanReport,
@@ -202,7 +205,7 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
         Walk { range, report, visit }
     }
 
-    /// The group at the walk's place, if its header says it is the next one.
+    /// Returns the group at the current position if its header shows that it is the next group.
     fn expect_group(&self, bytes: &[u8]) -> Result<Option<FoundGroup>, ScanError> {
         let point = &self.report.end;
         let found = match find_group(bytes, self.range.segment, point.position) {
@@ -221,7 +224,7 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
         Ok((is_next && is_chained).then_some(found))
     }
 
-    /// Takes the group if all of it is sound.
+    /// Accepts the group if it is entirely valid, and returns whether it did.
     fn take(&mut self, found: &FoundGroup, group: &[u8]) -> bool {
         let header = &found.header;
         let (report, visit) = (&mut self.report, &mut self.visit);
@@ -257,7 +260,7 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
         true
     }
 
-    /// The walk has come to the end of what there is.
+    /// Ends the scan at `end`, and detects a file that was truncated below its durable end.
     fn end_at(&mut self, end: Position) {
         let (point, durable) = (self.report.end, self.range.durable);
         if self.range.end.is_none_or(|known| end < known)
@@ -267,7 +270,7 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
         }
     }
 
-    /// What had been durable, with what headers of the segment claim.
+    /// Combines the known durable mark with the one found in the segment's headers.
     fn durable_with(&self, claimed: DurableMark) -> DurableMark {
         let known = self.range.durable;
         DurableMark {
@@ -276,8 +279,8 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
         }
     }
 
-    /// The next whole group, if the walk's place had been durable and so had what lies up to there: a hole behind that may
-    /// be a group that never landed.
+    /// Returns the next valid group, if the whole range from the current position up to it had been
+    /// durable. Otherwise the gap may include a group that never landed.
     fn next_durable(&self, behind: &Survey, claimed: DurableMark) -> Option<GroupHeader> {
         let (point, durable) = (self.report.end, self.durable_with(claimed));
         let next = behind.readable.map(|found| found.header);
@@ -287,7 +290,8 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
         })
     }
 
-    /// Decides what the place is at which no group was taken. Returns whether the walk goes on.
+    /// Classifies a position where no group was accepted as the end, a torn tail or corruption.
+    /// Returns whether the scan continues.
     fn judge(&mut self, behind: &Survey, claimed: DurableMark, end: Position) -> bool {
         let point = self.report.end;
         let durable = self.durable_with(claimed);
@@ -332,7 +336,7 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
         position < durable.position || offset < durable.offset
     }
 
-    /// Notes that nothing can be read from the walk's place to the given one, and moves there.
+    /// Records the range from the current point to the given one as corrupt, and moves past it.
     fn quarantine(&mut self, position: Position, offset: Offset) {
         let point = &mut self.report.end;
         self.report.corrupt.push(CorruptRange {

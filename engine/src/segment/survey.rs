@@ -1,5 +1,5 @@
-//! Looks at what lies behind a place where no group validates: the next one that does, and what the headers
-//! there say had been durable. Believes only headers of the same segment at their own place.
+//! Looks ahead from a position where no group validates, to find the next valid group and the
+//! durable marks in later headers. It trusts only headers whose segment id and position match.
 
 use super::group_walk::{FoundGroup, check_group, find_group};
 use super::scan::ScanError;
@@ -8,34 +8,35 @@ use crate::format::{DurableMark, FIRST_GROUP_POSITION, Footer, GroupHeader, Segm
 use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 use crate::io::disk::{Disk, DiskFile};
 
-/// What lies behind a place.
+/// The result of looking ahead from an invalid group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Survey {
-    /// The first whole group behind it that could follow.
+    /// The first later group that is valid and could continue the log.
     pub(super) readable: Option<FoundGroup>,
-    /// The furthest of what the headers say had been durable.
+    /// The highest durable mark in the headers.
     pub(super) durable: DurableMark,
-    /// The furthest durable offset in headers that saw nothing of their own segment durable.
+    /// The highest durable offset in headers that were written before any of this segment was
+    /// durable.
     pub(super) durable_before: Offset,
-    /// The base offset of the segment's first group, if its header was met.
+    /// The base offset of the segment's first group, if its header was found.
     pub(super) first_offset: Option<Offset>,
-    /// Behind the last block that is not all zeros; the place itself if there is none.
+    /// The position after the last non-zero block, or the start position if there is none.
     pub(super) written_end: Position,
-    /// Behind the last block that this segment may have written. In a file that was another segment's before, only
-    /// headers tell.
+    /// The position after the last block that this segment may have written. In a recycled file,
+    /// only headers count as evidence.
     pub(super) own_end: Position,
 }
 
 /// How far a survey looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SurveyDepth {
-    /// To the first readable group.
+    /// Stop at the first valid group.
     FirstReadable,
-    /// To the end.
+    /// Continue to the end.
     Whole,
 }
 
-/// Surveys `segment` from `behind`, the block there included, to `end` or the end of the file.
+/// Surveys `segment` from the block at `start` up to `end` or the end of the file.
 pub(super) async fn survey<D: Disk>(
     window: &mut Window<'_, D>,
     segment: SegmentId,
@@ -107,19 +108,20 @@ async fn is_readable<D: Disk>(
     Ok(check_group(group, found, |_| {}).is_ok())
 }
 
-/// What the groups of a segment say had been durable when they were written.
+/// The durable marks recorded in a segment's group headers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DurableClaim {
-    /// Of the segment itself.
+    /// The highest durable mark in the segment's headers.
     pub own: DurableMark,
-    /// Of the log in front of the segment: every record below was durable.
+    /// Every record below this offset, in earlier segments, was durable.
     pub before: Offset,
-    /// Whether nothing of the segment stands where groups do: zeros, or what another segment left in its file.
+    /// Whether the segment has no groups, so that the file holds only zeros or stale data from
+    /// recycling.
     pub is_empty: bool,
 }
 
 impl DurableClaim {
-    /// What a segment without groups says.
+    /// The claim of a segment without groups.
     pub const EMPTY: DurableClaim = DurableClaim {
         own: DurableMark { offset: Offset::ZERO, position: Position::ZERO },
         before: Offset::ZERO,
@@ -127,12 +129,15 @@ impl DurableClaim {
     };
 }
 
-/// Reads what the groups of `segment` in its first `bytes_max` say had been durable, whether or not anything before them
-/// can be read. For the segment made in advance: its groups vouch for the end of the one before it.
+/// Reads the durable marks of the groups in the first `bytes_max` of `segment`, even if earlier
+/// groups are unreadable.
+///
+/// Recovery calls this on the preallocated next segment, whose groups prove how much of the
+/// previous segment was durable.
 ///
 /// # Errors
 ///
-/// [`ScanError`]: unknown.
+/// [`ScanError`]: the file could not be read.
 pub async fn durable_claim<D: Disk>(
     disk: &D,
     file: &D::File,
@@ -143,7 +148,7 @@ pub async fn durable_claim<D: Disk>(
     let start = SegmentPoint { position: FIRST_GROUP_POSITION, ..SegmentPoint::default() };
     let mut window = Window::new(disk, file);
     let found = survey(&mut window, segment, &start, end, SurveyDepth::Whole).await?;
-    // Something of the segment was durable, so all in front of it was: up to its first record.
+    // If part of this segment was durable, so was every record before its first one.
     let before = match found.durable.position > FIRST_GROUP_POSITION {
         true => found.first_offset.unwrap_or(found.durable_before),
         false => found.durable_before,
@@ -152,7 +157,8 @@ pub async fn durable_claim<D: Disk>(
     Ok(DurableClaim { own: found.durable, before, is_empty })
 }
 
-/// Tells whether a block begins a group or a footer of another segment: the file was that one's before.
+/// Returns whether a block starts a group or footer of another segment, which means that the file
+/// was recycled.
 fn is_leftover(block: &[u8], segment: SegmentId, position: Position) -> bool {
     let group = GroupHeader::decode(block).ok().filter(|(header, _)| header.position == position);
     let of_group = group.map(|(header, _)| header.segment);

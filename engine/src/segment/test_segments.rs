@@ -1,4 +1,5 @@
-//! One segment on a simulated disk, for tests: every record's bytes follow from its offset.
+//! A test fixture: one segment on a simulated disk, whose record contents are derived from their
+//! offsets.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -36,7 +37,7 @@ pub(super) fn directory() -> &'static Path {
     Path::new("/partition")
 }
 
-/// The bytes of the record at `offset`: no two are the same, and some are long.
+/// Returns the record for `offset`. Every record is unique, and some are large.
 pub(super) fn record_at(offset: Offset) -> Vec<u8> {
     let mut random = fastrand::Rng::with_seed(offset.0);
     let length = random.usize(8..if offset.0 % 7 == 3 { 6000 } else { 300 });
@@ -73,7 +74,7 @@ impl TestSegment {
         TestSegment::start(runtime, storage, disk, made, writer)
     }
 
-    /// The segment after `self`, whose groups are durable as far as `self` knows.
+    /// Returns the next segment, which inherits this one's durable offset.
     pub(super) fn roll(&self) -> TestSegment {
         let made =
             NextSegment { segment: SegmentId(0xdef), file_bytes: 2 * self.writer.file_bytes() };
@@ -108,7 +109,7 @@ impl TestSegment {
         segment_path(directory(), self.writer.segment())
     }
 
-    /// Frames a group of batches with so many records each, and does not write it.
+    /// Frames a group whose batches have the given record counts, without writing it.
     pub(super) fn frame(&mut self, batches: &[u32]) -> (SharedExtent, ReservedWrite) {
         let mut extent = self.disk.arena().allocate(1 << 20).unwrap();
         extent.as_mut_slice().fill(0xee);
@@ -141,7 +142,7 @@ impl TestSegment {
         reserved
     }
 
-    /// Walks the segment from its start, knowing only what `durable` says.
+    /// Scans the segment from its start, with `durable` as the only known durable mark.
     pub(super) fn scan(&self, durable: DurableMark) -> ScanReport {
         let segment = self.writer.segment();
         let start = self.start;
@@ -209,8 +210,8 @@ impl TestSegment {
         SegmentReader::new(self.disk.clone(), self.file.clone(), self.writer.segment())
     }
 
-    /// Reads everything readable from the segment's start; checks each record against what was written, and
-    /// that no offset is passed over without an error. Returns the offsets read and those reported damaged.
+    /// Reads the whole segment. It checks each record's content, and that no offset is skipped
+    /// without an error. Returns the number of records read and the ranges reported as corrupt.
     pub(super) fn read_all(&self) -> (u64, Vec<std::ops::Range<Offset>>) {
         let (mut records, mut damaged) = (0, Vec::new());
         let mut next = self.start.offset;

@@ -86,7 +86,7 @@ fn markers_are_read_only_when_asked_for() {
     assert_eq!(without.batches.len(), 1);
 }
 
-// L1: the file of a segment is cut by 7 bytes in its last group; the index is of no use.
+// L1: a segment file is truncated by 7 bytes inside its last group, and the index is of no use.
 #[test]
 fn cut_file_loses_the_last_batch_and_says_so() {
     let mut segment = TestSegment::new(FILE_BYTES);
@@ -177,7 +177,7 @@ fn flipped_bit_hides_one_batch_and_nothing_else() {
     let groups: Vec<_> = (0..20).map(|_| segment.append(&[2, 1, 3])).collect();
     let closed = segment.close();
     let hurt = groups[10];
-    // Behind the group's header, the first batch's header and into its first record.
+    // Skip the group header and the first batch header, to hit the first record.
     flip(&segment, hurt.position.0 + 96 + 80 + 10);
 
     let (records, damaged) = segment.read_all();
@@ -226,7 +226,8 @@ fn group_behind_a_hole_never_comes_back() {
     assert_eq!(report.tail, Tail::Torn { bytes: torn_bytes });
     assert!(report.corrupt.is_empty());
 
-    // Second half: another group of the third's size goes into its place; the fourth stays dead.
+    // Second half: a new group of the same size replaces the third, and the fourth must stay
+    // invalid.
     let active = crate::format::ActiveSegment {
         segment: segment.writer.segment(),
         file_bytes: FILE_BYTES,
@@ -254,13 +255,13 @@ fn torn_group_is_cut_and_a_flipped_acknowledged_one_is_not() {
     let second = segment.append(&[3, 1]);
     let third = segment.append(&[1]);
 
-    // Nothing says that the last group had been durable.
+    // Without evidence that the last group had been durable, it counts as torn.
     flip(&segment, third.position.0 + 100);
     let torn = segment.scan(NOTHING_DURABLE);
     assert_eq!((torn.end, torn.corrupt.len()), (second.after, 0));
     assert!(matches!(torn.tail, Tail::Torn { .. }));
 
-    // The checkpoint does: the group is kept as damaged, and the log goes on behind it.
+    // With the checkpoint's evidence, the group is kept as corrupt and the log continues after it.
     let known = segment.scan(segment.durable);
     assert_eq!(known.end.offset, third.after.offset);
     assert_eq!(known.end.position, third.after.position);
@@ -268,7 +269,7 @@ fn torn_group_is_cut_and_a_flipped_acknowledged_one_is_not() {
     assert!(!known.is_chain_known);
     flip(&segment, third.position.0 + 100);
 
-    // The third group says it of the second.
+    // The third group's header proves that the second was durable.
     flip(&segment, second.position.0 + 100);
     let flipped = segment.scan(NOTHING_DURABLE);
     assert_eq!((flipped.end, flipped.tail), (third.after, Tail::Clean));
@@ -351,7 +352,8 @@ fn next_segment_goes_on_from_the_chain_and_vouches_for_the_one_before() {
         .unwrap();
 
     assert_eq!(seeded.end, second.after);
-    // The second group says that the first was durable: a wrong chain in front of it is damage.
+    // The second group proves that the first was durable, so a wrong chain before it counts as
+    // corruption.
     assert_eq!(wrong.corrupt.len(), 1);
     let own = DurableMark { offset: rolled.after.offset, position: rolled.after.position };
     assert_eq!(claim, DurableClaim { own, before: last.after.offset, is_empty: false });
@@ -392,7 +394,7 @@ fn group_that_does_not_fit_changes_nothing_and_the_next_segment_takes_it() {
     assert_eq!((refused.needed_bytes, refused.left_bytes), (4 * 4096, 3 * 4096));
     assert_eq!(segment.writer.point(), before);
     assert_eq!(extent.len(), 1 << 20);
-    // A group longer than the whole segment goes into an empty one, and the file grows.
+    // An empty segment accepts a group larger than the whole file, and the file grows.
     let mut next = segment.roll();
     next.append(&[60, 60, 60, 60, 60]);
     assert!(next.writer.point().position.0 > next.writer.file_bytes());
@@ -481,7 +483,7 @@ fn made_segment_survives_power_loss_with_its_name_and_length() {
     assert_eq!(length, header.file_bytes);
 }
 
-// L24, the segment's part: an unreadable or foreign header is named, and nothing is changed.
+// L24, for segments: an unreadable or foreign header is reported, and nothing is changed.
 #[test]
 fn file_with_a_bad_header_is_not_opened() {
     let segment = TestSegment::new(FILE_BYTES);
@@ -530,7 +532,7 @@ fn names_of_segments_are_told_from_other_names() {
     }
 }
 
-/// Where the last byte of a group's last batch lies, padding left out.
+/// Returns the position where a group's last batch ends, before the padding.
 fn content_end(segment: &TestSegment, group: &super::ReservedWrite) -> u64 {
     let bytes = segment.storage.read_file(&segment.path()).unwrap();
     let start = usize::try_from(group.position.0).unwrap();

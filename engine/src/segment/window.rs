@@ -1,4 +1,4 @@
-//! A window over a segment file that moves forward: pieces in the arena, read ahead of the place that is looked at.
+//! A forward-moving window over a segment file. It reads chunks into the arena, with read-ahead.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -11,33 +11,33 @@ use crate::id::{BLOCK_BYTES, Position};
 use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile};
 
-/// The first piece: a segment with little in it costs little.
+/// The size of the first chunk, which is small so that a nearly empty segment is cheap to scan.
 const PIECE_BYTES_MIN: usize = 128 << 10;
 
-/// The longest piece, to which they double.
+/// The chunk size doubles up to this limit.
 const PIECE_BYTES_MAX: usize = 512 << 10;
 
-/// Pieces on their way while another is looked at, once the window has moved so often.
+/// The maximum number of chunks to read ahead. The depth grows by one with each sequential chunk.
 ///
-/// Reads were the slow side of the devices measured.
+/// Reads were slower than writes on the devices measured.
 const AHEAD_MAX: usize = 4;
 
 /// Why the window could not be moved.
 #[derive(Debug)]
 pub(super) enum WindowError {
-    /// The disk refused.
+    /// A disk operation failed.
     Disk(DiskError),
-    /// The arena has no such room now.
+    /// The arena is full.
     ArenaFull {
-        /// What was asked.
+        /// The size of the failed allocation.
         bytes: usize,
     },
 }
 
-/// How much was asked for, and what came.
+/// A read in flight. It resolves to the requested size and the result.
 type Reading = Pin<Box<dyn Future<Output = (usize, Result<Extent, DiskError>)>>>;
 
-/// Bytes of the file in memory, from a place on.
+/// A range of the file in memory.
 #[derive(Debug)]
 struct Piece {
     start: Position,
@@ -59,21 +59,21 @@ impl Piece {
     }
 }
 
-/// Part of a file in memory.
+/// The buffered part of a file, and its reads in flight.
 pub(super) struct Window<'a, D: Disk> {
     disk: &'a D,
     file: &'a D::File,
-    /// What has been read, without gaps.
+    /// The chunks that have been read. They are contiguous.
     pieces: VecDeque<Piece>,
-    /// What goes on behind that, in order.
+    /// The reads in flight for the following chunks, in order.
     coming: FuturesOrdered<Reading>,
     /// Where the next read begins.
     next: Position,
     piece_bytes: usize,
-    /// Pieces that were read one after the other.
+    /// The number of chunks read sequentially so far.
     run: usize,
     has_ended: bool,
-    /// What lies across pieces, in one piece.
+    /// A contiguous copy of a range that spans several chunks.
     joined: Option<Piece>,
 }
 
@@ -92,7 +92,7 @@ impl<'a, D: Disk> Window<'a, D> {
         }
     }
 
-    /// The bytes from `position`, at least `bytes` of them unless the file ends before.
+    /// Returns the bytes from `position` on: at least `bytes` of them, unless the file ends first.
     pub(super) async fn at(
         &mut self,
         position: Position,
@@ -101,7 +101,8 @@ impl<'a, D: Disk> Window<'a, D> {
         assert!(position.is_block_aligned());
         let gathered = self.gather(position, bytes).await;
         if matches!(gathered, Err(WindowError::ArenaFull { .. })) && self.holds_memory() {
-            // What is missing may be what is held here, in pieces and read ahead. Anew, it is read in one piece.
+            // The window's own chunks and read-ahead may be using the memory. Release them and read
+            // the range as one chunk.
             while self.coming.next().await.is_some() {}
             self.begin_at(position);
             self.gather(position, bytes).await?;
@@ -111,7 +112,7 @@ impl<'a, D: Disk> Window<'a, D> {
         Ok(self.look(position, bytes))
     }
 
-    /// Has at least `bytes` from `position` on in one piece, unless the file ends before.
+    /// Buffers at least `bytes` from `position` contiguously, unless the file ends first.
     async fn gather(&mut self, position: Position, bytes: usize) -> Result<(), WindowError> {
         self.move_to(position);
         let end = Position(position.0.saturating_add(bytes as u64));
@@ -129,12 +130,13 @@ impl<'a, D: Disk> Window<'a, D> {
         *self = Window { next: position, ..Window::new(self.disk, self.file) };
     }
 
-    /// Lets go of what lies before `position`; starts anew where that is not among what was read.
+    /// Drops the chunks before `position`, or resets the window if `position` is outside the
+    /// buffered range.
     fn move_to(&mut self, position: Position) {
         self.joined.take_if(|joined| joined.end() <= position);
         let starts_before = self.pieces.front().is_none_or(|front| position < front.start);
         if starts_before || position > self.read_end() {
-            // What is on its way still comes, into memory of its own, and is dropped.
+            // Reads in flight own their buffers, so they can complete and be discarded.
             self.begin_at(position);
             return;
         }
@@ -147,7 +149,7 @@ impl<'a, D: Disk> Window<'a, D> {
         self.pieces.back().map_or(self.next, Piece::end)
     }
 
-    /// Takes the next piece, and has those behind it read meanwhile.
+    /// Awaits the next chunk, and starts read-ahead for the following ones.
     async fn read_piece(&mut self, end: Position) -> Result<(), WindowError> {
         let start = self.read_end();
         let needed = usize::try_from(end.0 - start.0).unwrap_or(usize::MAX);
@@ -158,7 +160,8 @@ impl<'a, D: Disk> Window<'a, D> {
             let room = room.or_else(|| self.disk.arena().allocate(least));
             self.begin(room.ok_or(WindowError::ArenaFull { bytes: least })?);
         }
-        // Only where there is plenty: others need memory, too.
+        // Read ahead only while at least half of the arena is free, because other work needs memory
+        // too.
         let arena = self.disk.arena();
         while self.coming.len() <= self.run.min(AHEAD_MAX)
             && arena.available_bytes() >= arena.capacity_bytes() / 2
@@ -170,7 +173,7 @@ impl<'a, D: Disk> Window<'a, D> {
         let bytes = read.map_err(WindowError::Disk)?;
         self.run += 1;
         self.piece_bytes = (2 * self.piece_bytes).min(PIECE_BYTES_MAX);
-        // What is on its way behind the end of the file will be nothing.
+        // A short read marks the end of the file. Reads in flight beyond it will be empty.
         self.has_ended = bytes.len() < asked_bytes;
         self.pieces.push_back(Piece { start, bytes });
         Ok(())
@@ -182,14 +185,14 @@ impl<'a, D: Disk> Window<'a, D> {
         self.coming.push_back(Box::pin(async move { (bytes, file.read(room, position).await) }));
     }
 
-    /// The piece with `position`, unless `bytes` from there lie across several.
+    /// Returns the chunk that contains `position`, unless the next `bytes` span several chunks.
     fn whole_piece(&self, position: Position, bytes: usize) -> Option<&Piece> {
         let first = self.pieces.iter().position(|piece| position < piece.end())?;
         let is_whole = self.pieces[first].holds(position, bytes) || first + 1 == self.pieces.len();
         is_whole.then(|| &self.pieces[first])
     }
 
-    /// Copies what lies across pieces into one.
+    /// Copies a range that spans several chunks into one buffer.
     fn join(&mut self, position: Position, bytes: usize) -> Result<(), WindowError> {
         let is_joined = self.joined.as_ref().is_some_and(|joined| joined.holds(position, bytes));
         let is_behind = position >= self.read_end();
@@ -214,7 +217,7 @@ impl<'a, D: Disk> Window<'a, D> {
         Ok(())
     }
 
-    /// What has been gathered from `position` on.
+    /// Returns the buffered bytes from `position` on.
     fn look(&self, position: Position, bytes: usize) -> &[u8] {
         if position >= self.read_end() {
             return &[];
@@ -233,7 +236,7 @@ mod tests {
     use crate::io::disk::{OpenMode, WriteMode};
     use crate::io::simulated::{SimulatedDisk, SimulatedFile, SimulatedRuntime, SimulatedStorage};
 
-    /// Ends within a piece.
+    /// The file's size is chosen so that it ends inside a chunk.
     const BLOCKS: usize = 1_001;
 
     fn bytes_of(block: usize) -> [u8; BLOCK_BYTES] {
@@ -306,7 +309,7 @@ mod tests {
         });
     }
 
-    /// What was read ahead takes most of a small arena when the long stretch comes.
+    /// Read-ahead occupies most of a small arena when the large range is requested.
     #[test]
     fn long_stretch_finds_the_memory_that_was_read_ahead() {
         for arena_bytes in [4 << 20, 2 << 20] {

@@ -1,7 +1,7 @@
-//! The writing end of a segment: where the next group goes, what it is chained to, and its header.
+//! The write state of a segment: the next group's position, chain and header.
 //!
-//! Decides and frames; the write itself is issued by the caller. A group that does not fit changes nothing:
-//! the caller rolls.
+//! This module frames groups, and the caller issues the writes. A group that does not fit changes
+//! nothing, and the caller rolls the segment.
 
 use std::ops::Range;
 
@@ -15,26 +15,27 @@ use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 use crate::io::arena::Extent;
 use crate::io::clock::WallTime;
 
-/// A group that has its place in the segment: what to write, and what holds once it is written.
+/// A framed group's location in the segment, and the segment's state once the group is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReservedWrite {
-    /// Where the group goes.
+    /// The group's position.
     pub position: Position,
-    /// How many bytes it takes, padding included: the whole extent.
+    /// The group's size including padding, which is the whole extent.
     pub bytes: usize,
-    /// The log end in front of it.
+    /// The log end offset before the group.
     pub base_offset: Offset,
-    /// The place behind it, once it and all before it are durable.
+    /// The point after the group, which is valid once this group and all earlier ones are durable.
     pub after: SegmentPoint,
 }
 
-/// The group does not fit into what is left of the segment's file; roll and frame it there.
+/// The group does not fit into the rest of the segment file. Roll, and frame it in the next
+/// segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{needed_bytes} bytes do not fit into the {left_bytes} left")]
 pub struct SegmentFull {
-    /// What the group takes, padding included.
+    /// The group's size, including padding.
     pub needed_bytes: u64,
-    /// What is left.
+    /// The space left in the file.
     pub left_bytes: u64,
 }
 
@@ -46,15 +47,16 @@ pub struct SegmentWriter {
     base_offset: Offset,
     point: SegmentPoint,
     index: SparseIndex,
-    /// What an earlier run wrote, as long as `index` does not cover it.
+    /// The part of the segment written before the last restart, for as long as `index` does not
+    /// cover it.
     unindexed: Option<ClosedSegment>,
     first_time: WallTime,
     last_time: WallTime,
 }
 
 impl SegmentWriter {
-    /// Begins a segment that has been made: its first record gets `base_offset`, and `before` is the chain
-    /// behind the last group of the segment before it, or the default for the first segment.
+    /// Starts writing a preallocated segment. Its first record gets `base_offset`. `before` is the
+    /// chain at the end of the previous segment, or the default for the first segment.
     #[must_use]
     pub fn begin(made: NextSegment, base_offset: Offset, before: Chain) -> SegmentWriter {
         SegmentWriter {
@@ -74,8 +76,8 @@ impl SegmentWriter {
         }
     }
 
-    /// Goes on where an orderly close left off. The index covers nothing of what is there until [`add_index`](Self::add_index):
-    /// look-ups walk from the first group.
+    /// Resumes a segment after a graceful close. The index does not cover the existing groups until
+    /// [`add_index`](Self::add_index) is called, so lookups scan from the first group.
     #[must_use]
     pub fn resume(active: &ActiveSegment) -> SegmentWriter {
         let written = ClosedSegment {
@@ -100,18 +102,21 @@ impl SegmentWriter {
         }
     }
 
-    /// Gives the group in `extent` its place: writes its header over the [`GROUP_HEADER_BYTES`] left free at
-    /// the head, pads with zeros to whole blocks, and cuts the extent there. `filled_bytes` counts header and
-    /// batches; the batches' headers are final. `durable` is what is durable now, as a place in this segment.
+    /// Frames the group in `extent` and assigns its position.
+    ///
+    /// This writes the header into the [`GROUP_HEADER_BYTES`] reserved at the start, zero-pads the
+    /// group to whole blocks, and truncates the extent there. `filled_bytes` covers the header and
+    /// the batches, whose own headers must be final. `durable` is the log's current durable mark in
+    /// this segment.
     ///
     /// # Errors
     ///
-    /// [`SegmentFull`]: nothing was changed; roll.
+    /// [`SegmentFull`]: nothing was changed. Roll the segment.
     ///
     /// # Panics
     ///
-    /// If the extent holds no whole batches that go on from the log end, or is not whole blocks long: the
-    /// caller has built it.
+    /// If the extent does not hold whole batches that start at the log end, or is shorter than the
+    /// padded group.
     pub fn frame(
         &mut self,
         extent: &mut Extent,
@@ -147,12 +152,12 @@ impl SegmentWriter {
         })
     }
 
-    /// Leaves a block out for records up to `until` that are lost, so that they stay missing in this segment as damaged
-    /// ones do: the next group goes on behind them. Returns the bytes left out.
+    /// Skips one block in place of the lost records up to `until`, and returns the skipped range.
+    /// The gap reads like a corrupt group, and the next group starts at `until`.
     ///
     /// # Panics
     ///
-    /// If nothing is missing in front of `until`.
+    /// If `until` is not above the log end.
     pub fn leave_out(&mut self, until: Offset) -> Range<Position> {
         assert!(until > self.point.offset);
         let start = self.point.position;
@@ -162,20 +167,21 @@ impl SegmentWriter {
         start..self.point.position
     }
 
-    /// Tells whether a group of `filled_bytes`, header included, fits. Into a segment without groups it
-    /// always does: a batch may be longer than a segment is made, and then the file grows with the write.
+    /// Returns whether a group of `filled_bytes`, including its header, fits. Any group fits into
+    /// an empty segment: a batch may exceed the preallocated size, and the write then extends the
+    /// file.
     #[must_use]
     pub fn fits(&self, filled_bytes: usize) -> bool {
         self.reserve(filled_bytes).is_ok()
     }
 
-    /// The place behind the last framed group.
+    /// The point after the last framed group.
     #[must_use]
     pub fn point(&self) -> SegmentPoint {
         self.point
     }
 
-    /// The segment's name.
+    /// The segment's id.
     #[must_use]
     pub fn segment(&self) -> SegmentId {
         self.segment
@@ -187,19 +193,19 @@ impl SegmentWriter {
         self.base_offset
     }
 
-    /// How long its file was made.
+    /// The preallocated size of the file.
     #[must_use]
     pub fn file_bytes(&self) -> u64 {
         self.file_bytes
     }
 
-    /// The append time of its first batch; unknown without one.
+    /// The append time of the first batch, or unknown if there is none.
     #[must_use]
     pub fn first_time(&self) -> WallTime {
         self.first_time
     }
 
-    /// The append time of its last framed batch; unknown without one.
+    /// The append time of the last framed batch, or unknown if there is none.
     #[must_use]
     pub fn last_time(&self) -> WallTime {
         self.last_time
@@ -211,20 +217,21 @@ impl SegmentWriter {
         &self.index
     }
 
-    /// What of the segment the index does not cover, as if it were a segment of its own.
+    /// The part of the segment that the index does not cover, described as a closed segment.
     #[must_use]
     pub fn unindexed(&self) -> Option<&ClosedSegment> {
         self.unindexed.as_ref()
     }
 
-    /// Adds the index of what [`unindexed`](Self::unindexed) names.
+    /// Adds the index of the part that [`unindexed`](Self::unindexed) returns.
     pub fn add_index(&mut self, before: &SparseIndex) {
         let behind = std::mem::replace(&mut self.index, before.clone());
         behind.entries().iter().for_each(|entry| self.index.note(*entry));
         self.unindexed = None;
     }
 
-    /// The footer of the segment if it ends behind the last framed group. Its entries are those of the index, whatever that covers.
+    /// Returns the footer for a segment that ends after the last framed group. It holds the current
+    /// index entries, which may not cover the whole segment.
     #[must_use]
     pub fn footer(&self) -> Footer {
         Footer {
@@ -254,7 +261,7 @@ impl SegmentWriter {
         };
     }
 
-    /// The bytes a group takes if it fits.
+    /// Returns a group's padded size, if the group fits.
     fn reserve(&self, filled_bytes: usize) -> Result<usize, SegmentFull> {
         assert!(filled_bytes > GROUP_HEADER_BYTES);
         assert!(filled_bytes <= GROUP_BYTES_MAX);
@@ -268,14 +275,14 @@ impl SegmentWriter {
     }
 }
 
-/// What the headers of gathered batches say.
+/// A summary of the batch headers in a group's buffer.
 struct GatheredBatches {
     count: u32,
     base_offset: Offset,
     next_offset: Offset,
     first_time: WallTime,
     last_time: WallTime,
-    /// The chain before, and the header crcs of all batches.
+    /// The previous chain, with the header crc of every batch mixed in.
     chain: Chain,
 }
 

@@ -1,28 +1,30 @@
-//! Which blocks of the arena are free: buddies of 2^order blocks, split to lend and merged on return.
+//! A buddy allocator for the arena's blocks. Chunks of 2^order blocks are split on allocation and
+//! merged when freed.
 //!
-//! Plain arithmetic on block numbers: touches no memory of the arena and allocates none after `new`.
+//! It works on block numbers only: it never touches the arena's memory and does not allocate after
+//! `new`.
 
-/// Chunks have at most `2^ORDER_MAX` blocks, so that is also the longest run that can be lent.
+/// A chunk has at most `2^ORDER_MAX` blocks, which is also the largest allocation.
 pub(super) const ORDER_MAX: u32 = 12;
 
 const NO_BLOCK: u32 = u32::MAX;
 const NOT_FREE: u8 = u8::MAX;
 
-/// The free blocks, as one list of chunks for each order. A chunk is named by its first block.
+/// The free blocks, as one list of chunks per order. A chunk is identified by its first block.
 #[derive(Debug)]
 pub(super) struct FreeBlocks {
     /// The first chunk of each list.
     heads: [u32; ORDER_MAX as usize + 1],
-    /// By first block of a free chunk: its neighbours in the list.
+    /// The list links, indexed by the first block of a free chunk.
     next: Vec<u32>,
     previous: Vec<u32>,
-    /// By block: the order of the free chunk that starts there.
+    /// For each block, the order of the free chunk that starts there, or `NOT_FREE`.
     order_at: Vec<u8>,
     count: u32,
 }
 
 impl FreeBlocks {
-    /// All of `blocks` blocks, free.
+    /// Creates a free list that holds all of `blocks` blocks.
     pub(super) fn new(blocks: u32) -> FreeBlocks {
         let length = blocks as usize;
         let mut free = FreeBlocks {
@@ -36,12 +38,13 @@ impl FreeBlocks {
         free
     }
 
-    /// How many blocks are free, in whatever pieces.
+    /// Returns the number of free blocks, contiguous or not.
     pub(super) fn count(&self) -> u32 {
         self.count
     }
 
-    /// Takes a run of `blocks` blocks and returns its first one; what the buddy has beyond stays free.
+    /// Allocates a run of `blocks` blocks and returns its first block. The rest of the chunk stays
+    /// free.
     pub(super) fn take(&mut self, blocks: u32) -> Option<u32> {
         assert!(blocks > 0, "a run has blocks");
         let order = blocks.checked_next_power_of_two()?.trailing_zeros();
@@ -58,7 +61,7 @@ impl FreeBlocks {
         Some(first)
     }
 
-    /// Returns a run that [`take`](FreeBlocks::take) gave, or any part of one.
+    /// Frees all or part of a run that [`take`](FreeBlocks::take) returned.
     pub(super) fn give_back(&mut self, first: u32, blocks: u32) {
         let end = first + blocks;
         assert!(end as usize <= self.order_at.len(), "blocks {first}..{end} are not the arena's");

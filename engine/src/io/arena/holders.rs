@@ -1,16 +1,18 @@
-//! How many claims there are on a run of the arena's blocks, and who learns that the last one is gone.
+//! The reference count of a run of arena blocks.
 //!
-//! Atomics and nothing else, so that a test can try every interleaving of them.
+//! It uses only atomics, so that a loom test can check every interleaving.
 
 use std::sync::atomic::{AtomicU32, Ordering, fence};
 
-/// Set beside the count once a reader was given part of the run; gone with the last holder.
+/// A flag in the count's top bit, set once a reader has pinned part of the run. The last holder
+/// clears it.
 const LENT: u32 = 1 << 31;
 
-/// More holders than this of one run is a leak; it leaves room so that no race can reach [`LENT`].
+/// More holders than this indicate a leak. The margin ensures that no race can carry the count into
+/// [`LENT`].
 const HOLDERS_MAX: u32 = LENT / 2;
 
-/// The atomic number below a count: the processor's, or one of which a test tries every interleaving.
+/// The atomic integer behind a count: the standard one, or loom's in tests.
 pub(super) trait AtomicCount {
     fn load(&self, ordering: Ordering) -> u32;
     fn store(&self, value: u32, ordering: Ordering);
@@ -21,35 +23,35 @@ pub(super) trait AtomicCount {
     fn fence(ordering: Ordering);
 }
 
-/// What leaving means for the run.
+/// The state of a run after a reference is released.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Left {
-    /// Others hold it still.
+    /// Other references remain.
     Held,
-    /// This was the last claim: the run goes home.
+    /// The last reference is gone, so the run must be returned to the arena.
     Free { was_lent: bool },
 }
 
-/// The claims on one run.
+/// The reference count of one run.
 #[derive(Debug, Default)]
 pub(super) struct Holders<C = AtomicU32>(C);
 
 impl<C: AtomicCount> Holders<C> {
-    /// Takes the first claim on a run that the free list just gave out. Returns whether nobody had one.
+    /// Takes the first reference to a newly allocated run. Returns whether the count was zero.
     pub(super) fn begin(&self) -> bool {
         self.0.swap(1, Ordering::Relaxed) == 0
     }
 
-    /// Takes one more claim, beside one that the caller has.
+    /// Takes another reference. The caller must already hold one.
     pub(super) fn join(&self) {
         let before = self.0.fetch_add(1, Ordering::Relaxed) & !LENT;
         assert!(before < HOLDERS_MAX, "an extent is held {before} times");
     }
 
-    /// Gives a claim up.
+    /// Releases a reference.
     pub(super) fn leave(&self) -> Left {
-        // Release, and Acquire for the last one: what any holder did with the bytes comes before the next owner's writes.
-        // The way home carries that order on to the arena's thread.
+        // Release here, with Acquire for the last holder, orders every holder's accesses before the
+        // next owner's writes. The return queue carries that ordering on to the arena's thread.
         let before = self.0.fetch_sub(1, Ordering::Release);
         if before & !LENT != 1 {
             return Left::Held;
@@ -57,13 +59,13 @@ impl<C: AtomicCount> Holders<C> {
         C::fence(Ordering::Acquire);
         let was_lent = before & LENT != 0;
         if was_lent {
-            // Nobody else reaches the count of a run without a claim on it.
+            // No other thread can access the count, because none holds a reference.
             self.0.store(0, Ordering::Relaxed);
         }
         Left::Free { was_lent }
     }
 
-    /// Notes that a reader is given part of the run. Returns whether it is the first.
+    /// Marks the run as pinned by a reader. Returns whether it was not pinned before.
     pub(super) fn mark_lent(&self) -> bool {
         !self.is_lent() && self.0.fetch_or(LENT, Ordering::Relaxed) & LENT == 0
     }
@@ -72,7 +74,7 @@ impl<C: AtomicCount> Holders<C> {
         self.0.load(Ordering::Relaxed) & LENT != 0
     }
 
-    /// Tells whether the caller's claim is the only one, and no reader was given part of the run.
+    /// Returns whether the caller holds the only reference and the run is not pinned.
     pub(super) fn is_only(&self) -> bool {
         self.0.load(Ordering::Acquire) == 1
     }
@@ -147,11 +149,12 @@ mod tests {
         }
     }
 
-    /// One run of blocks as its holders see it. Loom fails where an access to `bytes` is not ordered after a write.
+    /// A model of one run of blocks. Loom fails if an access to `bytes` is not ordered after a
+    /// write.
     struct Run {
         holders: Holders<ModelledU32>,
         bytes: UnsafeCell<()>,
-        /// The queue by which runs come home, for the one there is.
+        /// Models the return queue for this single run.
         is_home: AtomicBool,
         lent: ModelledU32,
     }
@@ -191,7 +194,8 @@ mod tests {
             });
             run.read_and_leave(false);
 
-            // The arena lends it again the moment it is home, whatever the readers' threads do then.
+            // The arena may reallocate the run as soon as it is returned, even if the reader
+            // threads are still running.
             if run.is_home.load(Ordering::Acquire) {
                 assert!(run.holders.begin(), "nobody holds what is home");
                 assert!(run.holders.is_only());

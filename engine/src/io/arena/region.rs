@@ -1,7 +1,8 @@
-//! The arena's memory: one anonymous map, a count of holders for each run of blocks, and the queue by which
-//! runs come home from any thread.
+//! The arena's memory: one anonymous map, a reference count for each run of blocks, and a queue
+//! through which any thread returns freed runs.
 //!
-//! The only `unsafe` of the arena. A run's bytes are written by its one holder or read by many, never both.
+//! This is the arena's only `unsafe` code. A run is either written by its single holder or read by
+//! many holders, never both.
 
 use std::ops::Range;
 use std::ptr::NonNull;
@@ -14,9 +15,9 @@ use memmap2::{Advice, MmapMut};
 use super::holders::{Holders, Left};
 use crate::id::BLOCK_BYTES;
 
-/// Stands at the head of each block that has come home, in debug builds. Whoever writes there later, the kernel included,
-/// writes into memory that is not his: that is seen when the block is lent again, and no memory checker sees it, for
-/// the region is one map and what the kernel writes is no access of the process.
+/// A canary that debug builds write at the start of each freed block and check on reallocation. It
+/// detects a write after free, even by the kernel. Memory checkers cannot do that, because the
+/// region is a single map and they do not see the kernel's writes.
 const HOME_MARK: u64 = 0x5041_4c49_484f_4d45;
 
 /// A run of blocks, by first block and count.
@@ -26,24 +27,26 @@ pub(super) struct Run {
     pub(super) blocks: u32,
 }
 
-/// The memory and its counts. It stays mapped until the arena and every holder are gone.
+/// The mapped memory and its reference counts. It stays mapped until the arena and every extent are
+/// dropped.
 pub(crate) struct Region {
     start: NonNull<u8>,
     length_bytes: usize,
-    /// By first block of a lent run: who holds it.
+    /// The reference counts, indexed by the first block of an allocated run.
     holders: Box<[Holders]>,
-    /// The blocks of runs that readers were given part of.
+    /// The number of blocks in runs that readers have pinned.
     lent_blocks: AtomicU32,
-    /// Runs to be given back. Every run in it has a block of its own, so one slot a block is always enough.
+    /// Freed runs that are not yet in the free list. Runs are disjoint and not empty, so one slot
+    /// per block is always enough.
     returned: ArrayQueue<Run>,
-    /// By block: whether it carries the mark. Empty in release builds.
+    /// For each block, whether it holds the canary. Empty in release builds.
     marked: Box<[AtomicBool]>,
-    /// Owns the map; only `start` is used to reach into it.
+    /// Owns the map. All access goes through `start`.
     map: MmapMut,
 }
 
-// SAFETY: the map is not bound to a thread, and `Region` gives out no reference to its bytes: that is done by
-// `Hold`, under the rules stated there. Every other field is `Send + Sync` by itself.
+// SAFETY: the map is not bound to a thread, and `Region` hands out no reference to its bytes. Only
+// `Hold` does, under the rules stated there. Every other field is `Send + Sync` by itself.
 unsafe impl Send for Region {}
 // SAFETY: as above.
 unsafe impl Sync for Region {}
@@ -53,8 +56,9 @@ impl Region {
     pub(super) fn map(blocks: u32) -> std::io::Result<Region> {
         let length_bytes = blocks as usize * BLOCK_BYTES;
         let mut map = MmapMut::map_anon(length_bytes)?;
-        // In pages of 4 KiB scattered over the machine an operation of 1 MiB is hundreds of pieces to the device
-        // and takes twice as long (ADR-0011). Where there are no huge pages it is slower, not wrong.
+        // With scattered 4 KiB pages, a 1 MiB operation reaches the device as hundreds of fragments
+        // and takes twice as long; see docs/design/read-path.md. Without huge pages the arena is
+        // slower but still correct.
         if let Err(error) = map.advise(Advice::HugePage) {
             tracing::debug!(%error, "the arena has no huge pages");
         }
@@ -73,8 +77,8 @@ impl Region {
         })
     }
 
-    /// Has the system find all pages now instead of one by one when they are first touched. Changes no byte, and takes a
-    /// tenth of a second or more.
+    /// Faults in all pages now instead of on first use. This changes no byte and takes 100 ms or
+    /// more.
     pub(crate) fn populate(&self) -> std::io::Result<()> {
         self.map.advise(Advice::PopulateWrite)
     }
@@ -89,20 +93,21 @@ impl Region {
         self.length_bytes
     }
 
-    /// The bytes of runs that readers were given and that are still held.
+    /// Returns the size of the live runs that readers have pinned.
     pub(super) fn lent_bytes(&self) -> usize {
         self.lent_blocks.load(Ordering::Relaxed) as usize * BLOCK_BYTES
     }
 
-    /// Takes one run that came home.
+    /// Pops one freed run from the return queue.
     pub(super) fn take_returned(&self) -> Option<Run> {
         self.returned.pop()
     }
 
     fn give_back(&self, run: Run) {
         for (block, is_marked) in self.marks_of(run) {
-            // SAFETY: the block lies in the map and starts aligned. Its last holder has let go and nobody is lent it
-            // before it is in the queue below, so this is the only access.
+            // SAFETY: the block is inside the map and aligned. Its last holder has released it, and
+            // it cannot be reallocated before it is pushed to the queue below, so this is the only
+            // access.
             unsafe { self.head_of(block).write(HOME_MARK) };
             is_marked.store(true, Ordering::Relaxed);
         }
@@ -111,11 +116,13 @@ impl Region {
 }
 
 impl Region {
-    /// Checks that nobody has written to blocks while they were at home. They are about to be lent.
+    /// Checks the canaries of a run that is being allocated: nothing may have written to its blocks
+    /// while they were free.
     fn assert_untouched(&self, run: Run) {
         for (block, is_marked) in self.marks_of(run) {
             if is_marked.swap(false, Ordering::Relaxed) {
-                // SAFETY: as in `give_back`: the free list has just given the block out, and nobody has it yet.
+                // SAFETY: as in `give_back`. The block has just left the free list and has not been
+                // handed to a caller yet.
                 let mark = unsafe { self.head_of(block).read_volatile() };
                 assert!(mark == HOME_MARK, "block {block} was written to after it was given back");
             }
@@ -138,7 +145,7 @@ impl std::fmt::Debug for Region {
     }
 }
 
-/// A counted claim on a run of blocks. While it lives nobody else is lent any of them.
+/// A counted reference to a run of blocks. None of the blocks is reallocated while it lives.
 #[derive(Debug)]
 pub(super) struct Hold {
     region: Arc<Region>,
@@ -146,7 +153,7 @@ pub(super) struct Hold {
 }
 
 impl Hold {
-    /// The first claim on a run that the free list just gave out.
+    /// Takes the first reference to a newly allocated run.
     pub(super) fn first(region: &Arc<Region>, run: Run) -> Hold {
         let is_free = region.holders[run.first as usize].begin();
         assert!(is_free, "block {} is lent twice", run.first);
@@ -158,7 +165,7 @@ impl Hold {
         &self.region
     }
 
-    /// The room of the run.
+    /// Returns the size of the run.
     pub(super) fn capacity_bytes(&self) -> usize {
         self.run.blocks as usize * BLOCK_BYTES
     }
@@ -169,26 +176,26 @@ impl Hold {
         self.region.start.as_ptr().wrapping_add(position)
     }
 
-    /// The bytes in `range`, to read.
+    /// Returns the bytes in `range`.
     pub(super) fn bytes(&self, range: Range<usize>) -> &[u8] {
         let pointer = self.pointer_to(&range);
-        // SAFETY: `pointer` is valid for `range.len()` bytes (checked by `pointer_to`) for as long as the
-        // region lives, which `self.region` ensures; they are initialised, the map came zeroed. Nobody writes
-        // them meanwhile: `bytes_mut` needs `&mut` of the only claim, and an operation of the kernel that
-        // writes owns the only claim (`Extent`).
+        // SAFETY: `pointer` is valid for `range.len()` bytes (checked by `pointer_to`) while the
+        // region lives, which `self.region` ensures. The bytes are initialised, because the map
+        // starts zeroed. Nothing writes them during the borrow: `bytes_mut` needs `&mut` on the
+        // only reference, and a kernel operation that writes owns the only reference (`Extent`).
         unsafe { std::slice::from_raw_parts(pointer, range.len()) }
     }
 
-    /// The bytes in `range`, to write.
+    /// Returns the bytes in `range` for writing.
     pub(super) fn bytes_mut(&mut self, range: Range<usize>) -> &mut [u8] {
         self.assert_only();
         let pointer = self.pointer_to(&range);
-        // SAFETY: valid and initialised as in `bytes`. This is the only claim (asserted) and it is borrowed
-        // mutably, so no other reference to the run exists.
+        // SAFETY: the bytes are valid and initialised as in `bytes`. This is the only `Hold` on the
+        // run (asserted) and it is borrowed mutably, so no other reference to the bytes exists.
         unsafe { std::slice::from_raw_parts_mut(pointer, range.len()) }
     }
 
-    /// Keeps the first `blocks` blocks and gives the others back.
+    /// Keeps the first `blocks` blocks and frees the rest.
     pub(super) fn shrink(&mut self, blocks: u32) {
         self.assert_only();
         assert!(blocks > 0, "a run has blocks");
@@ -200,7 +207,7 @@ impl Hold {
         self.region.give_back(rest);
     }
 
-    /// Notes that a reader is given part of the run: it counts as lent until the last claim drops.
+    /// Marks the run as pinned by a reader until its last reference is dropped.
     pub(super) fn mark_lent(&self) {
         if self.holders().mark_lent() {
             self.region.lent_blocks.fetch_add(self.run.blocks, Ordering::Relaxed);
@@ -257,8 +264,8 @@ mod tests {
         let second = extent.start().wrapping_add(BLOCK_BYTES);
         drop(extent);
 
-        // SAFETY: the block is mapped as long as `arena` lives. This is what the kernel does that finishes an operation
-        // whose buffer was dropped, and no reference to the block exists.
+        // SAFETY: the block is mapped while `arena` lives, and no reference to it exists. The write
+        // imitates the kernel completing an operation whose buffer was dropped.
         unsafe { second.write(7) };
 
         drop(arena.allocate(4 * BLOCK_BYTES));

@@ -1,4 +1,4 @@
-//! The arena as its users see it: lengths, room, sharing, and frees from other threads.
+//! Tests of the arena's public interface: lengths, capacity, sharing, and frees from other threads.
 
 use proptest::prelude::*;
 
@@ -106,8 +106,9 @@ fn extent_over_the_limit_is_refused() {
     assert!(arena.allocate(EXTENT_BYTES_MAX).is_some());
 }
 
-// The owner lends and stamps extents while four threads check the stamp, share and free them: a run lent
-// twice, or freed before its last reader is done, shows as a foreign stamp or as an assert.
+// The owner allocates and stamps extents while four threads check, share and free them. A run that
+// is allocated twice, or freed before its last reader finishes, shows up as a wrong stamp or a
+// failed assert.
 #[test]
 fn frees_from_other_threads_never_overlap_and_all_come_home() {
     const THREADS: usize = 4;
@@ -171,7 +172,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    // Method: each extent carries its own stamp in every byte; an overlap overwrites somebody's stamp.
+    // Each extent is filled with its own stamp, so an overlap overwrites another extent's stamp.
     #[test]
     fn extents_never_overlap_and_room_is_counted(
         capacity_blocks in 1_usize..200,

@@ -15,7 +15,7 @@ use crate::io::disk_calls::{self, DiskCalls, OpenedFile};
 use crate::io::failed_syncs::FailedSyncs;
 use crate::io::in_flight::InFlight;
 
-/// The disk of a thread that has no ring. It works inside any tokio runtime.
+/// A disk that does not need io_uring. It works inside any tokio runtime.
 #[derive(Clone, Debug)]
 pub struct BlockingDisk {
     arena: Arena,
@@ -23,19 +23,20 @@ pub struct BlockingDisk {
 }
 
 impl BlockingDisk {
-    /// A disk that reads into and writes from `arena`.
+    /// Creates a disk that reads into and writes from `arena`.
     #[must_use]
     pub fn new(arena: Arena) -> BlockingDisk {
         BlockingDisk::counted(arena, InFlight::default(), Arc::default())
     }
 
-    /// A disk whose operations are counted in `in_flight`, and its failed syncs in `failed_syncs`.
+    /// Creates a disk that counts its operations in `in_flight` and records failed syncs in
+    /// `failed_syncs`.
     pub(super) fn counted(
         arena: Arena,
         in_flight: InFlight,
         failed_syncs: Arc<FailedSyncs>,
     ) -> BlockingDisk {
-        // The pool's threads are the limit here, so that a write is begun at its first poll.
+        // Only the thread pool limits concurrency here, so that a write starts at its first poll.
         let calls = DiskCalls::new(in_flight, failed_syncs, Semaphore::MAX_PERMITS);
         BlockingDisk { arena, calls }
     }

@@ -1,4 +1,5 @@
-//! The machine without io_uring: system calls that block, made on a few helper threads, and tokio's sockets.
+//! The fallback without io_uring: blocking system calls on a few helper threads, and tokio's
+//! sockets.
 
 mod disk;
 mod runtime;

@@ -1,4 +1,4 @@
-//! The runtime of a thread that has no ring: tokio, with a few helper threads for what blocks.
+//! The runtime without io_uring: tokio, with a few helper threads for blocking calls.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
@@ -14,10 +14,10 @@ use crate::io::in_flight::InFlight;
 use crate::io::runtime::{LocalFuture, Runtime, Turn, give_core_away};
 use crate::io::tasks::Tasks;
 
-/// The disk operations of a shard that run at the same time; others wait for their turn.
+/// The maximum number of concurrent disk operations per shard. Further operations are queued.
 const BLOCKING_THREADS_MAX: usize = 16;
 
-/// Tasks of one thread over tokio.
+/// A single-threaded runtime on tokio.
 #[derive(Clone, Debug)]
 pub struct BlockingRuntime {
     tasks: Tasks,
@@ -52,8 +52,8 @@ impl Runtime for BlockingRuntime {
 }
 
 impl BlockingRuntime {
-    /// Runs `main` on this thread until it ends, then waits for every operation in flight. A panic of `main`
-    /// goes on after that wait.
+    /// Runs `main` to completion on this thread, then waits for every operation in flight. A panic
+    /// in `main` is resumed after that wait.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! [`Transport`] over tokio's sockets: for threads without a ring. Its futures may move between threads.
+//! [`Transport`] over tokio's sockets, for threads without io_uring. Its futures are `Send`.
 
 use std::io::IoSlice;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use crate::io::frame::{FrameBuffer, OutgoingFrame, TooLarge};
 use crate::io::sockets::{self, failed};
 use crate::io::transport::{Connection, Listener, Transport, TransportError};
 
-/// The parts of a frame offered to the system in one call.
+/// The maximum number of frame parts in one `sendmsg` call.
 const SLICES_MAX: usize = 64;
 
 /// Opens and accepts connections inside any tokio runtime with I/O enabled.
@@ -22,7 +22,7 @@ const SLICES_MAX: usize = 64;
 pub struct TokioTransport;
 
 impl TokioTransport {
-    /// The transport.
+    /// Creates the transport.
     #[must_use]
     pub fn new() -> TokioTransport {
         TokioTransport
@@ -107,7 +107,8 @@ impl Connection for TokioConnection {
     async fn send(&self, parts: Vec<Bytes>) -> Result<(), TransportError> {
         let frame = OutgoingFrame::new(parts).map_err(|over| self.too_large(over))?;
         let _turn = self.shared.sender.lock().await;
-        // Dropped half way, the frame would be followed by another's bytes.
+        // Close the connection if this future is dropped mid-frame. Otherwise the next frame's
+        // bytes would follow a partial frame.
         let mut broken_off = ShutDown { connection: Some(self) };
         write_all(&self.shared.stream, frame).await.map_err(failed("send", self.shared.peer))?;
         broken_off.connection = None;
@@ -152,8 +153,8 @@ async fn write_all(stream: &TcpStream, mut frame: OutgoingFrame) -> std::io::Res
         stream.writable().await?;
         let slices: Vec<_> =
             frame.parts().take(SLICES_MAX).map(|part| IoSlice::new(part)).collect();
-        // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not
-        // turned it off.
+        // `writev` on a closed connection raises SIGPIPE, which kills a host program that does not
+        // ignore it. `sendmsg` can suppress the signal.
         let control = &mut SendAncillaryBuffer::default();
         let send = || Ok(sendmsg(stream, &slices, control, SendFlags::NOSIGNAL)?);
         match stream.try_io(Interest::WRITABLE, send) {
@@ -165,7 +166,7 @@ async fn write_all(stream: &TcpStream, mut frame: OutgoingFrame) -> std::io::Res
     Ok(())
 }
 
-/// Closes a connection when it is dropped still set.
+/// A guard that closes the connection on drop, unless `connection` has been cleared.
 struct ShutDown<'a> {
     connection: Option<&'a TokioConnection>,
 }

@@ -1,4 +1,4 @@
-//! The rules of [`Disk`] and [`DiskFile`] that need no fault to be seen.
+//! Conformance checks for [`Disk`] and [`DiskFile`] that need no fault injection.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -11,13 +11,13 @@ use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode, WriteM
 
 const BLOCK: u64 = BLOCK_BYTES as u64;
 
-/// Checks `disk` inside `directory`, which exists and is empty.
+/// Checks `disk` inside `directory`, which must exist and be empty.
 ///
-/// The arena is used by nobody else meanwhile and has at least 2 MiB; more makes the check slower only.
+/// The arena must have at least 2 MiB and no other user. A larger arena only slows the check down.
 ///
 /// # Panics
 ///
-/// Where the disk breaks a rule.
+/// If the disk violates its contract.
 pub async fn check_disk<D: Disk>(disk: &D, directory: &Path) {
     let room = disk.arena().available_bytes();
     bytes_come_back_as_written(disk, &directory.join("round-trip")).await;
@@ -38,7 +38,7 @@ pub async fn check_disk<D: Disk>(disk: &D, directory: &Path) {
     assert_eq!(disk.arena().available_bytes(), room, "every buffer came home");
 }
 
-/// `blocks` blocks, each filled with its number counted from `stamp`.
+/// Returns `blocks` blocks, filled with `stamp`, `stamp + 1` and so on.
 fn stamped<D: Disk>(disk: &D, stamp: u8, blocks: u8) -> SharedExtent {
     let bytes = usize::from(blocks) * BLOCK_BYTES;
     let mut extent = disk.arena().allocate(bytes).expect("the arena has room");
@@ -145,8 +145,8 @@ async fn readers_share_bytes_being_written<D: Disk>(disk: &D, path: &Path) {
     assert_eq!(copy[BLOCK_BYTES..], [35; BLOCK_BYTES]);
 }
 
-/// Starts a read and a write, drops both futures, and proves by lending everything else that the kernel's
-/// buffers are not lent again before it is done with them.
+/// Starts a read and a write and drops both futures. It then allocates all free memory, to prove
+/// that their buffers are not reused while the kernel still has them.
 async fn dropped_operation_keeps_its_buffer<D: Disk>(disk: &D, path: &Path) {
     let room = disk.arena().available_bytes();
     let file = create(disk, path).await;
@@ -174,7 +174,8 @@ async fn dropped_operation_keeps_its_buffer<D: Disk>(disk: &D, path: &Path) {
             assert!(other.as_slice().iter().all(|byte| *byte == 0xee), "a lent buffer was written");
         }
     }
-    // Nothing says when a dropped operation ends; it does while others come and go.
+    // The end of a dropped operation is not signalled, so run other operations until its buffer is
+    // freed.
     for _ in 0..10_000 {
         if disk.arena().available_bytes() == room {
             return;

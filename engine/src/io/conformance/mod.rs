@@ -1,6 +1,7 @@
-//! What every implementation of a seam must do, as functions that panic where it does not.
+//! The contract of each seam, as checks that panic on a violation.
 //!
-//! Real and simulated sides run the same ones: a simulator that is kinder than the machine proves nothing.
+//! The real and the simulated implementations run the same checks, because a simulator that is more
+//! forgiving than the machine proves nothing.
 
 mod disk;
 mod runtime;
@@ -10,7 +11,7 @@ pub use disk::check_disk;
 pub use runtime::check_runtime;
 pub use transport::check_transport;
 
-/// Tells whether the kernel gives rings here; where it does not, tests of the ring have nothing to test.
+/// Returns whether io_uring is available. Tests of the ring are skipped if it is not.
 #[cfg(test)]
 pub(crate) fn has_ring() -> bool {
     let directory = scratch_directory();
@@ -22,7 +23,8 @@ pub(crate) fn has_ring() -> bool {
     missing.is_none()
 }
 
-/// An empty directory on the file system that holds the build, so that it is a real disk, not `tmpfs`.
+/// Creates an empty directory on the build's file system, so that it is on a real disk and not on
+/// `tmpfs`.
 #[cfg(test)]
 pub(crate) fn scratch_directory() -> tempfile::TempDir {
     let target = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/tmp");

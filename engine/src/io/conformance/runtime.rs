@@ -1,4 +1,4 @@
-//! The rules of [`Runtime`].
+//! Conformance checks for [`Runtime`].
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -14,7 +14,7 @@ use crate::io::runtime::{Runtime, Turn};
 ///
 /// # Panics
 ///
-/// Where the runtime breaks a rule.
+/// If the runtime violates its contract.
 pub async fn check_runtime(runtime: &Rc<dyn Runtime>) {
     turn_lets_ready_tasks_run(runtime, |runtime| runtime.turn()).await;
     turn_lets_ready_tasks_run(runtime, |runtime| runtime.busy_turn()).await;
@@ -51,7 +51,7 @@ async fn tasks_may_spawn_tasks(runtime: &Rc<dyn Runtime>) {
     assert!(ran.get());
 }
 
-/// A task that gives its turn away and wakes itself goes on, a thousand times.
+/// A task that wakes itself and returns `Pending` is polled again, 1,000 times in a row.
 async fn wakes_are_not_lost(runtime: &Rc<dyn Runtime>) {
     let rounds = Rc::new(Cell::new(0));
     let counted = Rc::clone(&rounds);

@@ -1,4 +1,5 @@
-//! The rules of [`Transport`], [`Listener`] and [`Connection`] that need no fault to be seen.
+//! Conformance checks for [`Transport`], [`Listener`] and [`Connection`] that need no fault
+//! injection.
 
 use std::net::SocketAddr;
 
@@ -7,11 +8,11 @@ use futures_util::future::{join, join_all};
 
 use crate::io::transport::{Connection, FRAME_BYTES_MAX, Listener, Transport, TransportError};
 
-/// Checks `transport`, listening on `address`, whose port is 0.
+/// Checks `transport`, listening on `address`, whose port must be 0.
 ///
 /// # Panics
 ///
-/// Where the transport breaks a rule.
+/// If the transport violates its contract.
 pub async fn check_transport<T: Transport>(transport: &T, address: SocketAddr) {
     let listener = transport.listen(address).await.expect("the address is free");
     assert_eq!(listener.local_address().ip(), address.ip());
@@ -42,7 +43,7 @@ async fn pair<T: Transport>(
     (dialled, accepted.expect("somebody connects"))
 }
 
-/// `length` bytes that differ from place to place and from `seed` to `seed`.
+/// Returns `length` bytes that vary by position and by `seed`.
 fn pattern(seed: u8, length: usize) -> Bytes {
     (0..length).map(|at| (at % 251).to_le_bytes()[0].wrapping_add(seed)).collect()
 }
@@ -181,7 +182,8 @@ async fn dropped_receive_loses_nothing<T: Transport>(transport: &T, listener: &T
     }
 }
 
-/// The frame may have gone out whole, or not; a receiver never sees another's bytes inside it.
+/// The dropped frame may or may not arrive, but the receiver never sees it mixed with another
+/// frame.
 async fn dropped_send_leaves_no_broken_frame<T: Transport>(transport: &T, listener: &T::Listener) {
     let (dialled, accepted) = pair(transport, listener).await;
 

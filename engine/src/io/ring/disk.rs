@@ -1,6 +1,7 @@
-//! [`Disk`] on the ring: `O_DIRECT` reads and writes of arena memory, durable by `RWF_DSYNC`.
+//! [`Disk`] on io_uring: `O_DIRECT` reads and writes of arena memory, made durable with
+//! `RWF_DSYNC`.
 //!
-//! Names and lengths change rarely and go to helper threads; nothing here blocks the shard.
+//! Metadata operations are rare and run on helper threads. Nothing here blocks the shard.
 
 use std::cell::Cell;
 use std::io;
@@ -29,20 +30,20 @@ use crate::io::in_flight::InFlight;
 /// `RWF_DSYNC`. Source: pwritev2(2), linux/fs.h.
 const RWF_DSYNC: types::RwFlags = 2;
 
-/// Names and lengths changed at the same time; others wait for their turn.
+/// The maximum number of concurrent metadata operations. Further operations are queued.
 const CALLS_MAX: usize = 16;
 
-/// Whether files go around the page cache.
+/// Whether files bypass the page cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caching {
-    /// `O_DIRECT`, where the file system takes it.
+    /// Use `O_DIRECT` if the file system supports it.
     Around,
-    /// Through the page cache, as where the file system refuses `O_DIRECT`.
+    /// Use the page cache, as on a file system without `O_DIRECT`.
     #[cfg(test)]
     Through,
 }
 
-/// The disk of a shard that has a ring. Made inside the ring's runtime and used only there.
+/// A disk on a shard's ring. It must be created and used inside that ring's runtime.
 #[derive(Clone, Debug)]
 pub struct RingDisk {
     shared: Rc<Shared>,
@@ -55,12 +56,12 @@ struct Shared {
     calls: DiskCalls,
     caching: Caching,
     is_registered: Cell<bool>,
-    /// Forgotten with the first file that is written through the page cache.
+    /// Cleared once a file is opened for writing through the page cache. See [`Disk::boot`].
     boot: Cell<Option<BootId>>,
 }
 
 impl RingDisk {
-    /// A disk that reads into and writes from `arena`.
+    /// Creates a disk that reads into and writes from `arena`.
     pub(super) fn new(
         arena: Arena,
         in_flight: InFlight,
@@ -74,8 +75,8 @@ impl RingDisk {
         RingDisk { shared: Rc::new(shared) }
     }
 
-    /// Registers the arena with this thread's ring, if the memlock limit lets it. Its pages are found first, on another
-    /// thread; what goes through the ring meanwhile does without.
+    /// Registers the arena with this thread's ring, if the memlock limit allows it. A helper thread
+    /// first faults in the pages; until then, operations use unregistered buffers.
     pub(in crate::io) async fn register(&self) {
         let arena = &self.shared.arena;
         let region = Arc::clone(arena.region());
@@ -88,26 +89,26 @@ impl RingDisk {
         }
     }
 
-    /// Tells whether the ring knows the arena's memory.
+    /// Returns whether the arena is registered with the ring.
     #[must_use]
     pub fn is_registered(&self) -> bool {
         self.shared.is_registered.get()
     }
 
-    /// The count of this ring's operations.
+    /// Returns the counter of this ring's operations in flight.
     #[cfg(test)]
     pub(super) fn in_flight(&self) -> &InFlight {
         &self.shared.in_flight
     }
 }
 
-/// `None` without `/proc`. Source: random(4).
+/// Reads the boot id, or returns `None` if `/proc` is not mounted. Source: random(4).
 fn read_boot_id() -> Option<BootId> {
     let uuid = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     u128::from_str_radix(&uuid.trim().replace('-', ""), 16).ok().map(BootId)
 }
 
-/// One line a process, not one a shard.
+/// These warnings are logged once per process, not once per shard.
 static UNREGISTERED: Once = Once::new();
 static DIRECT_REFUSED: Once = Once::new();
 
@@ -233,7 +234,7 @@ impl RingFile {
         types::Fd(self.file.descriptor().as_raw_fd())
     }
 
-    /// Writes all of `bytes`, going on after a short write.
+    /// Writes all of `bytes`, continuing after a short write.
     async fn write_all(
         &self,
         mut bytes: SharedExtent,
@@ -244,8 +245,8 @@ impl RingFile {
         let mut retries = Retries::default();
         while !bytes.is_empty() {
             let entry = self.write_entry(&bytes, at, flags);
-            // SAFETY: the entry's address and length are those of `bytes` and its descriptor that of `file`;
-            // the operation owns both. Nobody writes a shared extent.
+            // SAFETY: the entry's address and length are those of `bytes`, and its descriptor is
+            // that of `file`. The operation owns both, and a shared extent is immutable.
             let write =
                 unsafe { submit(&self.shared.in_flight, (bytes, Arc::clone(&self.file)), entry) };
             let (answer, (returned, _)) = write.await;
@@ -287,14 +288,15 @@ impl RingFile {
         }
     }
 
-    /// Reads from `position + filled` into the rest of the extent, once.
+    /// Issues one read from `position + filled` into the rest of the extent.
     async fn read_once(
         &self,
         mut buffer: Extent,
         position: Position,
         filled: usize,
     ) -> (io::Result<usize>, Extent) {
-        // O_DIRECT reads whole blocks; the extent has them, whatever its length.
+        // O_DIRECT reads whole blocks. An extent always owns whole blocks, regardless of its
+        // length.
         let end = if self.file.is_direct { buffer.block_bytes() } else { buffer.len() };
         let address = buffer.start().wrapping_add(filled);
         let length = length_of(end - filled);
@@ -305,8 +307,9 @@ impl RingFile {
             }
             None => opcode::Read::new(self.fd(), address, length).offset(at).build(),
         };
-        // SAFETY: the entry writes `length` bytes at `address`, both inside the blocks of `buffer`, which has
-        // no other claim; its descriptor is that of `file`. The operation owns both.
+        // SAFETY: the entry writes `length` bytes at `address`, a range inside the blocks of
+        // `buffer`, which has no other holder. Its descriptor is that of `file`. The operation owns
+        // both.
         let read =
             unsafe { submit(&self.shared.in_flight, (buffer, Arc::clone(&self.file)), entry) };
         let (answer, (buffer, _)) = read.await;
@@ -317,8 +320,8 @@ impl RingFile {
         let mut filled = 0;
         let mut retries = Retries::default();
         while filled < buffer.len() {
-            // After a short read O_DIRECT goes on from a block it has seen a part of. No progress from there
-            // is the end of the file; a short answer alone is not.
+            // After a short read, O_DIRECT resumes at the start of the partly read block. Only a
+            // read that makes no progress means end of file; a short read alone does not.
             let start = self.whole_blocks(filled);
             let (answer, returned) = self.read_once(buffer, position, start).await;
             buffer = returned;
@@ -338,7 +341,8 @@ impl RingFile {
         Ok(buffer)
     }
 
-    /// How much of `bytes` counts: with `O_DIRECT` the next operation has to start on a block.
+    /// Rounds `bytes` down to whole blocks under `O_DIRECT`, where the next operation must be
+    /// block-aligned.
     fn whole_blocks(&self, bytes: usize) -> usize {
         if self.file.is_direct { bytes - bytes % BLOCK_BYTES } else { bytes }
     }
@@ -375,7 +379,7 @@ impl DiskFile for RingFile {
             return self.write_all(bytes, position, 0).await.map_err(failed);
         }
         match self.write_all(bytes.clone(), position, RWF_DSYNC).await {
-            // Refused before anything was written: a file system without RWF_DSYNC gets a sync instead.
+            // The file system rejected RWF_DSYNC before writing anything, so write and then sync.
             Err(refused) if Errno::from_io_error(&refused) == Some(Errno::OPNOTSUPP) => {
                 self.write_all(bytes, position, 0).await.map_err(failed)?;
                 self.sync().await
@@ -418,7 +422,7 @@ impl DiskFile for RingFile {
     }
 
     async fn length(&self) -> Result<u64, DiskError> {
-        // The inode of an open file is in memory: this asks no device.
+        // The inode of an open file is in memory, so this call does no device I/O.
         disk_calls::length(&self.file)
             .map_err(|source| self.failed(DiskOperation::Length, None, source))
     }

@@ -1,6 +1,7 @@
-//! The machine through io_uring: disk, sockets and tasks of a shard on one ring of its own.
+//! The io_uring implementations. A shard's disk, sockets and tasks share one ring.
 //!
-//! The only place that names tokio-uring. A buffer lent to the kernel belongs to its operation.
+//! This is the only module that names tokio-uring. An operation owns every buffer that it passes to
+//! the kernel.
 
 mod disk;
 mod operation;

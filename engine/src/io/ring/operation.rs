@@ -1,6 +1,6 @@
-//! One operation of the ring together with what the kernel may touch until it completes.
+//! A ring operation, together with the memory that the kernel may access until it completes.
 //!
-//! Never a borrowed buffer: the operation owns what it lends, also after its future was dropped.
+//! Buffers are never borrowed. The operation owns them, even after its future is dropped.
 
 use std::future::Future;
 use std::io;
@@ -14,18 +14,18 @@ use tokio_uring::{InFlightOneshot, OneshotOutputTransform, UnsubmittedOneshot};
 
 use crate::io::in_flight::{InFlight, Ticket};
 
-/// An operation in flight. Resolves to the kernel's answer and what was lent; dropped before that, the
-/// ring keeps what was lent until the completion arrives.
+/// An operation in flight. It resolves to the kernel's result and the buffers. If it is dropped
+/// first, the ring keeps the buffers until the completion arrives.
 pub(super) type Operation<B> = InFlightOneshot<Lent<B>, Answered<B>>;
 
-/// What an operation owns.
+/// The resources that an operation owns.
 pub(super) struct Lent<B> {
     buffers: B,
-    /// After `buffers`, so that they are gone when the count says so.
+    /// Declared after `buffers`, so that they are dropped before the in-flight count falls.
     _ticket: Ticket,
 }
 
-/// Turns a completion into the answer.
+/// Converts a completion into the operation's result.
 pub(super) struct Answered<B> {
     _buffers: PhantomData<B>,
 }
@@ -48,16 +48,17 @@ fn errno(result: i32) -> io::Error {
     io::Error::from_raw_os_error(result.wrapping_neg())
 }
 
-/// Puts `entry` on the ring of this thread; it reaches the kernel when the runtime parks.
+/// Queues `entry` on this thread's ring. It is submitted to the kernel when the runtime parks.
 ///
 /// # Safety
 ///
-/// Every address and file descriptor in `entry` stays valid, and its memory free of other writers (for the
-/// kernel to read) or other users (for it to write), until `buffers` is dropped or handed back.
+/// Until `buffers` is dropped or returned, every address and file descriptor in `entry` must stay
+/// valid. Memory that the kernel reads must have no other writer, and memory that the kernel writes
+/// must have no other user.
 ///
 /// # Panics
 ///
-/// Outside of a ring's runtime.
+/// If called outside a ring's runtime.
 pub(super) unsafe fn submit<B: Unpin + 'static>(
     in_flight: &InFlight,
     buffers: B,
@@ -67,7 +68,7 @@ pub(super) unsafe fn submit<B: Unpin + 'static>(
     UnsubmittedOneshot::new(lent, Answered { _buffers: PhantomData }, entry).submit()
 }
 
-/// An operation that does nothing but go through the ring.
+/// A yield, implemented as a no-op that passes through the ring.
 pub(in crate::io) struct RingTurn(Operation<()>);
 
 impl RingTurn {
@@ -81,41 +82,46 @@ impl Future for RingTurn {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        // It has no answer but that it has been.
+        // Only the completion matters, not its result.
         Pin::new(&mut self.0).poll(context).map(drop)
     }
 }
 
-/// Begins a timer of the ring, which the kernel sets once. Not counted: leaving the ring cancels it.
+/// Starts a ring timeout, which the kernel arms once. It does not count as in flight, because
+/// shutdown cancels it.
 pub(super) fn begin_timer(duration: Duration) -> Operation<Box<types::Timespec>> {
     let length = types::Timespec::new().sec(duration.as_secs()).nsec(duration.subsec_nanos());
     let length = Box::new(length);
     let entry = opcode::Timeout::new(&raw const *length).build();
-    // SAFETY: the entry's address is that of the boxed `length`, which the operation owns and nobody changes.
+    // SAFETY: the entry's address is that of the boxed `length`, which the operation owns and never
+    // changes.
     unsafe { submit(&InFlight::default(), length, entry) }
 }
 
-/// Rounds in which operations of others are cancelled: a task may answer the end of one by the next.
+/// The maximum number of cancellation rounds. A task may react to a cancellation by starting
+/// another operation.
 const ROUNDS_MAX: usize = 16;
 
-/// How long what cannot be cancelled may take to end by itself.
+/// How long to wait for operations that cannot be cancelled.
 const ENDING_WAIT: Duration = Duration::from_secs(2);
 
-/// Ends every operation on the ring: those of sockets, say, that a caller's task took from tokio-uring itself. Returns
-/// whether none is left.
+/// Cancels every operation on the ring, including those that an application task started directly
+/// through tokio-uring. Returns whether none is left.
 pub(super) async fn end_all(in_flight: &InFlight) -> bool {
     for _ in 0..ROUNDS_MAX {
         let any = opcode::AsyncCancel2::new(types::CancelBuilder::any()).build();
         // SAFETY: a cancellation refers to no memory and no file.
         let cancel = unsafe { submit(in_flight, (), any) };
-        // Starts when everything before it has ended. Source: io_uring_enter(2), IOSQE_IO_DRAIN.
+        // This no-op starts after every earlier operation has completed. Source: io_uring_enter(2),
+        // IOSQE_IO_DRAIN.
         let last = opcode::Nop::new().build().flags(squeue::Flags::IO_DRAIN);
         // SAFETY: a no-op refers to no memory and no file.
         let last = unsafe { submit(in_flight, (), last) };
         if tokio::time::timeout(ENDING_WAIT, last).await.is_err() {
             return false;
         }
-        // Kernels before 5.19 know no such cancellation; but then all has ended without.
+        // Kernels before 5.19 reject this cancellation. In that case the drain above shows that
+        // every operation completed without it.
         if cancel.await.0.unwrap_or(0) == 0 {
             return true;
         }
@@ -138,7 +144,7 @@ mod tests {
     use crate::io::ring::{RingDisk, RingRuntime};
     use crate::io::transport::Transport;
 
-    /// A buffer that says when it is freed.
+    /// A buffer that signals when it is freed.
     struct Watched {
         bytes: Box<[u8; 8]>,
         freed: Sender<()>,
@@ -150,7 +156,8 @@ mod tests {
         }
     }
 
-    /// Begins to read a pipe into a watched buffer, then leaves: the operation held by a task, or dropped.
+    /// Starts to read a pipe into a watched buffer, then exits. The operation is either held by a
+    /// task or dropped.
     struct LeaveReading {
         pipe: PipeReader,
         freed: Sender<()>,
@@ -165,8 +172,8 @@ mod tests {
             let fd = types::Fd(self.pipe.as_raw_fd());
             let entry =
                 opcode::Read::new(fd, buffer.bytes.as_mut_ptr(), 8).offset(u64::MAX).build();
-            // SAFETY: the entry's address is in the box of `buffer` and its descriptor is that of the pipe; the
-            // operation owns both alone.
+            // SAFETY: the entry's address is in the box of `buffer`, and its descriptor is that of
+            // the pipe. The operation owns both exclusively.
             let read = unsafe { submit(disk.in_flight(), (buffer, self.pipe), entry) };
             if self.holds {
                 environment.runtime.spawn(Box::pin(async move {
@@ -179,7 +186,7 @@ mod tests {
         }
     }
 
-    /// Ends the read, unless its buffer is freed before that, which would be the mistake.
+    /// Completes the read after a delay, and returns whether its buffer was freed too early.
     fn end_the_read(mut pipe: impl Write, freed: &Receiver<()>) -> bool {
         let is_freed = freed.recv_timeout(Duration::from_millis(200)).is_ok();
         pipe.write_all(b"late").unwrap();
@@ -207,7 +214,7 @@ mod tests {
             assert!(freed_later);
         }
     }
-    /// Leaves while a task of tokio-uring's own waits for a socket of its own.
+    /// Exits while a task that was spawned directly on tokio-uring is reading from its own socket.
     struct LeaveSocket {
         socket: std::net::TcpStream,
         ended: Sender<io::Result<usize>>,
@@ -237,7 +244,7 @@ mod tests {
         assert_eq!(Errno::from_io_error(&error), Some(Errno::CANCELED));
     }
 
-    /// Ends what the ring is doing while a task waits for a timer.
+    /// Cancels all ring operations while a timer is pending.
     struct EndTimer {
         ended: Sender<bool>,
     }

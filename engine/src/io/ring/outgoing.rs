@@ -1,4 +1,5 @@
-//! A frame on its way out of the ring: its bytes, and the list of their addresses that the kernel reads.
+//! A frame that is being sent through the ring: its bytes, and the `iovec` array that the kernel
+//! reads.
 
 use std::ptr;
 
@@ -7,14 +8,14 @@ use rustix::net::SendFlags;
 
 use crate::io::frame::OutgoingFrame;
 
-/// The most addresses one operation takes: `UIO_MAXIOV`.
+/// The maximum number of `iovec`s in one operation: `UIO_MAXIOV`.
 const SLICES_MAX: usize = 1024;
 
-/// What is left to send.
+/// The unsent part of a frame.
 pub(super) struct Outgoing {
     frame: OutgoingFrame,
     slices: Vec<Slice>,
-    /// Boxed: the kernel reads it where it is, while the operation moves.
+    /// Boxed, so that the address that the kernel reads stays valid when the operation moves.
     header: Box<Header>,
 }
 
@@ -60,20 +61,20 @@ impl Outgoing {
         self.frame.is_empty()
     }
 
-    /// An operation that writes what is left, or a first part of it. Its addresses hold until `self` changes
-    /// or drops; moving it is no change.
+    /// Builds an entry that sends the rest of the frame, or a prefix of it. The entry's addresses
+    /// stay valid until `self` is changed or dropped. Moving `self` does not invalidate them.
     pub(super) fn write_entry(&mut self, fd: types::Fd) -> squeue::Entry {
         self.slices.clear();
         let next = self.frame.parts().take(SLICES_MAX);
         self.slices.extend(next.map(|part| Slice { base: part.as_ptr(), length: part.len() }));
         *self.header = Header::of(&self.slices);
-        // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not
-        // turned it off.
+        // `writev` on a closed connection raises SIGPIPE, which kills a host program that does not
+        // ignore it. `sendmsg` can suppress the signal.
         let send = opcode::SendMsg::new(fd, (&raw const *self.header).cast());
         send.flags(SendFlags::NOSIGNAL.bits()).build()
     }
 
-    /// Leaves the first `written` bytes behind.
+    /// Discards the first `written` bytes, which have been sent.
     pub(super) fn advance(&mut self, written: usize) {
         self.frame.advance(written);
     }

@@ -1,4 +1,5 @@
-//! The arena's memory as buffers the ring knows: the kernel then maps its pages once, not for each operation.
+//! Registers the arena as io_uring fixed buffers, so that the kernel maps its pages once instead of
+//! for each operation.
 
 use std::io;
 use std::sync::Arc;
@@ -8,19 +9,20 @@ use tokio_uring::buf::{IoBuf, IoBufMut};
 
 use crate::io::arena::{Arena, EXTENT_BYTES_MAX, Region};
 
-/// The longest buffer a ring takes. Source: io_uring_register(2), IORING_REGISTER_BUFFERS.
+/// The maximum size of a registered buffer. Source: io_uring_register(2), IORING_REGISTER_BUFFERS.
 const PIECE_BYTES: usize = 1 << 30;
-/// The most buffers a ring takes here: `UIO_MAXIOV`.
+/// The maximum number of registered buffers: `UIO_MAXIOV`.
 const PIECES_MAX: usize = 1024;
 
-/// No extent lies in two pieces, as buddies do not straddle multiples of their size.
+/// No extent spans two registered buffers, because a buddy chunk is aligned to its own size.
 const _: () = assert!(PIECE_BYTES.is_multiple_of(EXTENT_BYTES_MAX));
 
-/// Registers the whole arena with the ring of this thread. The ring keeps the memory mapped from then on.
+/// Registers the whole arena with this thread's ring. From then on the ring keeps the memory
+/// mapped.
 ///
 /// # Errors
 ///
-/// `ENOMEM`: over the memlock limit of the user; nothing is registered.
+/// `ENOMEM`: the arena exceeds the user's memlock limit, and nothing is registered.
 pub(super) fn register(arena: &Arena) -> io::Result<()> {
     let pieces = arena.capacity_bytes().div_ceil(PIECE_BYTES);
     if pieces > PIECES_MAX {
@@ -39,14 +41,15 @@ pub(super) fn buffer_index(arena: &Arena, region: &Arc<Region>, address: *const 
     u16::try_from(position / PIECE_BYTES).ok()
 }
 
-/// One buffer to register. Never checked out of the registry: extents lend its bytes instead.
+/// One buffer to register. It is never checked out of the registry; its bytes are used through
+/// extents.
 struct Piece {
     region: Arc<Region>,
     piece: usize,
 }
 
-// SAFETY: the region never moves and stays mapped while `self.region` holds it; the range is inside it, and
-// its bytes are initialised (the map came zeroed).
+// SAFETY: the region never moves and stays mapped while `self.region` holds it. The range is inside
+// the region, and its bytes are initialised, because the map starts zeroed.
 unsafe impl IoBuf for Piece {
     fn stable_ptr(&self) -> *const u8 {
         self.region.start().as_ptr().wrapping_add(self.piece * PIECE_BYTES)
@@ -61,7 +64,7 @@ unsafe impl IoBuf for Piece {
     }
 }
 
-// SAFETY: the address is the one `stable_ptr` gives. The registry writes nothing through it.
+// SAFETY: the address is the one that `stable_ptr` returns. The registry writes nothing through it.
 unsafe impl IoBufMut for Piece {
     fn stable_mut_ptr(&mut self) -> *mut u8 {
         self.region.start().as_ptr().wrapping_add(self.piece * PIECE_BYTES)

@@ -1,6 +1,5 @@
-//! Second tries for what the kernel refuses only for the moment: completions with `EAGAIN` or
-//! `EINTR`, and submissions with `EAGAIN`. Neither says anything about the device. Source:
-//! io_uring_enter(2).
+//! Retries after transient kernel errors: completions with `EAGAIN` or `EINTR`, and submissions
+//! with `EAGAIN`. These errors do not indicate a device failure. Source: io_uring_enter(2).
 
 use std::io;
 use std::time::Duration;
@@ -13,19 +12,20 @@ use rustix::time::{
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// How often one operation is tried again. The pauses double from a millisecond, to about a second
-/// in all.
+/// The maximum number of retries of one operation. The backoff doubles from 1 ms and totals about
+/// one second.
 pub(super) const RETRIES_MAX: u32 = 10;
 
-/// The longest that a refused submission waits for its next try.
+/// The longest time that a rejected submission waits for its retry.
 const RESUBMIT_EVERY: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
-/// Counts the tries of one operation.
+/// Counts the retries of one operation.
 #[derive(Debug, Default)]
 pub(super) struct Retries(u32);
 
 impl Retries {
-    /// Pauses before the next try, or returns `error` if it is final.
+    /// Backs off before the next retry, or returns `error` if it is permanent or the retries are
+    /// used up.
     #[cold]
     pub(super) async fn pause_after(&mut self, error: io::Error) -> io::Result<()> {
         let is_passing = matches!(Errno::from_io_error(&error), Some(Errno::AGAIN | Errno::INTR));
@@ -40,11 +40,11 @@ impl Retries {
     }
 }
 
-/// Returns a task that wakes the runtime at intervals, for as long as the runtime lives.
+/// Returns a task that wakes the runtime periodically for as long as the runtime lives.
 ///
-/// tokio-uring submits when its thread parks and ignores a refusal. If the shard's own timer was
-/// among the refused entries, nothing else would wake the thread to submit again. A timer of tokio
-/// would add work to every park; a timer descriptor does not.
+/// tokio-uring submits when its thread parks, and ignores a rejected submission. If the shard's own
+/// timer was among the rejected entries, nothing else would wake the thread to submit again. The
+/// task uses a timerfd, because a tokio timer would add work to every park.
 pub(super) fn resubmitter() -> io::Result<impl Future<Output = ()>> {
     let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
     let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
@@ -77,11 +77,11 @@ pub(super) mod tests {
     use crate::io::transport::Transport;
 
     thread_local! {
-        /// How many of this thread's next completions carry which error.
+        /// The number of this thread's next completions that fail, and their error.
         static REFUSALS: Cell<(u32, Errno)> = const { Cell::new((0, Errno::AGAIN)) };
     }
 
-    /// Returns the result of a completion, or the error that a test has put in its place.
+    /// Returns the result of a completion, or the error that a test injected in its place.
     pub(in crate::io::ring) fn unless_refused(result: i32) -> i32 {
         let (left, errno) = REFUSALS.get();
         REFUSALS.set((left.saturating_sub(1), errno));

@@ -1,7 +1,8 @@
-//! The runtime of a shard that has a ring, and the way into and out of it.
+//! The io_uring runtime of a shard, with its startup and shutdown.
 //!
-//! tokio-uring frees what operations in flight were lent before it cancels them. So it is only left when
-//! none is in flight, whatever ended the shard and whoever began them.
+//! When tokio-uring is dropped, it frees the buffers of operations in flight before it cancels
+//! them. The ring is therefore dropped only when no operation is in flight, regardless of why the
+//! shard ended and which task started the operation.
 
 use std::cell::RefCell;
 use std::io;
@@ -21,14 +22,15 @@ use crate::io::in_flight::InFlight;
 use crate::io::runtime::{LocalFuture, Runtime, Turn, give_core_away};
 use crate::io::tasks::Tasks;
 
-/// Submissions go to the kernel when the thread parks or when this many wait; with a long queue they
-/// would wait for a busy thread.
+/// Entries are submitted when the thread parks or when this many are queued. With a longer queue, a
+/// busy thread would delay them.
 const ENTRIES: u32 = 64;
 
-/// Two or three microseconds each: a short durable write takes about a hundred. Source: ADR-0023.
+/// Each yield takes 2 to 3 µs, and a small durable write takes about 100 µs. Source:
+/// docs/design/shard-scheduling.md.
 const AWAKE_TURNS_MAX: u32 = 64;
 
-/// Tasks of one thread over tokio-uring.
+/// A single-threaded runtime on tokio-uring.
 #[derive(Clone, Debug)]
 pub struct RingRuntime {
     tasks: Tasks,
@@ -50,7 +52,7 @@ impl Runtime for RingRuntime {
 
     fn rest(&self, duration: Duration) -> LocalFuture<()> {
         let timer = begin_timer(duration);
-        // It has no answer but that it has been.
+        // Only the completion matters, not its result.
         Box::pin(async move { drop(timer.await) })
     }
 
@@ -69,8 +71,8 @@ impl Runtime for RingRuntime {
 }
 
 impl RingRuntime {
-    /// Runs `main` on this thread until it ends, with a ring of its own, then waits for every operation in
-    /// flight. A panic of `main` goes on after that wait.
+    /// Runs `main` to completion on this thread with a new ring, then waits for every operation in
+    /// flight. A panic in `main` is resumed after that wait.
     ///
     /// # Errors
     ///
@@ -87,7 +89,7 @@ impl RingRuntime {
         let arena = Arena::map(options.arena_bytes)
             .map_err(|source| StartError::Arena { bytes: options.arena_bytes, source })?;
         let ring = start_ring().map_err(|source| StartError::Ring { source })?;
-        // Not one of `tasks`: it also has to run while the ring is drained.
+        // This task is not in `tasks`, because it must keep running while the ring is drained.
         ring.block_on(async { resubmitter().map(|task| drop(tokio_uring::spawn(task))) })
             .map_err(|source| StartError::Runtime { source })?;
         let in_flight = InFlight::default();
@@ -134,7 +136,8 @@ impl RingRuntime {
     }
 }
 
-/// A ring without interrupts for completions where the kernel knows how (6.0), else a plain one.
+/// Creates a ring whose completions do not interrupt the thread (Linux 6.0 and later), or a plain
+/// ring on older kernels.
 fn start_ring() -> io::Result<tokio_uring::Runtime> {
     let plain = tokio_uring::uring_builder();
     let mut cooperative = plain.clone();

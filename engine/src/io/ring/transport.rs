@@ -1,6 +1,7 @@
-//! [`Transport`] on the ring: the only kind of socket that does not hold up a shard's file operations.
+//! [`Transport`] on io_uring. Only sockets on the ring avoid delaying a shard's file operations.
 //!
-//! Every socket is known to its transport, which can therefore end whatever waits on one.
+//! The transport tracks all of its sockets, so that it can end their pending operations at
+//! shutdown.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -40,7 +41,7 @@ impl RingTransport {
         RingTransport { shared: Rc::new(Shared { in_flight, sockets: RefCell::default() }) }
     }
 
-    /// Ends every connection and listener.
+    /// Shuts down every connection and listener.
     pub(super) fn close(&self) {
         for socket in self.shared.sockets.borrow().iter().filter_map(Weak::upgrade) {
             sockets::shut_down(&*socket);
@@ -83,9 +84,10 @@ impl Transport for RingTransport {
 
     async fn connect(&self, address: SocketAddr) -> Result<RingConnection, TransportError> {
         let socket = self.keep(sockets::open(address).map_err(failed("connect", address))?);
-        // Dropped half way, the attempt would go on for minutes.
+        // Shut the socket down if this future is dropped. Otherwise the attempt would continue for
+        // minutes.
         let broken_off = ShutDown { socket: Some(Rc::clone(&socket)) };
-        // Boxed: the kernel reads it where it is, while the operation moves.
+        // Boxed, so that the address that the kernel reads stays valid when the operation moves.
         let target = Box::new(SockAddr::from(address));
         let entry = opcode::Connect::new(
             types::Fd(socket.as_raw_fd()),
@@ -94,8 +96,8 @@ impl Transport for RingTransport {
         )
         .build();
         let buffers = (target, Rc::clone(&socket));
-        // SAFETY: the entry's address is in `target` and its descriptor is that of `socket`; the operation owns
-        // both, and nobody else has the box.
+        // SAFETY: the entry's address is in `target`, and its descriptor is that of `socket`. The
+        // operation owns both, and nothing else references the box.
         let connect = unsafe { submit(&self.shared.in_flight, buffers, entry) };
         let (answer, _) = connect.await;
         answer.map_err(failed("connect", address))?;
@@ -110,7 +112,8 @@ pub struct RingListener {
     transport: RingTransport,
     socket: Rc<Socket>,
     local: SocketAddr,
-    /// Waits until somebody connects; kept when an `accept` is dropped, for the next one.
+    /// The pending poll for a connection. If an `accept` future is dropped, the next `accept`
+    /// reuses it.
     waiting: Mutex<Waiting>,
 }
 
@@ -135,7 +138,8 @@ impl Listener for RingListener {
     async fn accept(&self) -> Result<RingConnection, TransportError> {
         let mut waiting = self.waiting.lock().await;
         loop {
-            // Not the ring's accept: dropped half way, its new descriptor would be lost.
+            // The ring's accept operation is not used, because dropping its future would leak the
+            // new descriptor.
             match self.socket.accept() {
                 Ok((socket, peer)) => {
                     drop(waiting);
@@ -155,7 +159,8 @@ impl Listener for RingListener {
 impl RingListener {
     fn readable(&self) -> Operation<Rc<Socket>> {
         let entry = opcode::PollAdd::new(types::Fd(self.socket.as_raw_fd()), POLLIN).build();
-        // SAFETY: the entry has no address; its descriptor is that of `socket`, which the operation owns.
+        // SAFETY: the entry has no address; its descriptor is that of `socket`, which the operation
+        // owns.
         unsafe { submit(&self.transport.shared.in_flight, Rc::clone(&self.socket), entry) }
     }
 
@@ -190,7 +195,7 @@ struct ConnectionState {
 #[derive(Default)]
 struct Receiver {
     frames: FrameBuffer,
-    /// A receive begun; kept when the future that began it is dropped, so that no byte is lost.
+    /// The receive in flight. It outlives a dropped future, so that no byte is lost.
     operation: Option<Operation<(BytesMut, Rc<Socket>)>>,
 }
 
@@ -208,14 +213,15 @@ impl Connection for RingConnection {
     async fn send(&self, parts: Vec<Bytes>) -> Result<(), TransportError> {
         let frame = OutgoingFrame::new(parts).map_err(|over| self.shared.too_large(over))?;
         let _turn = self.shared.sender.lock().await;
-        // Dropped half way, the frame would be followed by another's bytes.
+        // Close the connection if this future is dropped mid-frame. Otherwise the next frame's
+        // bytes would follow a partial frame.
         let broken_off = ShutDown { socket: Some(Rc::clone(&self.shared.socket)) };
         let mut outgoing = Outgoing::new(frame);
         while !outgoing.is_empty() {
             let entry = outgoing.write_entry(types::Fd(self.shared.socket.as_raw_fd()));
             let buffers = (outgoing, Rc::clone(&self.shared.socket));
-            // SAFETY: the entry's addresses are of memory that `outgoing` owns and nobody writes; its
-            // descriptor is that of `socket`. The operation owns both.
+            // SAFETY: the entry's addresses point to memory that `outgoing` owns and nothing
+            // writes, and its descriptor is that of `socket`. The operation owns both.
             let write = unsafe { submit(&self.shared.in_flight, buffers, entry) };
             let (answer, (returned, _)) = write.await;
             outgoing = returned;
@@ -244,8 +250,8 @@ impl Connection for RingConnection {
             *operation = None;
             let received = match answer {
                 Ok(received) => {
-                    // SAFETY: the kernel wrote `received` bytes behind the initialised ones, into the spare
-                    // capacity that `begin_receive` lent it.
+                    // SAFETY: the kernel wrote `received` bytes after the initialised ones, into
+                    // the spare capacity that `begin_receive` passed to it.
                     unsafe { bytes.set_len(bytes.len() + received) };
                     received
                 }
@@ -270,8 +276,9 @@ impl ConnectionState {
         let length = u32::try_from(room.len()).unwrap_or(u32::MAX);
         let fd = types::Fd(self.socket.as_raw_fd());
         let entry = opcode::Recv::new(fd, room.as_mut_ptr().cast(), length).build();
-        // SAFETY: the entry writes into the spare capacity of `bytes`, which does not move with it and which
-        // the operation owns alone; its descriptor is that of `socket`, owned as well.
+        // SAFETY: the entry writes into the spare capacity of `bytes`, which stays in place when
+        // `bytes` moves and which the operation owns exclusively. Its descriptor is that of
+        // `socket`, which the operation also owns.
         unsafe { submit(&self.in_flight, (bytes, Rc::clone(&self.socket)), entry) }
     }
 
@@ -293,12 +300,13 @@ impl ConnectionState {
 
 impl Drop for ConnectionState {
     fn drop(&mut self) {
-        // A receive in flight holds the socket open until the peer speaks; this ends it.
+        // A receive in flight keeps the socket open until the peer sends. The shutdown completes
+        // it.
         sockets::shut_down(&*self.socket);
     }
 }
 
-/// Shuts a socket down when it is dropped before [`disarm`](ShutDown::disarm).
+/// A guard that shuts a socket down on drop, unless it was [disarmed](ShutDown::disarm).
 struct ShutDown {
     socket: Option<Rc<Socket>>,
 }

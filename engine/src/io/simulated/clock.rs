@@ -1,6 +1,7 @@
-//! The simulated clock of one machine: virtual time, bent by a drift and jumps of its own.
+//! The simulated clocks of one machine: virtual time, plus the machine's own drift and jumps.
 //!
-//! Never moves by itself. The three clocks of a machine bend apart, because real ones do.
+//! The clocks advance only with virtual time. A machine's three clocks can be skewed independently,
+//! as real ones are.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,15 +9,15 @@ use std::time::Duration;
 use super::runtime::{SimulatedRuntime, VirtualTime};
 use crate::io::clock::{Clock, ClockReading, WallTime};
 
-/// Wall time when a simulation begins: some day in 2023, far from 0, which means unknown.
+/// Wall time at the start of a simulation: a day in 2023, far from 0, which means unknown.
 const WALL_AT_START: Duration = Duration::from_secs(1_700_000_000);
 
-/// The tick of a kernel that makes 250 of them a second.
+/// The tick of a kernel with `HZ=250`.
 const TICK: Duration = Duration::from_millis(4);
 
 const MILLION: i128 = 1_000_000;
 
-/// Which clock of a machine a test bends.
+/// Selects one of a machine's clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SimulatedClockKind {
     /// CLOCK_BOOTTIME.
@@ -35,7 +36,7 @@ pub struct SimulatedClock {
     bends: Arc<Mutex<[Bend; 3]>>,
 }
 
-/// A straight line from a point in virtual time.
+/// A linear mapping from virtual time to a clock's reading, valid from `since`.
 #[derive(Clone, Copy, Debug)]
 struct Bend {
     since: Duration,
@@ -52,7 +53,7 @@ impl Bend {
 }
 
 impl SimulatedClock {
-    /// Makes a machine's clocks, true ones until bent.
+    /// Creates a machine's clocks, initially without drift.
     #[must_use]
     pub fn new(runtime: &SimulatedRuntime) -> SimulatedClock {
         let line = |shown_then| Bend { since: Duration::ZERO, shown_then, drift_ppm: 0 };
@@ -66,17 +67,19 @@ impl SimulatedClock {
         }
     }
 
-    /// Lets one clock run fast (or slow, below 0) by `drift_ppm` millionths from now on.
+    /// Makes one clock run fast by `drift_ppm` parts per million from now on, or slow if the value
+    /// is negative.
     ///
     /// # Panics
     ///
-    /// Below -1,000,000: no clock of a machine runs backwards, it jumps.
+    /// If `drift_ppm` is below -1,000,000. A clock can jump backwards but never runs backwards.
     pub fn set_drift(&self, kind: SimulatedClockKind, drift_ppm: i32) {
         assert!(i128::from(drift_ppm) >= -MILLION, "a drift below -1,000,000 ppm");
         self.bend(kind, |shown| shown, drift_ppm);
     }
 
-    /// Moves one clock forward by `duration` at once: a suspension for boottime, a step for wall time.
+    /// Steps one clock forward by `duration`. This models a suspend for boottime and a clock step
+    /// for wall time.
     pub fn jump(&self, kind: SimulatedClockKind, duration: Duration) {
         let drift_ppm = self.drift_of(kind);
         self.bend(kind, |shown| shown + duration, drift_ppm);
@@ -88,7 +91,7 @@ impl SimulatedClock {
         self.bend(SimulatedClockKind::Wall, |shown| shown.saturating_sub(duration), drift_ppm);
     }
 
-    /// Starts the lease clocks anew from zero, as a machine that boots does; wall time goes on.
+    /// Resets the lease clocks to zero, as a reboot does. Wall time continues.
     pub fn reboot(&self) {
         self.bend(
             SimulatedClockKind::Boottime,

@@ -1,6 +1,7 @@
 //! [`Disk`] on a [`SimulatedStorage`], for one process.
 //!
-//! Checks what a real device would refuse or the engine must never do, and panics: those are our mistakes.
+//! It panics on requests that a real device would reject or that the engine must never make,
+//! because those are engine bugs.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -15,7 +16,8 @@ use crate::io::disk::{
 };
 use crate::io::failed_syncs::FailedSyncs;
 
-/// The disk of one simulated process. When the process has been killed, its operations never resolve.
+/// The disk of one simulated process. When the process has been killed, its operations never
+/// resolve.
 #[derive(Clone, Debug)]
 pub struct SimulatedDisk {
     storage: SimulatedStorage,
@@ -56,7 +58,7 @@ impl Disk for SimulatedDisk {
     }
 
     async fn wait_for_writes(&self, _path: &Path) -> Result<(), DiskError> {
-        // However late it lands here, a write does so at one instant.
+        // A simulated write may land late, but it lands atomically.
         Ok(())
     }
 

@@ -1,6 +1,7 @@
-//! The state of one simulated device: its names, its files, what is in flight, and what crashes do to them.
+//! The state of one simulated device: its directories, files and requests in flight, and the
+//! effects of crashes on them.
 //!
-//! Applies requests at the instants `storage` chooses; knows no tasks and no time.
+//! It applies requests at the instants that `storage` chooses, and knows nothing of tasks or time.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,27 +24,27 @@ use crate::io::arena::Extent;
 use crate::io::disk::{DirectoryEntry, DiskError, DiskSpace, OpenMode, WriteMode};
 use crate::io::failed_syncs::FailedSyncs;
 
-/// What a device without a set capacity claims to have.
+/// The capacity of a device unless a test sets one.
 const CAPACITY_BYTES_DEFAULT: u64 = 1 << 40;
 
-/// When this variable is set, every operation is printed: for whoever looks into one seed.
+/// If this environment variable is set, every operation is printed. Use it to debug one seed.
 const TRACE: &str = "PALISADE_SIMULATION_TRACE";
 
-/// The unit in which readers may meet a write in flight half way.
+/// The granularity at which a read can see part of a write in flight.
 const SECTOR_BYTES: usize = 512;
 
-/// A request that was handed over and not answered yet.
+/// A request that has been submitted and has not completed.
 #[derive(Debug)]
 pub(super) struct Submitted {
     process: u64,
     request: Request,
     fault: Option<FaultKind>,
-    /// The last write number given out when it was handed over: what a sync covers.
+    /// The latest write number at submission. A sync covers the writes up to this number.
     horizon: u64,
     completion: Rc<Completion>,
 }
 
-/// An answer, and where it goes.
+/// A result and the completion that receives it.
 pub(super) type Answered = (Rc<Completion>, Result<Answer, DiskError>);
 
 /// A device and the file system on it.
@@ -53,7 +54,7 @@ pub(super) struct DiskState {
     pub(super) faults: FaultPlan,
     pub(super) capacity_bytes: u64,
     pub(super) open_files_max: usize,
-    /// Handles dropped since the last look, by number.
+    /// The numbers of the handles dropped since the last `note_closed`.
     pub(super) closed: Rc<RefCell<Vec<u64>>>,
     names: Names,
     files: BTreeMap<Inode, FileContent>,
@@ -62,15 +63,15 @@ pub(super) struct DiskState {
     submitted: BTreeMap<u64, Submitted>,
     /// Counts the power cuts.
     pub(super) boot: BootId,
-    /// The process that runs now. Others are dead.
+    /// The running process. All earlier ones are dead.
     process: u64,
-    /// What that process knows of them.
+    /// The failed syncs that the running process has seen.
     pub(super) failed_syncs: Arc<FailedSyncs>,
     operations: u64,
-    /// How many of them were syncs.
+    /// How many of the operations were syncs.
     syncs: u64,
     crash_at: Option<u64>,
-    /// The crash point was passed: nothing completes any more.
+    /// Whether the crash point was reached. No request completes after that.
     is_frozen: bool,
     crash_watchers: Vec<Waker>,
     last_number: u64,
@@ -102,7 +103,7 @@ impl DiskState {
         }
     }
 
-    /// Returns another device that holds what this one could hold after a power cut now.
+    /// Returns a second device, in a state that a power cut could leave this one in now.
     pub(super) fn snapshot(&mut self) -> DiskState {
         let mut copy = DiskState {
             names: self.names.clone(),
@@ -163,7 +164,7 @@ impl DiskState {
         self.files.get_mut(&entry.inode).ok_or_else(|| io::ErrorKind::IsADirectory.into())
     }
 
-    /// Renames durably, whoever runs.
+    /// Renames durably, independently of any process.
     pub(super) fn move_away(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let number = self.next_number();
         self.names.rename(number, from, to)?;
@@ -171,7 +172,7 @@ impl DiskState {
         Ok(())
     }
 
-    /// Takes a request; returns its number and how long it takes, or `None` when it will never complete.
+    /// Submits a request. Returns its number and latency, or `None` if it will never complete.
     pub(super) fn submit(
         &mut self,
         process: u64,
@@ -204,9 +205,11 @@ impl DiskState {
         (fault != Some(FaultKind::Hang)).then_some((number, duration))
     }
 
-    /// Lets a request take effect, now that its time has come; `None` when it is gone or the machine stands still.
+    /// Applies a request whose latency has elapsed. Returns `None` if the request is gone or the
+    /// device is frozen.
     ///
-    /// Never inlined: the bench that counts an append's instructions stops counting at this name.
+    /// This is never inlined, because the instruction-count benchmark stops counting at this
+    /// symbol.
     #[inline(never)]
     pub(super) fn complete(&mut self, number: u64) -> Option<Answered> {
         if self.is_frozen {
@@ -234,10 +237,12 @@ impl DiskState {
         Some((completion, answer))
     }
 
-    /// The process dies, the machine goes on. Returns which operations in flight still take effect, and when.
+    /// Kills the process but not the machine. Returns the operations in flight that still take
+    /// effect, with their delays.
     ///
-    /// Only writes land late: the device works on them by itself. Everything else runs on a thread of the
-    /// process, and its lock is not free before its last thread has gone.
+    /// Only writes land late, because the device completes them on its own. Every other operation
+    /// runs on a thread of the process, and the directory lock is not released until the last
+    /// thread has exited.
     pub(super) fn kill_process(&mut self, late_max: Duration) -> Vec<(u64, Duration)> {
         let (left_behind, earlier): (BTreeMap<_, _>, BTreeMap<_, _>) =
             std::mem::take(&mut self.submitted)
@@ -255,11 +260,12 @@ impl DiskState {
                     let _ = self.apply(submitted.request, submitted.horizon, true);
                 }
                 kind => {
-                    // Soon, while the next process is just looking, or when it has long been serving.
+                    // The write lands immediately, during the next process's recovery, or long
+                    // after that process has started serving.
                     let late_max = late_max / [1, 1024, 32, 1][usize::from(kind)];
                     let nanoseconds = u64::try_from(late_max.as_nanos()).expect("short");
                     let late_by = Duration::from_nanos(self.random.u64(..=nanoseconds));
-                    // A new number, so that its planned completion finds nothing.
+                    // Renumber the request, so that its original completion finds nothing.
                     let number = self.next_number();
                     if !is_hung {
                         landings.push((number, late_by));
@@ -273,7 +279,8 @@ impl DiskState {
         landings
     }
 
-    /// The machine dies: the medium keeps what it keeps, nothing stays in flight.
+    /// Cuts the power. `loss` decides which unsynced changes survive, and no request stays in
+    /// flight.
     pub(super) fn lose_power(&mut self, loss: PowerLoss) {
         let loss = match (loss, self.random.u8(..8)) {
             (PowerLoss::Random, 0) => PowerLoss::LoseUnsynced,
@@ -283,7 +290,8 @@ impl DiskState {
         };
         for (_, submitted) in std::mem::take(&mut self.submitted) {
             if loss != PowerLoss::LoseUnsynced && changes_the_medium(&submitted.request) {
-                // Unsynced, so that the loss below decides what is kept of it.
+                // Apply the request unsynced, so that the loss below decides how much of it
+                // survives.
                 let _ = self.apply(submitted.request, submitted.horizon, true);
             }
         }
@@ -340,7 +348,8 @@ impl DiskState {
                     return Ok(Answer::Done);
                 };
                 content.write(number, position.0, bytes);
-                // Nobody hears of a dead process's write, so the worse case is that it is not durable.
+                // A dead process's write is never acknowledged, so the worst case is that it is not
+                // durable.
                 if mode == WriteMode::Durable && !is_dead {
                     content.make_range_durable(number, position.0, bytes.len());
                 }
@@ -406,7 +415,7 @@ impl DiskState {
         Ok(())
     }
 
-    /// What an operation that fails leaves behind.
+    /// Applies the partial effects of a failed operation.
     fn fail(&mut self, request: Request, horizon: u64) {
         let number = self.next_number();
         match request {
@@ -433,7 +442,7 @@ impl DiskState {
                     self.names.fail_sync(horizon, directory, &mut self.random);
                 }
             }
-            // Of everything on the file system something may be bad; a sync of each file tells which.
+            // A failed `SyncAll` does not say which file is affected; syncing each file finds out.
             _ => {}
         }
     }
@@ -496,8 +505,8 @@ impl DiskState {
         buffer
     }
 
-    /// Bytes that are being written may be seen, sector by sector. What was seen once has landed: it is seen
-    /// again, and a sync that begins later covers it.
+    /// Lets a read see a random subset of the sectors of writes in flight. A sector that was seen
+    /// once has landed: later reads see it, and a later sync covers it.
     fn land_in_part(&mut self, inode: Inode, read: std::ops::Range<u64>) {
         let number = self.next_number();
         let Some(content) = self.files.get_mut(&inode) else { return };
@@ -550,7 +559,7 @@ impl DiskState {
         }
     }
 
-    /// Frees files that no name leads to and nobody holds open.
+    /// Frees the files that are neither linked nor open.
     fn collect(&mut self) {
         self.note_closed();
         let live = self.names.collect();

@@ -1,6 +1,6 @@
-//! Faults a test plans for the simulated disk: which operation fails, where, when, and how.
+//! Fault injection for the simulated disk: which operation fails, on which path, when and how.
 //!
-//! Only matches and counts; the disk's state carries the failure out.
+//! This module only matches and counts operations. `DiskState` applies the failure.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,9 +13,10 @@ use crate::io::disk::DiskOperation;
 pub enum FaultKind {
     /// The device fails (EIO).
     Io,
-    /// The device fails (EIO), and has lost what was written to it and not synced, in whatever file. Later syncs find nothing to do.
+    /// The device fails (EIO) and loses the unsynced writes of every file. Later syncs find nothing
+    /// to do.
     CacheLost,
-    /// The file system has no room (ENOSPC).
+    /// The file system is full (ENOSPC).
     NoSpace,
     /// The process has no file descriptors left (EMFILE).
     OpenFiles,
@@ -36,7 +37,7 @@ impl FaultKind {
     }
 }
 
-/// A planned fault. It strikes the next operation that matches, once, unless told otherwise.
+/// A planned fault. By default it hits the next matching operation, once.
 #[derive(Clone, Debug)]
 pub struct Fault {
     operation: DiskOperation,
@@ -48,31 +49,32 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Plans `kind` for the next `operation` anywhere.
+    /// Plans `kind` for the next `operation` on any path.
     #[must_use]
     pub fn new(operation: DiskOperation, kind: FaultKind) -> Fault {
         Fault { operation, kind, under: None, extension: None, spared: 0, is_for_ever: false }
     }
 
-    /// Only on this path and what lies under it. A file keeps the path it was opened by.
+    /// Restricts the fault to this path and the paths under it. An open file matches by the path
+    /// that it was opened with.
     #[must_use]
     pub fn under(self, path: impl Into<PathBuf>) -> Fault {
         Fault { under: Some(path.into()), ..self }
     }
 
-    /// Only on files whose name ends in `.extension`.
+    /// Restricts the fault to files whose name ends in `.extension`.
     #[must_use]
     pub fn with_extension(self, extension: &str) -> Fault {
         Fault { extension: Some(extension.to_owned()), ..self }
     }
 
-    /// Spares the first `spared` operations that match.
+    /// Skips the first `spared` matching operations.
     #[must_use]
     pub fn after(self, spared: u64) -> Fault {
         Fault { spared, ..self }
     }
 
-    /// Strikes every operation that matches from then on.
+    /// Repeats the fault for every later matching operation.
     #[must_use]
     pub fn for_ever(self) -> Fault {
         Fault { is_for_ever: true, ..self }
@@ -88,7 +90,7 @@ impl Fault {
     }
 }
 
-/// The faults still to come.
+/// The pending faults.
 #[derive(Debug, Default)]
 pub(super) struct FaultPlan(Vec<Fault>);
 
@@ -101,7 +103,7 @@ impl FaultPlan {
         self.0.clear();
     }
 
-    /// What strikes this operation, the fault planned first.
+    /// Returns the fault that hits this operation. If several match, the earliest planned one wins.
     pub(super) fn strike(&mut self, operation: DiskOperation, path: &Path) -> Option<FaultKind> {
         let matching = self.0.iter_mut().enumerate().filter(|(_, f)| f.matches(operation, path));
         for (index, fault) in matching {

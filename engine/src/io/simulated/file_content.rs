@@ -1,6 +1,8 @@
-//! The bytes of one simulated file: what is on the medium, what was written since, what a crash leaves of it.
+//! The content of one simulated file: its durable blocks, its unsynced writes, and the state that a
+//! crash leaves.
 //!
-//! Pure: it draws from the random source it is handed and knows no paths, no time and no processes.
+//! The code is pure. It draws from the random source that it is given, and knows nothing of paths,
+//! time or processes.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -9,21 +11,22 @@ use fastrand::Rng;
 
 use crate::id::BLOCK_BYTES;
 
-/// The unit a device writes whole; a torn block is a mix of old and new ones.
+/// The unit that a device writes atomically. A torn block is a mix of old and new sectors.
 const SECTOR_BYTES: usize = 512;
 
 const BLOCK_BYTES_U64: u64 = BLOCK_BYTES as u64;
 
-/// What of the unsynced state survives a power cut.
+/// Selects which unsynced state survives a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PowerLoss {
     /// The seed picks one of the others, mostly [`PowerLoss::Mixed`].
     Random,
-    /// Each unsynced block is lost, kept or torn, and each change of a name lost or kept, one by one.
+    /// Each unsynced block is independently lost, kept or torn, and each directory change is lost
+    /// or kept.
     Mixed,
     /// Nothing unsynced survives.
     LoseUnsynced,
-    /// Everything written survives, as after a kill of the process alone.
+    /// Everything written survives, as if only the process had been killed.
     KeepUnsynced,
 }
 
@@ -38,11 +41,13 @@ fn block_of(bytes: &[u8]) -> Block {
 #[derive(Clone, Debug, Default)]
 struct Versions<T> {
     durable: T,
-    /// Not durable yet, oldest first, each with the number of the write that made it.
+    /// The unsynced values, oldest first, each with the number of its write.
     unsynced: Vec<(u64, T)>,
-    /// What reads see after a failed sync: the page cache holds it as clean, so no later sync writes it.
+    /// The value that reads see after a failed sync. The page cache considers it clean, so no later
+    /// sync writes it.
     shown: Option<T>,
-    /// A block that is only allocated, as far as the medium knows: what is written there needs a sync of its own file.
+    /// Whether the block is an unwritten extent on the medium. A write to it becomes durable only
+    /// with a sync of its own file.
     is_unwritten: bool,
 }
 
@@ -62,7 +67,7 @@ impl<T: Clone> Versions<T> {
         self.unsynced.push((number, value));
     }
 
-    /// Takes out what was written up to `number`, oldest first.
+    /// Removes and returns the values written up to `number`, oldest first.
     fn take_through(&mut self, number: u64) -> Vec<T> {
         let later = self.unsynced.partition_point(|(written, _)| *written <= number);
         self.unsynced.drain(..later).map(|(_, value)| value).collect()
@@ -76,7 +81,8 @@ impl<T: Clone> Versions<T> {
         }
     }
 
-    /// Ends a failed sync. The value is lost to later syncs; whether reads still see it is the cache's choice.
+    /// Applies a failed sync. No later sync persists the value, and reads may or may not still see
+    /// it.
     fn forget_unsynced(&mut self, number: u64, random: &mut Rng) {
         if let Some(newest) = self.take_through(number).pop() {
             if random.u8(..4) == 0 {
@@ -114,19 +120,20 @@ impl FileContent {
         *self.length_bytes.visible()
     }
 
-    /// The room it takes: blocks never written take none.
+    /// Returns the disk space that the file uses. Holes use none.
     pub(super) fn allocated_bytes(&self) -> u64 {
         self.blocks.len() as u64 * BLOCK_BYTES_U64
     }
 
-    /// The room a write would add.
+    /// Returns the additional disk space that a write would use.
     pub(super) fn bytes_to_allocate(&self, position: u64, length: usize) -> u64 {
         let (first, end) = block_range(position, length);
         let present = self.blocks.range(first..end).count() as u64;
         (end - first - present) * BLOCK_BYTES_U64
     }
 
-    /// Fills `buffer` from `position` with what reads see, up to the end of the file; returns how much.
+    /// Fills `buffer` from `position` with the visible content, up to the end of the file. Returns
+    /// the number of bytes read.
     pub(super) fn read(&self, position: u64, buffer: &mut [u8]) -> usize {
         let rest = self.length_bytes().saturating_sub(position);
         let count = usize::try_from(rest).unwrap_or(usize::MAX).min(buffer.len());
@@ -160,7 +167,8 @@ impl FileContent {
         self.length_bytes.make_durable(number);
     }
 
-    /// A write that failed: each of its blocks holds the old bytes, the new ones, or a mix, all unsynced.
+    /// Applies a failed write: each block holds the old bytes, the new bytes or a mix, all
+    /// unsynced.
     pub(super) fn write_in_part(
         &mut self,
         number: u64,
@@ -186,7 +194,7 @@ impl FileContent {
         }
     }
 
-    /// Takes room up to a length without writing it, unsynced.
+    /// Reserves blocks up to a length without writing or syncing them.
     pub(super) fn allocate(&mut self, number: u64, length_bytes: u64) {
         for index in 0..length_bytes.div_ceil(BLOCK_BYTES_U64) {
             self.blocks
@@ -202,7 +210,7 @@ impl FileContent {
         self.blocks.values().all(|block| !block.is_unwritten)
     }
 
-    /// Cuts or extends, unsynced.
+    /// Truncates or extends the file without syncing it.
     pub(super) fn set_length(&mut self, number: u64, length_bytes: u64) {
         let first_cut = length_bytes / BLOCK_BYTES_U64;
         let kept = block_rest(length_bytes);
@@ -224,27 +232,28 @@ impl FileContent {
         self.drop_blocks_past_end();
     }
 
-    /// Makes what was written to its blocks up to `number` durable, and nothing else of it.
+    /// Makes in-place overwrites up to `number` durable, but not the length or writes to unwritten
+    /// extents.
     pub(super) fn sync_in_place(&mut self, number: u64) {
         let in_place = self.blocks.values_mut().filter(|block| !block.is_unwritten);
         in_place.for_each(|block| block.make_durable(number));
     }
 
-    /// A sync that failed: what was written up to `number` is never made durable by a later one.
+    /// Applies a failed sync: no later sync makes the writes up to `number` durable.
     pub(super) fn fail_sync(&mut self, number: u64, random: &mut Rng) {
         self.lose_unsynced(number, random);
-        // The kernel keeps the length in memory whatever the medium holds.
+        // The kernel keeps the new length in memory, regardless of the length on the medium.
         let length = self.length_bytes();
         self.length_bytes.forget_unsynced(number, random);
         self.length_bytes.shown = Some(length);
     }
 
-    /// Loses what was written to its blocks up to `number`; whether reads still see it is the cache's choice.
+    /// Loses the unsynced block writes up to `number`. Reads may or may not still see them.
     pub(super) fn lose_unsynced(&mut self, number: u64, random: &mut Rng) {
         self.blocks.values_mut().for_each(|block| block.forget_unsynced(number, random));
     }
 
-    /// Loses power: what stands on the medium afterwards is all there is.
+    /// Applies a power cut. Afterwards only the content of the medium remains.
     pub(super) fn lose_power(&mut self, loss: PowerLoss, random: &mut Rng) {
         let length = choose(&self.length_bytes.candidates(), loss, random);
         self.length_bytes.settle(length);
@@ -262,7 +271,7 @@ impl FileContent {
         self.drop_blocks_past_end();
     }
 
-    /// Changes bytes in place on the medium and in the cache alike, as a bad device would.
+    /// Overwrites bytes both on the medium and in the cache, as a faulty device would.
     pub(super) fn corrupt(&mut self, position: u64, bytes: &[u8]) {
         for (index, byte) in (position..).zip(bytes) {
             let offset = block_rest(index);
@@ -275,7 +284,7 @@ impl FileContent {
         }
     }
 
-    /// Cuts the file on the medium and in the cache alike.
+    /// Sets the file's length both on the medium and in the cache.
     pub(super) fn corrupt_length(&mut self, length_bytes: u64) {
         self.sync(u64::MAX);
         self.set_length(u64::MAX, length_bytes);
@@ -305,7 +314,7 @@ fn block_range(position: u64, length: usize) -> (u64, u64) {
     (position / BLOCK_BYTES_U64, end.div_ceil(BLOCK_BYTES_U64))
 }
 
-/// Where in its block a byte of a file is.
+/// Returns a file position's distance from the start of its block.
 fn block_rest(position: u64) -> usize {
     usize::try_from(position % BLOCK_BYTES_U64).expect("below a block")
 }

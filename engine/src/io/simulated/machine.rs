@@ -1,6 +1,6 @@
-//! A simulated machine: its device, its clocks, its address, and the process that runs on it.
+//! A simulated machine: its device, clocks and address, and the process that runs on it.
 //!
-//! Kills and power cuts hit all of them together, as they do in the world.
+//! A kill or a power cut affects all of them together, as on a real machine.
 
 use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
@@ -35,7 +35,7 @@ struct Machine {
 }
 
 impl SimulatedMachine {
-    /// Makes a machine with an empty device at `host` of `network`.
+    /// Creates a machine with an empty device, at address `host` on `network`.
     #[must_use]
     pub fn new(
         runtime: &SimulatedRuntime,
@@ -55,15 +55,17 @@ impl SimulatedMachine {
         }
     }
 
-    /// Makes a machine on a network of its own, at 10.0.0.1.
+    /// Creates a machine on its own network, at 10.0.0.1.
     #[must_use]
     pub fn alone(runtime: &SimulatedRuntime) -> SimulatedMachine {
         SimulatedMachine::new(runtime, &SimulatedNetwork::new(runtime), [10, 0, 0, 1].into())
     }
 
-    /// What one thread of the running process stands on, with an arena of `arena_bytes`.
+    /// Returns the environment for one thread of the running process, with an arena of
+    /// `arena_bytes`.
     ///
-    /// A machine that lost power starts. Each call is one more thread of the same process.
+    /// This boots a machine that has lost power. Each call models one more thread of the same
+    /// process.
     #[must_use]
     pub fn environment(
         &self,
@@ -81,16 +83,18 @@ impl SimulatedMachine {
         }
     }
 
-    /// Kills the process: its tasks, connections and arenas go; what it wrote stays, what it was writing may
-    /// land later. The next [`environment`](Self::environment) belongs to the next process.
+    /// Kills the process. Its tasks, connections and arenas are dropped, its completed writes stay,
+    /// and its writes in flight may land later. The next [`environment`](Self::environment) belongs
+    /// to a new process.
     pub fn kill_process(&self) {
-        // First: the tasks drop their connections, and a process that is killed closes nothing itself.
+        // The network goes first. Dropping the tasks would close their connections cleanly, which a
+        // killed process does not do.
         self.machine.network.kill_process(self.machine.host);
         self.end_process();
         self.machine.storage.kill_process();
     }
 
-    /// Cuts the power. `loss` says what the device keeps of what was not durable.
+    /// Cuts the power. `loss` selects which unsynced state the device keeps.
     pub fn lose_power(&self, loss: PowerLoss) {
         self.machine.network.lose_power(self.machine.host);
         self.end_process();
@@ -122,14 +126,14 @@ impl SimulatedMachine {
         self.machine.host
     }
 
-    /// The tasks of the running process: to spawn its main task, to stop it and let it go on.
+    /// Returns the task group of the running process, for spawning, pausing and resuming.
     #[must_use]
     pub fn group(&self) -> TaskGroup {
         self.machine.group.borrow().clone()
     }
 
-    /// Returns a machine at the same address whose device is a snapshot of this one's. It stands
-    /// for a backup, and may run once this machine's process has ended.
+    /// Returns a machine at the same address whose device is a snapshot of this one's. It models a
+    /// backup, and may run once this machine's process has ended.
     #[must_use]
     pub fn snapshot(&self, runtime: &SimulatedRuntime) -> SimulatedMachine {
         SimulatedMachine {
@@ -152,7 +156,7 @@ impl SimulatedMachine {
     }
 }
 
-/// An environment on a new machine of its own: for tests that need no crash.
+/// Returns an environment on a new standalone machine, for tests that need no crash.
 #[must_use]
 pub fn environment(
     runtime: &SimulatedRuntime,
@@ -212,7 +216,8 @@ mod tests {
         assert_eq!(environment.clock.now().monotonic_raw, Duration::ZERO);
         assert_eq!(environment.clock.wall().0 - wall.0, 60_000_000);
     }
-    /// What the peer of a process that has gone hears within a second.
+    /// Returns what a peer observes on its connection within a second after `end` stops the other
+    /// process.
     fn last_words(seed: u64, end: impl FnOnce(&SimulatedMachine)) -> Option<&'static str> {
         let runtime = SimulatedRuntime::new(seed);
         let network = SimulatedNetwork::new(&runtime);

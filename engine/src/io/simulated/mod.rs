@@ -1,7 +1,8 @@
-//! The simulated side of every seam: one thread, virtual time, and faults chosen by a seed.
+//! Simulated implementations of all seams: one thread, virtual time, and faults chosen by a seed.
 //!
-//! Nothing here reads a real clock, starts a thread or touches a file. The same seed gives the same run, as long
-//! as the code under it iterates over nothing whose order the standard library randomises.
+//! Nothing here reads a real clock, starts a thread or touches a file. The same seed gives the same
+//! run, provided that the code under test never depends on a randomised iteration order, such as
+//! that of `HashMap`.
 
 pub mod clock;
 pub mod disk;

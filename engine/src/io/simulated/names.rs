@@ -1,6 +1,8 @@
-//! The directories of the simulated disk: names now, names on the medium, and changes between the two.
+//! The directories of the simulated disk: the visible entries, the durable entries, and the
+//! unsynced changes between them.
 //!
-//! Knows no file content. A change of names is atomic; it is durable once every directory it touches was synced.
+//! File content is kept elsewhere. A change is atomic, and it is durable once every directory that
+//! it touches has been synced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,13 +12,13 @@ use fastrand::Rng;
 
 use super::file_content::PowerLoss;
 
-/// The number of a file or directory, never used twice.
+/// The number of a file or directory. Numbers are never reused.
 pub(super) type Inode = u64;
 
-/// The directory everything hangs from. Always there.
+/// The root directory, which always exists.
 const ROOT: Inode = 0;
 
-/// What a name stands for.
+/// The target of a directory entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) inode: Inode,
@@ -26,7 +28,8 @@ pub(super) struct Entry {
 #[derive(Clone, Debug, Default)]
 struct Directory {
     current: BTreeMap<String, Entry>,
-    /// On the medium, each with the number of the change that put it there; `None` is a removed name.
+    /// The entries on the medium, each with the number of the change that wrote it. `None` is a
+    /// removed entry.
     durable: BTreeMap<String, (u64, Option<Entry>)>,
 }
 
@@ -43,11 +46,11 @@ struct Change {
     namings: Vec<Naming>,
     /// Directories still to be synced.
     unsynced: BTreeSet<Inode>,
-    /// A sync of it failed: no later sync makes it durable.
+    /// Whether a sync of this change failed, so that no later sync makes it durable.
     is_doomed: bool,
 }
 
-/// All names of one disk.
+/// The directory tree of one disk.
 #[derive(Clone, Debug)]
 pub(super) struct Names {
     directories: BTreeMap<Inode, Directory>,
@@ -64,7 +67,7 @@ impl Names {
         }
     }
 
-    /// What `path` stands for now.
+    /// Resolves `path` in the visible tree.
     pub(super) fn find(&self, path: &Path) -> io::Result<Entry> {
         let mut entry = Entry { inode: ROOT, is_directory: true };
         for component in path.components() {
@@ -84,7 +87,7 @@ impl Names {
         Ok(current.iter().map(|(name, entry)| (name.clone(), *entry)).collect())
     }
 
-    /// Names a new file.
+    /// Creates the directory entry of a new file.
     pub(super) fn create_file(&mut self, number: u64, path: &Path) -> io::Result<Inode> {
         let (directory, name) = self.split(path)?;
         if self.directories[&directory].current.contains_key(&name) {
@@ -96,7 +99,7 @@ impl Names {
         Ok(entry.inode)
     }
 
-    /// Makes a directory, unless it is there already.
+    /// Creates a directory, unless it exists.
     pub(super) fn create_directory(&mut self, number: u64, path: &Path) -> io::Result<()> {
         match self.find(path) {
             Ok(entry) if entry.is_directory => return Ok(()),
@@ -111,7 +114,7 @@ impl Names {
         Ok(())
     }
 
-    /// Gives a file or directory a new name.
+    /// Renames a file or directory.
     pub(super) fn rename(&mut self, number: u64, from: &Path, to: &Path) -> io::Result<()> {
         let entry = self.find(from)?;
         let (from_directory, from_name) = self.split(from)?;
@@ -130,7 +133,7 @@ impl Names {
         Ok(())
     }
 
-    /// Removes the name of a file, or of an empty directory.
+    /// Unlinks a file or removes an empty directory.
     pub(super) fn remove(
         &mut self,
         number: u64,
@@ -151,7 +154,7 @@ impl Names {
         Ok(())
     }
 
-    /// The directory that `path` stands for.
+    /// Resolves `path`, which must be a directory.
     pub(super) fn directory(&self, path: &Path) -> io::Result<Inode> {
         let entry = self.find(path)?;
         if entry.is_directory {
@@ -180,7 +183,8 @@ impl Names {
         }
     }
 
-    /// A sync that failed: some of the changes are durable, the others are by no later sync.
+    /// Applies a failed sync: some changes become durable, and no later sync makes the others
+    /// durable.
     pub(super) fn fail_sync(&mut self, number: u64, directory: Inode, random: &mut Rng) {
         for change in &mut self.changes {
             if change.number <= number && change.unsynced.contains(&directory) {
@@ -190,7 +194,8 @@ impl Names {
         self.sync(number, directory);
     }
 
-    /// Loses power: names are what the medium holds, with those unsynced changes that survive.
+    /// Applies a power cut: the tree becomes the durable entries plus the unsynced changes that
+    /// survive.
     pub(super) fn lose_power(&mut self, loss: PowerLoss, random: &mut Rng) {
         let changes = std::mem::take(&mut self.changes);
         let is_prefix = random.bool();
@@ -214,7 +219,8 @@ impl Names {
         }
     }
 
-    /// Every file and directory that a name, durable or not, still leads to. Forgets other directories.
+    /// Returns every inode that a durable or unsynced entry still references, and drops all other
+    /// directories.
     pub(super) fn collect(&mut self) -> BTreeSet<Inode> {
         let mut live = BTreeSet::from([ROOT]);
         let mut visit = vec![ROOT];

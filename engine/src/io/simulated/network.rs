@@ -1,6 +1,6 @@
-//! The simulated network as a test holds it: hosts, delays, cuts in one direction, resets.
+//! The simulated network and its test controls: hosts, delays, one-way partitions and resets.
 //!
-//! Moves frames between the two ends of a link, in order; the ends themselves are in `transport`.
+//! It moves frames in order between the two ends of a link. The connection API is in `transport`.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -16,10 +16,10 @@ use fastrand::Rng;
 use super::runtime::{Scheduler, SimulatedRuntime};
 use super::transport::SimulatedTransport;
 
-/// How long a frame is on its way when nothing else was said.
+/// The default range of a frame's latency.
 const DELAY_DEFAULT: Range<Duration> = Duration::from_micros(30)..Duration::from_micros(500);
 
-/// The first port given to those who ask for any.
+/// The first ephemeral port.
 const FIRST_FREE_PORT: u16 = 49_152;
 
 /// One of the two ends of a link.
@@ -38,42 +38,43 @@ impl Side {
     }
 }
 
-/// What travels.
+/// A message in transit on a link.
 #[derive(Debug)]
 pub(super) enum Packet {
     Frame(Bytes),
-    /// The sender sends no more.
+    /// The sender has closed the connection (FIN).
     End,
-    /// The connection is over at once.
+    /// The connection is aborted (RST).
     Reset,
 }
 
-/// How an end came to be over.
+/// The state of one end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndState {
     Open,
-    /// Closed from here.
+    /// This end closed the connection.
     Closed,
-    /// Broken off by the other side or by the network.
+    /// The peer or the network reset the connection.
     Reset,
-    /// Its process or machine is no more.
+    /// The process was killed, or its machine lost power.
     Gone,
 }
 
-/// What one end has, and what is on its way to it.
+/// One end of a link, with its received frames and the packets in transit to it.
 #[derive(Debug)]
 pub(super) struct End {
     pub(super) address: SocketAddr,
     pub(super) state: EndState,
     pub(super) inbox: VecDeque<Bytes>,
-    /// The other side sends no more.
+    /// Whether the peer has closed the connection.
     pub(super) is_ended: bool,
-    /// Bytes sent to this end and not received by its owner: what fills the sender's window.
+    /// The bytes sent to this end that its owner has not received yet. They fill the sender's
+    /// window.
     pub(super) unread_bytes: usize,
-    /// On their way here, with the instant they may arrive.
+    /// The packets in transit to this end, each with its earliest arrival time.
     transit: VecDeque<(Duration, Packet)>,
     pub(super) receiver: Option<Waker>,
-    /// Sends from this end that wait for their turn or for room, first come first served.
+    /// The FIFO queue of sends from this end that wait for an earlier send or for window space.
     pub(super) sends: VecDeque<u64>,
     pub(super) senders: Vec<Waker>,
 }
@@ -100,7 +101,7 @@ impl End {
     fn reset(&mut self, random: &mut Rng) {
         if self.state == EndState::Open {
             self.state = EndState::Reset;
-            // What has arrived but was not received may be lost with the connection.
+            // A reset may discard frames that have arrived but have not been received.
             if random.bool() {
                 self.inbox.clear();
             }
@@ -126,7 +127,7 @@ impl Link {
     }
 }
 
-/// Somebody who listens.
+/// A listening socket.
 #[derive(Debug)]
 pub(super) struct Listening {
     pub(super) id: u64,
@@ -195,7 +196,7 @@ pub struct SimulatedNetwork {
 }
 
 impl SimulatedNetwork {
-    /// Makes a network on which everybody reaches everybody.
+    /// Creates a network on which every host can reach every other host.
     #[must_use]
     pub fn new(runtime: &SimulatedRuntime) -> SimulatedNetwork {
         let scheduler = runtime.scheduler();
@@ -215,41 +216,43 @@ impl SimulatedNetwork {
         SimulatedNetwork { scheduler, state: Rc::new(RefCell::new(state)) }
     }
 
-    /// Gives the process that runs on `host` now its transport.
+    /// Returns a transport for the process that currently runs on `host`.
     #[must_use]
     pub fn transport(&self, host: IpAddr) -> SimulatedTransport {
         SimulatedTransport::new(self.clone(), host, self.state.borrow().process_of(host))
     }
 
-    /// Sets how long frames are on their way from one host to another.
+    /// Sets the range of the latency from one host to another.
     pub fn set_delay(&self, from: IpAddr, to: IpAddr, delay: Range<Duration>) {
         self.state.borrow_mut().delays.insert((from, to), delay);
     }
 
-    /// Lets nothing through from one host to another. What is sent meanwhile waits, as TCP's retries do.
+    /// Blocks all traffic from one host to another. Blocked frames are delayed and not lost, as
+    /// with TCP retransmission.
     pub fn cut(&self, from: IpAddr, to: IpAddr) {
         self.state.borrow_mut().cuts.insert((from, to));
     }
 
-    /// Cuts both directions.
+    /// Blocks traffic in both directions.
     pub fn cut_both(&self, one: IpAddr, other: IpAddr) {
         self.cut(one, other);
         self.cut(other, one);
     }
 
-    /// Ends a cut in one direction: what waited goes on, in order.
+    /// Unblocks one direction. Delayed frames are delivered in order.
     pub fn heal(&self, from: IpAddr, to: IpAddr) {
         self.state.borrow_mut().cuts.remove(&(from, to));
         self.go_on();
     }
 
-    /// Ends every cut.
+    /// Unblocks all traffic.
     pub fn heal_all(&self) {
         self.state.borrow_mut().cuts.clear();
         self.go_on();
     }
 
-    /// Breaks every connection between two hosts off, on both sides, at once. Frames on their way are lost.
+    /// Immediately resets both ends of every connection between two hosts. Frames in transit are
+    /// lost.
     pub fn reset(&self, one: IpAddr, other: IpAddr) {
         let mut state = self.state.borrow_mut();
         let NetworkState { links, random, .. } = &mut *state;
@@ -264,7 +267,8 @@ impl SimulatedNetwork {
         }
     }
 
-    /// Ends the process on `host`: its listeners go, its peers learn it unless they are cut off.
+    /// Kills the process on `host`. Its listeners close, and each reachable peer sees a close or a
+    /// reset.
     pub fn kill_process(&self, host: IpAddr) {
         for (link, side) in self.leave(host) {
             let is_orderly = self.state.borrow_mut().random.bool();
@@ -273,7 +277,8 @@ impl SimulatedNetwork {
         }
     }
 
-    /// Ends the machine: its peers hear nothing, and when it is back what they send is answered by a reset.
+    /// Cuts the power of `host`. Its peers are not notified. After the host restarts, it answers
+    /// their frames with a reset.
     pub fn lose_power(&self, host: IpAddr) {
         for (link, side) in self.leave(host) {
             let mut state = self.state.borrow_mut();
@@ -298,7 +303,7 @@ impl SimulatedNetwork {
         self.state.borrow_mut()
     }
 
-    /// Puts a packet on its way from one end to the other.
+    /// Sends a packet from one end of a link to the other.
     pub(super) fn send_packet(&self, link_id: u64, from: Side, packet: Packet) {
         let mut state = self.state.borrow_mut();
         let Some(link) = state.links.get_mut(&link_id) else { return };
@@ -314,7 +319,7 @@ impl SimulatedNetwork {
         self.deliver_after(arrival - now, link_id, from.other());
     }
 
-    /// Forgets a link that both ends have left.
+    /// Removes a link once both ends are closed or gone.
     pub(super) fn forget_if_over(&self, link_id: u64) {
         let mut state = self.state.borrow_mut();
         if state.links.get(&link_id).is_some_and(Link::is_over) {
@@ -327,7 +332,7 @@ impl SimulatedNetwork {
         self.scheduler.call_after(delay, move || network.deliver(link, to));
     }
 
-    /// Hands over what has arrived at one end, in order, unless the way is cut.
+    /// Delivers the packets that are due at one end, in order, unless that direction is blocked.
     fn deliver(&self, link_id: u64, to: Side) {
         let now = self.scheduler.virtual_time().now();
         let is_refused = {
@@ -352,7 +357,7 @@ impl SimulatedNetwork {
         self.forget_if_over(link_id);
     }
 
-    /// Delivers what waited for a cut or a down host to end.
+    /// Delivers the packets that a network partition or a powered-off host had delayed.
     fn go_on(&self) {
         let links: Vec<u64> = {
             let mut state = self.state.borrow_mut();
@@ -365,7 +370,7 @@ impl SimulatedNetwork {
         }
     }
 
-    /// Takes the running process off a host and returns the ends it had open.
+    /// Removes the running process from a host, and returns the ends that it had open.
     fn leave(&self, host: IpAddr) -> Vec<(u64, Side)> {
         let mut state = self.state.borrow_mut();
         *state.processes.entry(host).or_default() += 1;
@@ -386,7 +391,7 @@ impl SimulatedNetwork {
     }
 }
 
-/// Gives one packet to an end; tells whether the end refuses it with a reset.
+/// Delivers one packet to an end. Returns whether the end rejects it with a reset.
 fn receive_packet(end: &mut End, packet: Packet, random: &mut Rng) -> bool {
     let is_frame = matches!(packet, Packet::Frame(_));
     match (end.state, packet) {

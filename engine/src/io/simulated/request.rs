@@ -1,4 +1,4 @@
-//! One operation asked of the simulated disk, what answers it, and the cell the answer arrives in.
+//! The requests of the simulated disk, their results, and the cell that delivers a result.
 
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
@@ -10,7 +10,8 @@ use crate::id::Position;
 use crate::io::arena::{Extent, SharedExtent};
 use crate::io::disk::{DirectoryEntry, DiskError, DiskOperation, DiskSpace, OpenMode, WriteMode};
 
-/// A file as one process holds it open. Dropping it only notes the fact: it may happen anywhere.
+/// A process's handle to an open file. A drop can happen anywhere, so it only queues the handle for
+/// later cleanup.
 #[derive(Debug)]
 pub(super) struct OpenFile {
     pub(super) handle: u64,
@@ -27,7 +28,7 @@ impl Drop for OpenFile {
     }
 }
 
-/// What is asked. It owns its buffers until it is answered.
+/// A disk operation. It owns its buffers until it completes.
 #[derive(Debug)]
 pub(super) enum Request {
     Open { path: PathBuf, mode: OpenMode },
@@ -114,7 +115,7 @@ impl Request {
     }
 }
 
-/// What answers a request.
+/// The result of a successful request.
 #[derive(Debug)]
 pub(super) enum Answer {
     Done,
@@ -126,7 +127,7 @@ pub(super) enum Answer {
     Space(DiskSpace),
 }
 
-/// Where an answer arrives. Nobody may be there any more to take it.
+/// The cell that receives a result. The waiting future may already have been dropped.
 #[derive(Debug, Default)]
 pub(super) struct Completion {
     answer: RefCell<Option<Result<Answer, DiskError>>>,

@@ -1,7 +1,9 @@
-//! The simulated runtime: runs every task of every simulated process on one thread, in virtual time.
+//! The simulated runtime, which runs every task of every simulated process on one thread in virtual
+//! time.
 //!
-//! The seed chooses the order among tasks that are ready. Time moves only when nothing is ready. It must never
-//! wait for anything real: when nothing is ready and nothing is due, that is a deadlock, and it panics.
+//! The seed chooses the order of ready tasks, and time advances only when no task is ready. The
+//! runtime never waits for a real event. If no task is ready and no timer is pending, it reports a
+//! deadlock by panicking.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,10 +18,11 @@ use std::time::Duration;
 
 use crate::io::runtime::{LocalFuture, Runtime, Turn};
 
-/// How many polls may happen at one instant before the run counts as spinning.
+/// The number of polls at one instant after which the run counts as a livelock.
 const POLLS_PER_INSTANT_MAX: u64 = 2_000_000;
 
-/// The future given to [`SimulatedRuntime::block_on`]; it competes with the tasks like one of them.
+/// The task id of the future passed to [`SimulatedRuntime::block_on`]. It is scheduled like any
+/// other task.
 const MAIN_TASK: u64 = 0;
 
 /// The group of tasks spawned on the runtime itself.
@@ -40,15 +43,15 @@ impl VirtualTime {
     }
 }
 
-/// Owns every task of a simulation; dropping it drops them all.
+/// Owns every task of a simulation. Dropping the runtime drops them all.
 ///
-/// Tasks hold [`TaskGroup`]s, never the runtime itself, or nothing would ever be freed.
+/// Tasks hold [`TaskGroup`]s and never the runtime itself, which would create a reference cycle.
 pub struct SimulatedRuntime {
     scheduler: Rc<Scheduler>,
 }
 
 impl SimulatedRuntime {
-    /// Makes a runtime whose every choice follows from `seed`.
+    /// Creates a runtime whose choices are all determined by `seed`.
     #[must_use]
     pub fn new(seed: u64) -> SimulatedRuntime {
         let groups = BTreeMap::from([(ROOT_GROUP, GroupState::default())]);
@@ -84,29 +87,31 @@ impl SimulatedRuntime {
         self.scheduler.now.now()
     }
 
-    /// Depends on every task run so far and on when it ran: equal for equal runs.
+    /// Returns a hash of every task poll so far and its time. Identical runs have the same
+    /// fingerprint.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.scheduler.fingerprint.get()
     }
 
-    /// A random source of its own, which follows from the seed.
+    /// Returns an independent random source derived from the seed.
     #[must_use]
     pub fn fork_random(&self) -> fastrand::Rng {
         self.scheduler.fork_random()
     }
 
-    /// Calls `call` once `delay` has passed: a fault at an instant, whatever runs then.
+    /// Calls `call` after `delay`. Use this to inject a fault at a given time.
     pub fn call_after(&self, delay: Duration, call: impl FnOnce() + 'static) {
         self.scheduler.call_after(delay, call);
     }
 
-    /// Calls `call` once tasks have been polled `polls` times more: a fault between any two awaits, within an instant.
+    /// Calls `call` after `polls` more task polls. Use this to inject a fault between two awaits
+    /// within one instant.
     pub fn call_after_polls(&self, polls: u64, call: impl FnOnce() + 'static) {
         self.scheduler.interruptions.borrow_mut().push((polls, Box::new(call)));
     }
 
-    /// Makes a new group: the tasks of one process, which can be killed together.
+    /// Creates a task group. It models one process, whose tasks can be killed together.
     #[must_use]
     pub fn group(&self) -> TaskGroup {
         self.scheduler.clone().new_group()
@@ -116,8 +121,8 @@ impl SimulatedRuntime {
     ///
     /// # Panics
     ///
-    /// With the seed: on a deadlock (nothing is ready and nothing is due), on a spin (time stands still for
-    /// too many polls), and from inside a task.
+    /// On a deadlock (no task is ready and no timer is pending) or a livelock (too many polls at
+    /// one instant), with the seed in the message. Also panics if called from inside a task.
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
         let scheduler = &self.scheduler;
         let _running = scheduler.enter();
@@ -144,11 +149,12 @@ impl SimulatedRuntime {
         }
     }
 
-    /// Runs everything that is ready or due up to `instant` of virtual time, then stands there.
+    /// Runs all tasks and timers up to `instant` of virtual time, then advances the time to
+    /// `instant`.
     ///
     /// # Panics
     ///
-    /// As [`block_on`](Self::block_on), but waiting for nothing is no deadlock here.
+    /// Like [`block_on`](Self::block_on), except that an idle runtime is not a deadlock.
     pub fn run_until(&self, instant: Duration) {
         let scheduler = &self.scheduler;
         let _running = scheduler.enter();
@@ -181,7 +187,7 @@ impl Drop for SimulatedRuntime {
         for group in groups {
             self.scheduler.kill(group);
         }
-        // Alarms own what they will call, and that owns the scheduler.
+        // Alarms own their callbacks, which own the scheduler. Break that cycle.
         let alarms = std::mem::take(&mut *self.scheduler.alarms.borrow_mut());
         drop(alarms);
         drop(self.scheduler.interruptions.take());
@@ -216,19 +222,20 @@ pub struct TaskGroup {
 }
 
 impl TaskGroup {
-    /// Drops every task of the group where it stands, and every one spawned on it from now on.
+    /// Drops every task of the group, and every task that is spawned on it later.
     pub fn kill(&self) {
         self.scheduler.kill(self.group);
     }
 
-    /// Stops running the group's tasks (SIGSTOP): time goes on, their timers ring, nobody answers.
+    /// Pauses the group's tasks (SIGSTOP). Time advances and their timers fire, but they are not
+    /// polled.
     pub fn pause(&self) {
         if let Some(state) = self.scheduler.groups.borrow_mut().get_mut(&self.group) {
             state.is_paused = true;
         }
     }
 
-    /// Runs the group's tasks again (SIGCONT), those first that were woken meanwhile.
+    /// Resumes the group's tasks (SIGCONT), starting with those that were woken during the pause.
     pub fn resume(&self) {
         let held = match self.scheduler.groups.borrow_mut().get_mut(&self.group) {
             Some(state) => {
@@ -240,7 +247,7 @@ impl TaskGroup {
         self.scheduler.woken.add(held);
     }
 
-    /// Tells whether [`kill`](Self::kill) has been called.
+    /// Returns whether [`kill`](Self::kill) has been called.
     #[must_use]
     pub fn is_killed(&self) -> bool {
         !self.scheduler.groups.borrow().contains_key(&self.group)
@@ -267,7 +274,8 @@ impl Runtime for TaskGroup {
     }
 }
 
-/// Tasks woken and not yet in a round. A set, so that the order of wakes, even from several threads, is no input.
+/// The woken tasks that are not yet in a round. This is a set, so the order of wake-ups, even from
+/// several threads, cannot affect the run.
 #[derive(Debug, Default)]
 struct Woken(Mutex<BTreeSet<u64>>);
 
@@ -308,7 +316,7 @@ struct GroupState {
 
 type Interruption = Box<dyn FnOnce()>;
 
-/// What happens when an instant comes.
+/// The action of a timer.
 enum Alarm {
     Wake(Waker),
     Call(Box<dyn FnOnce()>),
@@ -320,17 +328,18 @@ pub(super) struct Scheduler {
     now: Arc<VirtualTime>,
     random: RefCell<fastrand::Rng>,
     woken: Arc<Woken>,
-    /// What is left of this round: each ready task runs once a round, in an order the seed chooses.
+    /// The tasks left in this round. Each ready task runs once per round, in an order that the seed
+    /// chooses.
     round: RefCell<Vec<u64>>,
     round_number: Cell<u64>,
     tasks: RefCell<BTreeMap<u64, Task>>,
-    /// A killed group is gone from here.
+    /// The live groups. Killing a group removes it.
     groups: RefCell<BTreeMap<u64, GroupState>>,
     alarms: RefCell<BTreeMap<(Duration, u64), Alarm>>,
     last_id: Cell<u64>,
     fingerprint: Cell<u64>,
     polls_at_this_instant: Cell<u64>,
-    /// What to call between two polls, each with the polls until then.
+    /// Callbacks to run between two polls, each with the number of polls until it is due.
     interruptions: RefCell<Vec<(u64, Interruption)>>,
     is_running: Cell<bool>,
 }
@@ -350,7 +359,7 @@ impl Scheduler {
         TaskGroup { scheduler: self, group }
     }
 
-    /// Calls `call` once `delay` has passed, whatever became of the task that asked for it.
+    /// Calls `call` after `delay`, even if the requesting task has ended.
     pub(super) fn call_after(&self, delay: Duration, call: impl FnOnce() + 'static) {
         let key = (self.now.now() + delay, self.next_id());
         self.alarms.borrow_mut().insert(key, Alarm::Call(Box::new(call)));
@@ -387,7 +396,8 @@ impl Scheduler {
     }
 
     fn turn(self: Rc<Self>) -> LocalFuture<()> {
-        // What is ready now runs in this round or, if it was woken in it, in the next one.
+        // A task that is ready now runs in this round, or in the next one if it was woken during
+        // this round.
         let round_end = self.round_number.get() + 2;
         Box::pin(std::future::poll_fn(move |context| {
             if self.round_number.get() >= round_end {
@@ -406,7 +416,7 @@ impl Scheduler {
                 tasks.iter().filter(|(_, task)| task.group == group).map(|(id, _)| *id).collect();
             ids.iter().filter_map(|id| tasks.remove(id)).collect()
         };
-        // Dropping a future runs code that may come back here, so no borrow is held.
+        // Dropping a future can re-enter the scheduler, so no borrow may be held here.
         drop(killed);
     }
 
@@ -445,12 +455,12 @@ impl Scheduler {
             task.future = Some(future);
             return;
         }
-        // Ended, or killed while it ran.
+        // The task finished, or was killed while it ran.
         drop(tasks);
         drop(future);
     }
 
-    /// Calls what is due between two polls.
+    /// Runs the callbacks that are due before the next poll.
     fn interrupt(&self) {
         let mut due = Vec::new();
         self.interruptions.borrow_mut().retain_mut(|(polls, call)| {
@@ -477,13 +487,14 @@ impl Scheduler {
         self.fingerprint.set(mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29));
     }
 
-    /// Moves time to the next alarm at or before `limit` and lets it and its contemporaries ring.
+    /// Advances time to the next alarm at or before `limit`, and fires every alarm due then.
+    /// Returns `false` if there is none.
     fn advance(&self, limit: Duration) -> bool {
         let instant = match self.alarms.borrow().first_key_value() {
             Some((&(instant, _), _)) if instant <= limit => instant,
             _ => return false,
         };
-        // An alarm set for the past (a saturated sum never is) would move time backwards.
+        // Time must not move backwards, even for an alarm that was set in the past.
         self.now.set(instant.max(self.now.now()));
         self.polls_at_this_instant.set(0);
         loop {

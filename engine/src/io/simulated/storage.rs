@@ -1,6 +1,7 @@
-//! The simulated device as a test holds it: it outlives processes, loses power, fails and is looked into.
+//! The simulated device and its test controls. It outlives processes, and a test can cut its power,
+//! inject faults and inspect it.
 //!
-//! What the engine sees of it is a [`SimulatedDisk`].
+//! The engine accesses it through a [`SimulatedDisk`].
 
 use std::cell::RefCell;
 use std::io;
@@ -36,7 +37,7 @@ struct Shared {
 }
 
 impl SimulatedStorage {
-    /// Makes an empty device: a root directory, nothing in it.
+    /// Creates a device with an empty root directory.
     #[must_use]
     pub fn new(runtime: &SimulatedRuntime) -> SimulatedStorage {
         let scheduler = runtime.scheduler();
@@ -44,7 +45,7 @@ impl SimulatedStorage {
         SimulatedStorage { shared: Rc::new(Shared { scheduler, state }) }
     }
 
-    /// Takes a snapshot, as of a virtual machine's disk: another device with what is durable now.
+    /// Takes a crash-consistent snapshot, like that of a virtual machine's disk.
     pub(super) fn snapshot(&self) -> SimulatedStorage {
         let state = RefCell::new(self.shared.state.borrow_mut().snapshot());
         SimulatedStorage {
@@ -52,18 +53,19 @@ impl SimulatedStorage {
         }
     }
 
-    /// Gives the process that runs now a disk on this device, with an arena of its own.
+    /// Returns a disk on this device for the running process.
     ///
-    /// A process with several shards has several. After [`kill_process`](Self::kill_process) and
-    /// [`lose_power`](Self::lose_power) earlier ones never answer again.
+    /// Each shard of a process has its own disk and arena. After
+    /// [`kill_process`](Self::kill_process) or [`lose_power`](Self::lose_power), operations on
+    /// earlier disks never complete.
     #[must_use]
     pub fn disk(&self, arena: Arena) -> SimulatedDisk {
         let state = self.shared.state.borrow();
         SimulatedDisk::new(self.clone(), state.process(), arena, state.failed_syncs.clone())
     }
 
-    /// Ends the process, not the machine: what was written stays readable, and each operation in flight takes
-    /// effect on time, late (even when the next process already runs), or never.
+    /// Kills the process but not the machine. Completed writes stay readable. Each operation in
+    /// flight takes effect immediately, late (possibly while the next process runs), or never.
     pub fn kill_process(&self) {
         let landings = self.shared.state.borrow_mut().kill_process(LATE_LANDING_MAX);
         for (number, late_by) in landings {
@@ -71,7 +73,7 @@ impl SimulatedStorage {
         }
     }
 
-    /// Ends the machine. `loss` says what of the unsynced bytes and names is there at the next start.
+    /// Cuts the power. `loss` selects which unsynced data and directory changes survive.
     pub fn lose_power(&self, loss: PowerLoss) {
         self.shared.state.borrow_mut().lose_power(loss);
     }
@@ -80,26 +82,29 @@ impl SimulatedStorage {
         self.shared.state.borrow().boot
     }
 
-    /// Counts the operations asked of the device since it was made.
+    /// Returns the number of operations submitted since the device was created.
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.shared.state.borrow().operations()
     }
 
-    /// Counts the syncs among them, of files, names or everything.
+    /// Returns the number of file, directory and file system syncs among those operations.
     #[must_use]
     pub fn syncs(&self) -> u64 {
         self.shared.state.borrow().syncs()
     }
 
-    /// Freezes the device at the operation with this number, counted as [`operations`](Self::operations) does:
-    /// it and everything in flight then stays in flight for ever. [`crashed`](Self::crashed) tells; then call
-    /// [`kill_process`](Self::kill_process) or [`lose_power`](Self::lose_power), which thaw it.
+    /// Freezes the device at the operation with this number, as counted by
+    /// [`operations`](Self::operations).
+    ///
+    /// That operation and all others in flight never complete. Wait for [`crashed`](Self::crashed),
+    /// then call [`kill_process`](Self::kill_process) or [`lose_power`](Self::lose_power) to
+    /// unfreeze the device.
     pub fn crash_at(&self, operation: u64) {
         self.shared.state.borrow_mut().set_crash_at(Some(operation));
     }
 
-    /// Takes a crash point back that was not reached.
+    /// Cancels a crash point that has not been reached.
     pub fn cancel_crash(&self) {
         self.shared.state.borrow_mut().set_crash_at(None);
     }
@@ -118,7 +123,7 @@ impl SimulatedStorage {
         }))
     }
 
-    /// Tells whether the crash point has been reached.
+    /// Returns whether the crash point has been reached.
     #[must_use]
     pub fn has_crashed(&self) -> bool {
         self.shared.state.borrow().is_frozen()
@@ -129,22 +134,22 @@ impl SimulatedStorage {
         self.shared.state.borrow_mut().faults.add(fault);
     }
 
-    /// Lets the next sync of a file fail with EIO, and later ones succeed.
+    /// Makes the next sync of a file fail with EIO. Later syncs succeed.
     pub fn fail_sync_once(&self, path: &Path) {
         self.inject(Fault::new(DiskOperation::Sync, FaultKind::Io).under(path));
     }
 
-    /// Forgets the faults that are still to come.
+    /// Removes all pending faults.
     pub fn clear_faults(&self) {
         self.shared.state.borrow_mut().faults.clear();
     }
 
-    /// Sets the size of the file system. Blocks never written take no room.
+    /// Sets the size of the file system. Holes use no space.
     pub fn set_capacity_bytes(&self, capacity_bytes: u64) {
         self.shared.state.borrow_mut().capacity_bytes = capacity_bytes;
     }
 
-    /// The room left.
+    /// Returns the free and total space.
     #[must_use]
     pub fn space(&self) -> DiskSpace {
         self.shared.state.borrow().space()
@@ -167,7 +172,7 @@ impl SimulatedStorage {
         self.shared.state.borrow().in_flight()
     }
 
-    /// Every file below `directory`, in order of its path.
+    /// Returns every file under `directory`, sorted by path.
     #[must_use]
     pub fn files(&self, directory: &Path) -> Vec<PathBuf> {
         let state = self.shared.state.borrow();
@@ -183,15 +188,15 @@ impl SimulatedStorage {
         files
     }
 
-    /// What a read of the whole file sees now.
+    /// Returns the file's currently visible content.
     ///
     /// # Errors
     ///
-    /// There is no such file.
+    /// The file does not exist.
     ///
     /// # Panics
     ///
-    /// If the file does not fit memory.
+    /// If the file does not fit in memory.
     pub fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
         let mut state = self.shared.state.borrow_mut();
         let content = state.content(path)?;
@@ -223,26 +228,26 @@ impl SimulatedStorage {
         self.corrupt(path, position, &[byte ^ 1])
     }
 
-    /// Cuts or extends (with zeros) a file, durably.
+    /// Durably truncates a file, or extends it with zeros.
     ///
     /// # Errors
     ///
-    /// There is no such file.
+    /// The file does not exist.
     pub fn cut(&self, path: &Path, length_bytes: u64) -> io::Result<()> {
         self.shared.state.borrow_mut().content(path)?.corrupt_length(length_bytes);
         Ok(())
     }
 
-    /// Gives a file or directory another name, durably, as somebody does who tidies up.
+    /// Durably renames a file or directory behind the engine's back, as an operator might.
     ///
     /// # Errors
     ///
-    /// There is no such file, or its new name is taken.
+    /// The source does not exist, or the target cannot be replaced.
     pub fn move_away(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.shared.state.borrow_mut().move_away(from, to)
     }
 
-    /// Performs one operation of a process. Dropped, it leaves the operation running.
+    /// Performs one operation for a process. Dropping the future does not cancel the operation.
     pub(super) async fn perform(
         &self,
         process: u64,

@@ -1,4 +1,4 @@
-//! Tests of the simulated disk: each promise and each fault, shown to happen.
+//! Tests that each guarantee of the simulated disk holds and that each fault can occur.
 //!
 //! Where the seed chooses the outcome, a test runs many seeds and asserts the set of outcomes seen.
 
@@ -36,7 +36,8 @@ impl Bed {
         self.storage.disk(Arena::new(1 << 20))
     }
 
-    /// Makes a file of `blocks` blocks of `stamp`, durable with its name.
+    /// Creates a file of `blocks` blocks filled with `stamp`, and makes its content and name
+    /// durable.
     fn durable_file(&self, name: &str, stamp: u8, blocks: usize) -> (SimulatedDisk, SimulatedFile) {
         let disk = self.disk();
         let file = self.runtime.block_on(async {
@@ -413,7 +414,8 @@ fn frozen_operations_may_land_after_a_kill() {
     assert_eq!(seen, BTreeSet::from([vec![1], vec![2]]));
 }
 
-/// L30's disk: of four writes in flight only the third does not arrive.
+/// The disk behaviour that scenario L30 needs: of four writes in flight, only the third never
+/// lands.
 #[test]
 fn hung_write_leaves_a_hole_behind_later_ones() {
     let bed = Bed::new(5);

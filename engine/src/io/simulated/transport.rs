@@ -11,10 +11,11 @@ use bytes::{Bytes, BytesMut};
 use super::network::{EndState, Listening, Packet, Side, SimulatedNetwork};
 use crate::io::transport::{Connection, FRAME_BYTES_MAX, Listener, Transport, TransportError};
 
-/// How much may be sent and not received by the peer's owner before a send waits.
+/// The flow-control window. A send waits while it would put more than this many unreceived bytes on
+/// the link.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// The transport of one simulated process. When the process has been killed, nothing resolves any more.
+/// The transport of one simulated process. After the process is killed, its futures never resolve.
 #[derive(Clone, Debug)]
 pub struct SimulatedTransport {
     network: SimulatedNetwork,
@@ -33,7 +34,8 @@ impl SimulatedTransport {
         }
     }
 
-    /// Takes a packet's time from one host to another; waits while the way is cut.
+    /// Waits for one packet's latency from one host to another, and then for as long as that
+    /// direction is blocked.
     async fn travel(&self, from: IpAddr, to: IpAddr) {
         let delay = self.network.state().draw_delay(from, to);
         self.network.scheduler().clone().sleep(delay).await;
@@ -129,7 +131,7 @@ impl Listener for SimulatedListener {
                 return Poll::Pending;
             };
             let Some(link) = state.links.get_mut(&id) else {
-                // It came and went before anybody looked.
+                // The connection ended before it was accepted.
                 context.waker().wake_by_ref();
                 return Poll::Pending;
             };
@@ -156,7 +158,8 @@ impl Drop for SimulatedListener {
             }
         };
         for link in pending {
-            // Nobody will accept it: made and dropped, it ends.
+            // This connection will never be accepted. Creating and dropping its server end closes
+            // it.
             drop(SimulatedConnection::new(self.network.clone(), link, Side::Server, self.local));
         }
     }
@@ -206,7 +209,7 @@ impl ConnectionEnd {
         self.network.forget_if_over(self.link);
     }
 
-    /// Tells whether the send with this number may go out now, and an error when it never may.
+    /// Polls whether the send with this number may proceed. Returns an error if it never can.
     fn poll_send(
         &self,
         number: u64,
@@ -241,7 +244,7 @@ impl Drop for ConnectionEnd {
     }
 }
 
-/// A send's place in the queue, given up when the send is done or dropped.
+/// A send's slot in the queue, which is released when the send finishes or is dropped.
 struct Place<'a> {
     end: &'a ConnectionEnd,
     number: u64,
