@@ -92,6 +92,8 @@ pub use engine::{
     Partition, Reader, Reservation, SHARDS_MAX, ShardIndex,
 };
 #[doc(inline)]
+pub use format::record_batch::RECORD_PREFIX_BYTES;
+#[doc(inline)]
 pub use format::{
     BATCH_BYTES_MAX, Producer, RECORDS_PER_BATCH_MAX, RecordBatch, RecordBatchBuilder, Records,
     StoredBatch,

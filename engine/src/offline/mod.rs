@@ -56,7 +56,7 @@ pub use task::OfflineError;
 pub use verify::{PartitionReport, VerifyReport, verify};
 
 #[doc(inline)]
-pub use crate::format::{DirectoryMode, Identity};
+pub use crate::format::{DirectoryMode, Identity, SegmentHeader};
 #[doc(inline)]
 pub use crate::segment::{OpenSegmentError, ScanError, SegmentReadError};
 
