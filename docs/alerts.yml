@@ -1,5 +1,5 @@
-# Prometheus alert rules. Every name is one that /metrics prints; a test compares them.
-# Give each cluster a job of its own, or a label `cluster`: no rule mixes two of either.
+# Prometheus alert rules. A test checks that /metrics prints every metric used here.
+# Give each cluster its own job or a `cluster` label. No rule aggregates across them.
 # `promtool test rules alerts_test.yml` tests the rules.
 groups:
   - name: palisade-majority
@@ -9,36 +9,41 @@ groups:
         for: 5s
         labels: { severity: critical }
         annotations:
-          summary: Nothing structural can change, and the next failure may not be answered.
-          action: Start the missing voters on their own directories. `palisade status` names them and lists what has stopped.
-      # By the process that sees most: a voter that is cut off from the others reports -1.
+          summary: >-
+            The majority is lost. No metadata can change, and a failed owner may not be replaced.
+          action: >-
+            Start the missing voters on their own directories. `palisade status` names them and
+            lists what has stopped.
+      # Takes the maximum, because a voter that is partitioned from the others reports -1.
       - alert: PalisadeNoMargin
         expr: max by (job, cluster) (palisade_majority_margin) == 0 and max by (job, cluster) (palisade_majority_held) == 1
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The metadata role works, and one more failed voter freezes the cluster.
-          action: Bring the voter back that `palisade_voter_live` shows as 0, before any maintenance.
-      # Raise the limit with `canary.interval`, if that is above 10 s.
+          summary: One more voter failure loses the majority.
+          action: Before any maintenance, restart the voter that `palisade_voter_live` shows as 0.
+      # Raise this threshold if `canary.interval` is above 10 s.
       - alert: PalisadeNothingAdmitted
         expr: min by (job, cluster) (palisade_last_admitted_age_seconds) > 30
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: Not even the canary has been admitted for half a minute.
-          action: Look at the voters' disks and logs; a majority that is live and admits nothing is stuck.
+          summary: No metadata change or no-op has been committed for 30 s.
+          action: Check the voters' disks and logs. A live majority that commits nothing is stuck.
       - alert: PalisadeVoterAway
         expr: min by (job, cluster, voter) (palisade_voter_live) == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Voter {{ $labels.voter }} is not seen by at least one other process."
+          summary: "At least one process cannot reach voter {{ $labels.voter }}."
       - alert: PalisadeVoterDoubtsItself
         expr: max by (job, cluster) (palisade_voter_doubts_itself) == 1
         for: 10s
         labels: { severity: critical }
         annotations:
-          summary: So many nodes fell silent at once that the leader suspects its own network and declares nobody gone.
+          summary: >-
+            So many nodes went silent at once that the leader suspects its own network and declares
+            no node gone.
       - alert: PalisadeVoterHalted
         expr: palisade_voter_halted > 0
         labels: { severity: critical }
@@ -57,19 +62,24 @@ groups:
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions of {{ $labels.policy }} streams have no owner that the voters know of."
+          summary: >-
+            {{ $value }} partitions of {{ $labels.policy }} streams have no owner that the voters
+            know of.
       - alert: PalisadePartitionsWithoutQuorum
         expr: sum by (job, cluster) (palisade_partitions_cut_off) > 0 or sum by (job, cluster) (max by (job, cluster, policy) (palisade_partitions_without_quorum)) > 0
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions have an owner and too few copies to acknowledge an append."
+          summary: >-
+            {{ $value }} partitions have an owner but too few replicas to acknowledge an append.
       - alert: PalisadeStreamsUnclaimed
         expr: max by (job, cluster) (palisade_streams_unclaimed) > 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "Nodes have copies of {{ $value }} streams that the metadata does not know. Was it restored from an old snapshot? Nothing of them is deleted."
+          summary: >-
+            Nodes have replicas of {{ $value }} streams that the metadata does not know, as after a
+            restore from an old snapshot. Their data is kept.
       - alert: PalisadeLeaseLost
         expr: palisade_lease_usable == 0
         for: 10s
@@ -80,24 +90,32 @@ groups:
         expr: palisade_partitions_stopped > 0
         labels: { severity: critical }
         annotations:
-          summary: A device error, or a full disk on a copy-on-write file system, has stopped partitions of this node. Appends to them fail until it was verified and restarted.
+          summary: >-
+            A device error, or a full disk on a copy-on-write file system, has stopped partitions of
+            this node. Appends to them fail until you verify and restart the node.
       - alert: PalisadeCopiesFailed
         expr: max by (job, cluster) (palisade_copies_failed) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} copies take no part in their partitions, which survive one failure less. `palisade status` names them."
+          summary: >-
+            {{ $value }} replicas are offline, so their partitions tolerate one failure fewer.
+            `palisade status` names them.
       - alert: PalisadeRecordsDamaged
         expr: palisade_segments_damaged > 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Records on this node cannot be read, and no other replica has supplied them for five minutes.
+          summary: >-
+            Records on this node cannot be read, and no other replica has supplied them for five
+            minutes.
       - alert: PalisadeAppendsRefusedForRoom
         expr: palisade_partitions_disk_full > 0 or rate(palisade_appends_disk_full_total[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: The disk of this node is full and appends are refused. Shorten retention, delete a stream, or add room.
+          summary: >-
+            The disk of this node is full and appends are refused. Shorten retention, delete a
+            stream, or add disk space.
       - alert: PalisadeDiskFillsUp
         expr: palisade_disk_free_bytes / (palisade_disk_size_bytes > 0) < 0.1
         for: 1m
@@ -109,7 +127,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The {{ $labels.work }} job uses over 80 % of something that cannot grow."
+          summary: "The {{ $labels.work }} job uses over 80 % of its scarcest resource."
   - name: palisade-replicas
     rules:
       - alert: PalisadeNodeGone
@@ -136,18 +154,20 @@ groups:
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: "The disk of node {{ $labels.node }} does not answer. Stop no other node."
+          summary: "The disk of node {{ $labels.node }} is stalled. Do not stop any other node."
       # Fires for an hour after the count has risen.
       - alert: PalisadeLossAccepted
         expr: max by (job, cluster) (palisade_partition_losses) > min_over_time(max by (job, cluster) (palisade_partition_losses)[1h:1m])
         labels: { severity: critical }
         annotations:
-          summary: "A partition has gone on without records that may have been acknowledged. `palisade partition list` shows the losses."
+          summary: >-
+            An unclean election may have lost acknowledged records. `palisade partition list` shows
+            the losses.
       - alert: PalisadeRecordsKeptAside
         expr: palisade_kept_record_files > 0
         labels: { severity: warning }
         annotations:
-          summary: "This node has set aside records that were dropped after an accepted loss."
+          summary: "This node has saved records that an unclean election dropped."
           action: "`palisade log kept DATA_DIR` lists them. Remove the files once they are saved."
   - name: palisade-processes
     rules:
@@ -156,13 +176,13 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "The clock of this machine is more than 2 s from the cluster's time."
+          summary: "The clock of this machine is more than 2 s from the cluster time."
       - alert: PalisadeClockUnconfirmed
         expr: palisade_clock_confirmed == 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "This node does not know the cluster's time, and expires no records by age."
+          summary: "This node does not know the cluster time, and expires no records by age."
       - alert: PalisadeProcessDown
         expr: up == 0 and on (job, instance) last_over_time(palisade_build_info[1d])
         for: 1m
