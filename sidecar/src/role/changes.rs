@@ -8,10 +8,8 @@ use std::time::Duration;
 
 use openraft::ChangeMembers;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::answer::Answer;
 use super::members::Members;
 use super::proposer::{DEADLINE_MAX, Local};
 use super::rails::{Seat, Seats};
@@ -22,68 +20,12 @@ use crate::raft::{
 use crate::state::{
     Command, Done, NEWEST_LAYOUT, OperationId, Proposal, Refusal, VOTERS_MAX, name,
 };
+use crate::status::{Answer, VoterChange, VoterRequest};
 
 /// A learner that lacks no more entries than this becomes a voter.
 const CAUGHT_UP_ENTRIES: u64 = 50;
 /// The key of the configuration that lists the voters in maintenance.
 pub(crate) const MAINTENANCE_KEY: &str = "voters.maintenance";
-
-/// A change of the voters.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum VoterChange {
-    /// Takes in a voter that waits on an empty directory. It learns first and votes once it has
-    /// caught up. If a member of that name answers there on its own directory, this records its new
-    /// address.
-    Add {
-        /// Its name.
-        name: String,
-        /// Its `--listen` address, as the others reach it.
-        address: String,
-    },
-    /// Removes a voter, or a learner that never caught up, for good.
-    Remove {
-        /// Its name.
-        name: String,
-        /// Accept that no further failure is survived afterwards.
-        force: bool,
-    },
-    /// Makes another voter the leader.
-    Transfer {
-        /// Its name.
-        name: String,
-    },
-    /// Says that a voter is about to stop for a while, or is back. Refused if the rest would not be a majority.
-    Maintain {
-        /// Its name.
-        name: String,
-        /// Whether it begins.
-        on: bool,
-    },
-}
-
-impl std::fmt::Display for VoterChange {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            VoterChange::Add { name, address } => write!(f, "add voter {name} at {address}"),
-            VoterChange::Remove { name, .. } => write!(f, "remove voter {name}"),
-            VoterChange::Transfer { name } => write!(f, "make voter {name} the leader"),
-            VoterChange::Maintain { name, on: true } => write!(f, "voter {name} into maintenance"),
-            VoterChange::Maintain { name, on: false } => write!(f, "voter {name} is back"),
-        }
-    }
-}
-
-/// A change of the voters under its operation id.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VoterRequest {
-    /// The id a retry repeats.
-    pub operation: OperationId,
-    /// What to change.
-    pub change: VoterChange,
-    /// Only tell what would be answered.
-    pub dry_run: bool,
-}
 
 /// What the leader does for a change.
 #[derive(Debug, PartialEq, Eq)]

@@ -11,10 +11,10 @@ use openraft::Vote;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::answer::{Confirmed, NotLeading};
 use super::members::Quorum;
 use super::voter::Voter;
 use crate::raft::{RaftId, Request, Response};
+use crate::status::{Confirmed, NotLeading};
 
 /// How many requests may wait for a round.
 pub(super) const WAITING_MAX: usize = 16_384;

@@ -3,41 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use super::goes_on::PolicyShape;
 use crate::state::{CopyFault, FailedCopies};
+use crate::status::{Finding, PolicyShape};
 
 /// Wall clocks further apart than this make logs and retention hard to read.
 const CLOCKS_APART_MAX: Duration = Duration::from_millis(500);
 /// A log on a healthy disk syncs faster than this, on average.
 const SYNC_TIME_MAX: Duration = Duration::from_millis(50);
-
-/// Something to put right.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
-    /// The word for scripts.
-    pub code: String,
-    /// What is the case.
-    pub what: String,
-    /// What to do.
-    pub advice: String,
-}
-
-impl Finding {
-    pub(crate) fn new(code: &str, what: String, advice: &str) -> Finding {
-        Finding { code: code.to_owned(), what, advice: advice.to_owned() }
-    }
-
-    /// `18000 s ahead of the cluster's time`.
-    pub(crate) fn clock_offset(ahead_ms: i64) -> String {
-        let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
-        format!(
-            "{} s {side} the cluster's time",
-            ahead_ms.unsigned_abs().saturating_add(500) / 1000
-        )
-    }
-}
 
 /// One voter as the examining one knows it. Of a voter that was never heard only name and liveness are known.
 #[derive(Clone, Debug, Default)]

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::goes_on::PolicyShape;
-use super::load::{DataLoad, LeaderLoad, MetadataLoad, percent};
 use super::voter::Voter;
 use crate::state::NodeId;
+use crate::status::PolicyShape;
+use crate::status::{DataLoad, LeaderLoad, MetadataLoad, percent};
 
 /// Over how long rates are taken.
 const WINDOW: Duration = Duration::from_secs(2);
@@ -80,7 +80,7 @@ impl Voter {
         {
             return (Arc::clone(&last.policies), last.metadata.clone());
         }
-        let policies = Arc::new(PolicyShape::by_health(&self.health(), heard.as_ref()));
+        let policies = Arc::new(self.health().policies(heard.as_ref()));
         let metadata = MetadataLoad::counted(&view);
         let next = Instant::now() + began.elapsed() * COUNTING_SHARE;
         *counted = Some(Counted {

@@ -11,11 +11,11 @@ use openraft::error::{InitializeError, RaftError};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::answer::Answer;
 use super::members::Members;
 use super::voter::Voter;
 use crate::raft::Member;
 use crate::state::{ADMISSION, CANARY_INTERVAL, Command, MANUAL, OperationId, Proposal, StorageId};
+use crate::status::Answer;
 
 /// Forms the group once, on the lowest-named voter, when every voter has been met and none has been in a cluster.
 pub(super) async fn run_formation(voter: Arc<Voter>) {

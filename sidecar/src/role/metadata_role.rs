@@ -9,18 +9,18 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use super::answer::{Answer, Confirmed, NotLeading, VoterHint};
-use super::changes::VoterRequest;
 use super::config::{StartError, Timings, VoterConfig, VoterOptions};
-use super::load::DataLoad;
 use super::proposer::Asked;
-use super::quorum_status::QuorumStatus;
 use super::start;
 use super::voter::Voter;
 use crate::state::{
     AnyProposal, Command, DirectoryCommand, NEWEST_LAYOUT, NodeId, OperationId, Outcome, Proposal,
     View,
 };
+use crate::status::DataLoad;
+use crate::status::QuorumStatus;
+use crate::status::VoterRequest;
+use crate::status::{Answer, Confirmed, NotLeading, VoterHint};
 use crate::stop_flag::raised;
 
 /// The first bytes a node sends on a connection to a voter's `--listen` address, to reach its session server. The voter

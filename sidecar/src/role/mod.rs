@@ -3,7 +3,6 @@
 //! Owns the voter's tasks and what they know of each other. What the metadata is, `state` decides.
 
 mod agreement;
-mod answer;
 mod candidacy;
 mod changes;
 #[cfg(test)]
@@ -14,13 +13,11 @@ mod contacts;
 mod doctor;
 mod facts;
 mod figures;
-mod goes_on;
 mod handover;
 mod handshake;
 mod health;
 mod leadership;
 mod listener;
-mod load;
 mod members;
 mod metadata_role;
 mod proposer;
@@ -33,17 +30,16 @@ mod start;
 mod troubles;
 mod voter;
 
-pub use answer::{Answer, Confirmed, NotLeading, VoterHint};
-pub use changes::{VoterChange, VoterRequest};
 pub use config::{StartError, Timings, VoterConfig, VoterOptions};
-pub use doctor::Finding;
-pub use goes_on::PolicyShape;
-pub(crate) use goes_on::{Seen, partitions_of, what_goes_on};
 pub(crate) use health::ClusterHealth;
 pub use health::{ReplicaState, ReplicaStatus};
-pub(crate) use load::LeaderLoad;
-pub use load::{DataLoad, Job, Load, MetadataLoad, NodeLoad, STRAIN_PERCENT};
 pub use metadata_role::{MetadataRole, SESSION_MAGIC, SessionConnection};
-pub use quorum_status::{Majority, Membership, QuorumStatus, VoterStatus};
 pub(crate) use rails::{Seat, Seats};
 pub use rehearsal::DRILL_MAX;
+
+pub use crate::status::{
+    Answer, Confirmed, DataLoad, Finding, Job, Load, Majority, Membership, MetadataLoad, NodeLoad,
+    NotLeading, PolicyShape, QuorumStatus, STRAIN_PERCENT, VoterChange, VoterHint, VoterRequest,
+    VoterStatus,
+};
+pub(crate) use crate::status::{LeaderLoad, Seen, partitions_of, what_goes_on};

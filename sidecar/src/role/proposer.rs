@@ -8,11 +8,11 @@ use openraft::ServerState;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::answer::Answer;
-use super::changes::VoterRequest;
 use super::voter::{Route, Voter, millis};
 use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
 use crate::state::{AnyProposal, Command, OperationId, Outcome, Proposal, Refusal, encode};
+use crate::status::Answer;
+use crate::status::VoterRequest;
 use crate::stop_flag::raised;
 
 /// How many proposals may wait on the leader.

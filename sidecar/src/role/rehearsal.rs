@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use super::doctor::{
-    Checkup, Finding, check_copies, check_copies_kept, check_served, check_streams, examine,
+    Checkup, check_copies, check_copies_kept, check_served, check_streams, examine,
 };
 use super::metadata_role::MetadataRole;
 use super::voter::{Voter, millis};
 use crate::raft::{Member, Request, Response};
 use crate::state::{Duty, Refusal};
+use crate::status::Finding;
 
 /// The longest drill; it ends by itself at the latest after this.
 pub const DRILL_MAX: Duration = Duration::from_secs(600);

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::doctor::Finding;
 use crate::state::{NodeId, Partition, ReplicaSet, View};
+use crate::status::Finding;
 
 /// How many partitions a finding names.
 const NAMED_MAX: usize = 5;

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use super::config::Timings;
-use super::doctor::Finding;
 use super::leadership::canary_interval;
 use super::metadata_role::MetadataRole;
 use super::voter::Voter;
+use crate::status::Finding;
 
 impl Voter {
     /// Whether a change, or the canary, was admitted so lately that the next one can be expected to

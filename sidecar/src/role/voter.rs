@@ -10,7 +10,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::answer::{Answer, VoterHint};
 use super::config::{Timings, VoterConfig};
 use super::confirmer::Waiter;
 use super::contacts::{Contact, Contacts};
@@ -25,6 +24,7 @@ use crate::raft::{
     StateMachine, VoterDirectory, VoterFacts, VoterNode,
 };
 use crate::state::{NodeId, Refusal, StorageId};
+use crate::status::{Answer, VoterHint};
 use crate::stop_flag::raised;
 
 /// What the tasks of a voter share.

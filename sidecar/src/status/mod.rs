@@ -1,3 +1,22 @@
-//! Value types that describe the state of voters and nodes.
+//! Value types that voters, nodes and the admin API exchange: status reports, answers to
+//! proposals and requests to change the voters.
+//!
+//! This module does no I/O and sits below `raft`, `wire`, `admin` and `agent`, so that they can
+//! share these types without importing each other.
 
+mod answer;
+mod finding;
+mod impact;
+mod load;
 pub(crate) mod node;
+mod quorum;
+mod voter_change;
+
+pub use answer::{Answer, Confirmed, NotLeading, VoterHint};
+pub use finding::Finding;
+pub use impact::PolicyShape;
+pub(crate) use impact::{Seen, partitions_of, what_goes_on};
+pub use load::{DataLoad, Job, Load, MetadataLoad, NodeLoad, STRAIN_PERCENT};
+pub(crate) use load::{LeaderLoad, percent};
+pub use quorum::{Majority, Membership, QuorumStatus, VoterStatus};
+pub use voter_change::{VoterChange, VoterRequest};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::state::{Duty, Node, NodeId, Partition, PartitionId, View};
+use crate::status::PolicyShape;
 use crate::wire::session::MetadataPoint;
 use crate::wire::session::health::{HealthReport, PartitionLag, PeerLag};
 
@@ -100,6 +101,13 @@ pub(crate) struct ClusterHealth {
 }
 
 impl ClusterHealth {
+    /// Like [`PolicyShape::all`], but does not count replicas that are on a stalled disk or that
+    /// their owner cannot reach.
+    pub(crate) fn policies(&self, heard: Option<&BTreeMap<NodeId, u64>>) -> Vec<PolicyShape> {
+        let serves = |id, partition: &Partition, node| self.takes_part(id, partition, node);
+        PolicyShape::count(self.view(), heard, serves, |node| self.has_restarted(node))
+    }
+
     /// Knows only what the metadata says.
     pub(crate) fn new(view: Arc<View>) -> ClusterHealth {
         let (reports, restarted, silent, down) = Default::default();

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::cluster_health::{ClusterHealth, ReplicaState};
-use crate::role::doctor::Finding;
 use crate::role::voter::millis;
 use crate::state::{Duty, Node, NodeId, Reason, View};
+use crate::status::Finding;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
 /// A node lacks at least this many replicas of its share before that is worth a finding.

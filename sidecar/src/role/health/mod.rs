@@ -20,11 +20,11 @@ pub(super) use self::board::HealthBoard;
 use self::board::Received;
 pub(crate) use self::cluster_health::ClusterHealth;
 pub use self::cluster_health::{ReplicaState, ReplicaStatus};
-use super::doctor::Finding;
 use super::facts::wall_clock_ms;
 use super::metadata_role::MetadataRole;
 use super::voter::{Voter, millis};
 use crate::state::{Duty, NodeId};
+use crate::status::Finding;
 use crate::wire::hello::Hello;
 use crate::wire::session::health::HealthReport;
 

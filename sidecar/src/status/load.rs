@@ -123,7 +123,7 @@ pub(crate) struct LeaderLoad {
 
 impl MetadataLoad {
     /// What there is in a view; the rest is the leader's to tell.
-    pub(super) fn counted(view: &View) -> MetadataLoad {
+    pub(crate) fn counted(view: &View) -> MetadataLoad {
         MetadataLoad {
             streams: view.streams().count() as u64,
             partitions: view.partition_count(),
@@ -135,7 +135,7 @@ impl MetadataLoad {
 
 impl Load {
     /// Puts what the metadata holds and what the leader told together.
-    pub(super) fn new(counted: MetadataLoad, leader: LeaderLoad) -> Load {
+    pub(crate) fn new(counted: MetadataLoad, leader: LeaderLoad) -> Load {
         let of_limits = [
             ("streams", percent(counted.streams, STREAMS_MAX)),
             ("partitions", percent(counted.partitions, PARTITIONS_MAX)),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::health::ClusterHealth;
 use crate::state::{NodeId, Partition, PartitionId, Policy, View};
 
 /// How many streams of a policy are named; the rest is counted.
@@ -42,16 +41,9 @@ impl PolicyShape {
         PolicyShape::count(view, heard, |id, _, node| view.serves(node, id), |_| false)
     }
 
-    /// The same, but replicas on a stalled disk or out of their owner's reach do not count.
-    pub(super) fn by_health(
-        health: &ClusterHealth,
-        heard: Option<&BTreeMap<NodeId, u64>>,
-    ) -> Vec<PolicyShape> {
-        let serves = |id, partition: &Partition, node| health.takes_part(id, partition, node);
-        PolicyShape::count(health.view(), heard, serves, |node| health.has_restarted(node))
-    }
-
-    fn count(
+    /// Counts the partitions of each policy. `serves` says whether a replica is in service, and
+    /// `has_restarted` whether a node has lost its ownerships in a restart.
+    pub(crate) fn count(
         view: &View,
         heard: Option<&BTreeMap<NodeId, u64>>,
         serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
