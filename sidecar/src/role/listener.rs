@@ -10,10 +10,10 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::handover;
-use super::handshake::Caller;
+use super::context::Voter;
+use super::leadership::transfer;
+use super::membership::handshake::Caller;
 use super::metadata_role::{SESSION_MAGIC, SessionConnection};
-use super::voter::Voter;
 use crate::descriptors::Descriptors;
 use crate::raft::{
     Account, FRAME_BYTES_MAX, FrameError, HelloAnswer, Request, Response, VOTER_MAGIC, read_frame,
@@ -187,7 +187,7 @@ async fn answer_to(voter: &Arc<Voter>, caller: &Caller, request: Request) -> Res
             Response::Propose(voter.change_voters_here(request, deadline).await)
         }
         Request::TakeOver => {
-            tokio::spawn(handover::take_over(Arc::clone(voter)));
+            tokio::spawn(transfer::take_over(Arc::clone(voter)));
             Response::Understood
         }
         Request::Drill { for_ms } => {

@@ -10,17 +10,16 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::config::{StartError, Timings, VoterConfig, VoterOptions};
+use super::context::Voter;
 use super::proposer::Asked;
 use super::start;
-use super::voter::Voter;
 use crate::state::{
     AnyProposal, Command, DirectoryCommand, NEWEST_LAYOUT, NodeId, OperationId, Outcome, Proposal,
     View,
 };
-use crate::status::DataLoad;
-use crate::status::QuorumStatus;
-use crate::status::VoterRequest;
-use crate::status::{Answer, Confirmed, NotLeading, VoterHint};
+use crate::status::{
+    Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
+};
 use crate::stop_flag::raised;
 
 /// The first bytes a node sends on a connection to a voter's `--listen` address, to reach its session server. The voter

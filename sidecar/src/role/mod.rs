@@ -2,40 +2,25 @@
 //!
 //! Owns the voter's tasks and what they know of each other. What the metadata is, `state` decides.
 
-mod agreement;
-mod candidacy;
-mod changes;
 #[cfg(test)]
-mod churn_tests;
+mod cluster_tests;
 mod config;
-mod confirmer;
-mod contacts;
-mod doctor;
-mod facts;
-mod figures;
-mod handover;
-mod handshake;
+mod context;
+mod diagnostics;
 mod health;
 mod leadership;
 mod listener;
-mod members;
+mod membership;
 mod metadata_role;
 mod proposer;
-mod quorum_status;
-mod rails;
-mod rehearsal;
-mod replaced_directories;
-mod sightings;
 mod start;
-mod troubles;
-mod voter;
 
 pub use config::{StartError, Timings, VoterConfig, VoterOptions};
+pub use diagnostics::examine::DRILL_MAX;
 pub(crate) use health::ClusterHealth;
 pub use health::{ReplicaState, ReplicaStatus};
+pub(crate) use membership::safety::{Seat, Seats};
 pub use metadata_role::{MetadataRole, SESSION_MAGIC, SessionConnection};
-pub(crate) use rails::{Seat, Seats};
-pub use rehearsal::DRILL_MAX;
 
 pub use crate::status::{
     Answer, Confirmed, DataLoad, Finding, Job, Load, Majority, Membership, MetadataLoad, NodeLoad,

@@ -8,15 +8,14 @@ use openraft::ServerState;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::voter::{Route, Voter, millis};
+use super::context::{Route, Voter, millis};
 use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
 use crate::state::{AnyProposal, Command, OperationId, Outcome, Proposal, Refusal, encode};
-use crate::status::Answer;
-use crate::status::VoterRequest;
+use crate::status::{Answer, VoterRequest};
 use crate::stop_flag::raised;
 
 /// How many proposals may wait on the leader.
-pub(super) const WAITING_MAX: usize = 8192;
+pub(crate) const WAITING_MAX: usize = 8192;
 /// How large one command may be.
 const COMMAND_BYTES_MAX: usize = 256 << 10;
 /// An entry takes no more proposals once it is so large.
@@ -24,15 +23,15 @@ const ENTRY_BYTES_TARGET: usize = 256 << 10;
 /// An entry takes at most so many proposals.
 const ENTRY_PROPOSALS_MAX: usize = 1024;
 /// How many entries are in flight; while they are, proposals gather.
-pub(super) const ENTRIES_IN_FLIGHT_MAX: usize = 4;
+pub(crate) const ENTRIES_IN_FLIGHT_MAX: usize = 4;
 /// The longest deadline a caller gets.
-pub(super) const DEADLINE_MAX: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(60);
 /// How long to wait before looking again where nothing told of a change.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 /// One proposal in the leader's queue.
 #[derive(Debug)]
-pub(super) struct Waiting {
+pub(crate) struct Waiting {
     proposal: AnyProposal,
     bytes: usize,
     /// Dropped without an answer if the entry was not seen to be committed.
@@ -40,7 +39,7 @@ pub(super) struct Waiting {
 }
 
 /// What became of a proposal on this voter.
-pub(super) enum Local {
+pub(crate) enum Local {
     Answered(Answer),
     NotLeading,
     /// It may be in the log.
@@ -49,7 +48,7 @@ pub(super) enum Local {
 
 /// What only the leader can do.
 #[derive(Debug)]
-pub(super) enum Asked {
+pub(crate) enum Asked {
     Proposal { proposal: Proposal, bytes: usize },
     Voters(VoterRequest),
 }
@@ -95,7 +94,7 @@ impl Asked {
 
 impl Voter {
     /// Proposes from any voter; see [`MetadataRole::propose_as`](super::MetadataRole::propose_as).
-    pub(super) async fn propose(&self, proposal: Proposal, deadline: Duration) -> Answer {
+    pub(crate) async fn propose(&self, proposal: Proposal, deadline: Duration) -> Answer {
         match self.sized(&proposal) {
             Ok(bytes) => self.ask(Asked::Proposal { proposal, bytes }, deadline).await,
             Err(refused) => refused,
@@ -103,7 +102,7 @@ impl Voter {
     }
 
     /// Takes something to the leader, wherever it is, for as long as the deadline allows.
-    pub(super) async fn ask(&self, asked: Asked, deadline: Duration) -> Answer {
+    pub(crate) async fn ask(&self, asked: Asked, deadline: Duration) -> Answer {
         let until = Instant::now() + deadline.min(DEADLINE_MAX);
         let unknown = Answer::Unknown { operation_id: asked.operation() };
         let (mut contacts, mut metrics) = (self.contacts.changed(), self.raft.metrics());
@@ -156,7 +155,7 @@ impl Voter {
     }
 
     /// Proposes on this voter only; for proposals that other voters forward.
-    pub(super) async fn propose_forwarded(
+    pub(crate) async fn propose_forwarded(
         &self,
         proposal: Proposal,
         deadline: Duration,
@@ -183,7 +182,7 @@ impl Voter {
     }
 
     /// Proposes a no-op through this voter's own log; whether it was admitted there.
-    pub(super) async fn commits_barrier(&self, deadline: Duration) -> bool {
+    pub(crate) async fn commits_barrier(&self, deadline: Duration) -> bool {
         let proposal = Proposal { operation: OperationId::random(), command: Command::Noop };
         let bytes = encode(&proposal).len();
         let local = self.propose_here(proposal, bytes, Instant::now() + deadline).await;
@@ -191,7 +190,7 @@ impl Voter {
     }
 
     /// Proposes what only the leader of `term` can know, such as whose lease has run out; nobody else is asked.
-    pub(super) async fn propose_in(
+    pub(crate) async fn propose_in(
         &self,
         term: u64,
         proposal: AnyProposal,
@@ -223,7 +222,7 @@ impl Voter {
     }
 
     /// Puts a proposal into this voter's queue and waits for its outcome.
-    pub(super) async fn propose_here(
+    pub(crate) async fn propose_here(
         &self,
         proposal: impl Into<AnyProposal>,
         bytes: usize,
@@ -280,7 +279,7 @@ fn operation_of(proposal: &AnyProposal) -> OperationId {
 }
 
 /// Gathers what waits into entries.
-pub(super) async fn run_proposer(voter: Arc<Voter>, mut queue: mpsc::Receiver<Waiting>) {
+pub(crate) async fn run_proposer(voter: Arc<Voter>, mut queue: mpsc::Receiver<Waiting>) {
     let in_flight = Arc::new(Semaphore::new(ENTRIES_IN_FLIGHT_MAX));
     loop {
         let Ok(permit) = Arc::clone(&in_flight).acquire_owned().await else { return };

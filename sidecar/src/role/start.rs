@@ -15,12 +15,15 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::config::{StartError, VoterConfig, VoterOptions};
-use super::contacts::{Contacts, run_contacts};
-use super::figures::{Figures, run_figures};
-use super::members::Members;
-use super::sightings::Sightings;
-use super::voter::{Voter, millis, supervise};
-use super::{agreement, candidacy, changes, confirmer, facts, leadership, listener, proposer};
+use super::context::{Voter, millis, supervise};
+use super::diagnostics::host_info;
+use super::diagnostics::last_seen::Sightings;
+use super::diagnostics::stats::{Figures, run_figures};
+use super::leadership::{duties, leader_check, pre_vote};
+use super::membership::contacts::{Contacts, run_contacts};
+use super::membership::members::Members;
+use super::membership::{change, divergence};
+use super::{listener, proposer};
 use crate::raft::{
     DirectoryError, Followers, LogStore, Network, OwnAddress, Peers, Raft, RaftId, SnapshotError,
     StateMachine, VoterDirectory,
@@ -49,7 +52,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// What the tasks receive from.
 struct Queues {
     proposals: mpsc::Receiver<proposer::Waiting>,
-    confirmations: mpsc::Receiver<confirmer::Waiter>,
+    confirmations: mpsc::Receiver<leader_check::Waiter>,
 }
 
 pub(super) async fn start(
@@ -81,7 +84,7 @@ pub(super) async fn start(
     let raft = raft.await.map_err(raft_error)?;
     let is_member = raft.is_initialized().await.map_err(raft_error)?;
     let (proposals, proposals_queue) = mpsc::channel(proposer::WAITING_MAX);
-    let (confirmations, confirmations_queue) = mpsc::channel(confirmer::WAITING_MAX);
+    let (confirmations, confirmations_queue) = mpsc::channel(leader_check::WAITING_MAX);
     let (sessions, session_receiver) = mpsc::channel(SESSIONS_WAITING_MAX);
     let voter = Arc::new(Voter {
         core_words: Mutex::new((raft.metrics(), Instant::now())),
@@ -102,7 +105,7 @@ pub(super) async fn start(
         gives_way: AtomicBool::new(false),
         superseded: watch::channel(None).0,
         drill_until: Mutex::default(),
-        file_system: facts::file_system(&config.data_directory),
+        file_system: host_info::file_system(&config.data_directory),
         directory: Mutex::new(Some(directory)),
         proposals,
         throttled: AtomicU64::new(0),
@@ -155,15 +158,15 @@ fn spawn_tasks(voter: &Arc<Voter>, listener: TcpListener, queues: Queues, forms:
     };
     run(Box::pin(listener::run_listener(Arc::clone(voter), listener)));
     run(Box::pin(proposer::run_proposer(Arc::clone(voter), queues.proposals)));
-    run(Box::pin(confirmer::run_confirmer(Arc::clone(voter), queues.confirmations)));
-    run(Box::pin(candidacy::run_candidacy(Arc::clone(voter))));
-    run(Box::pin(leadership::run_leading(Arc::clone(voter))));
-    run(Box::pin(leadership::run_fence(Arc::clone(voter))));
-    run(Box::pin(leadership::run_joining(Arc::clone(voter))));
+    run(Box::pin(leader_check::run_confirmer(Arc::clone(voter), queues.confirmations)));
+    run(Box::pin(pre_vote::run_candidacy(Arc::clone(voter))));
+    run(Box::pin(duties::run_leading(Arc::clone(voter))));
+    run(Box::pin(duties::run_fence(Arc::clone(voter))));
+    run(Box::pin(duties::run_joining(Arc::clone(voter))));
     run(Box::pin(run_figures(Arc::clone(voter))));
     run(Box::pin(run_contacts(Arc::clone(voter))));
-    run(Box::pin(changes::run_promotion(Arc::clone(voter))));
-    run(Box::pin(agreement::run_digests(Arc::clone(voter))));
+    run(Box::pin(change::run_promotion(Arc::clone(voter))));
+    run(Box::pin(divergence::run_digests(Arc::clone(voter))));
     if let Some(reason) = voter.halt.reason() {
         tracing::error!(
             reason,
@@ -171,7 +174,7 @@ fn spawn_tasks(voter: &Arc<Voter>, listener: TcpListener, queues: Queues, forms:
         );
     }
     if forms {
-        run(Box::pin(leadership::run_formation(Arc::clone(voter))));
+        run(Box::pin(duties::run_formation(Arc::clone(voter))));
     }
     tokio::spawn(supervise(Arc::clone(voter), tasks));
 }

@@ -1,34 +1,24 @@
-//! The sessions of nodes, as a voter serves them: registration, leases confirmed by a majority, pushes.
+//! The voter's side of node sessions: registration, lease renewals, pushes of grants and look-ups.
 //!
-//! Runs beside the metadata role in every voter; one that does not lead says who does.
+//! The session server runs in every voter. A voter that does not lead redirects nodes to the
+//! leader. This module does the networking and reads the clocks; `controller` makes the decisions.
 
-mod control_lane;
-mod copy_news;
-mod elections;
-mod elector;
-mod gathering;
-mod grant_set;
-mod lease_lane;
-mod lease_table;
-mod left_copies;
+mod accept;
+mod clock;
+mod control;
+mod convert;
+mod election_driver;
+mod lease;
 mod lookup;
-mod lost_terms;
-mod mover;
-mod questions;
-mod reading;
-mod reception;
 mod registration;
-mod returns;
 mod server;
-mod sight;
 mod stamps;
-mod unclaimed;
+mod unknown_streams;
 
-pub use elector::{Decisions, Elector, HANDED_OVER_MAX, News, Promise};
-pub use grant_set::GrantSet;
-pub use lease_table::{DRIFT_PER_MILLE, Decision, LeaseRules, LeaseTable, NotRenewed, Run};
-pub use lost_terms::{Told, ToldTerm};
-pub use reading::Reading;
-pub use reception::LANES_MAX;
+pub use accept::LANES_MAX;
 pub use server::{NodeHealth, SessionObserver, SessionServer, SessionStatus};
-pub use sight::ElectorRules;
+
+pub use crate::controller::{
+    DRIFT_PER_MILLE, Decision, Decisions, Elector, ElectorRules, GrantSet, HANDED_OVER_MAX,
+    LeaseRules, LeaseTable, News, NotRenewed, Promise, Reading, Run, Told, ToldTerm,
+};

@@ -5,10 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::lease_lane::{self, micros};
-use super::lease_table::{Presence, Run};
-use super::reading::Reading;
+use super::lease::{self, micros};
 use super::server::Shared;
+use crate::controller::{Presence, Reading, Run};
 use crate::role::{Answer, Confirmed};
 use crate::state::{
     Command, DirectoryCommand, DirectoryHistory, Done, Duty, NodeId, Refusal, RegisterNode,
@@ -149,7 +148,7 @@ async fn propose(
 fn begin_session(shared: &Shared, run: Run, cluster: u128, at: MetadataPoint) -> Registered {
     shared.leases().register(run, Reading::now());
     // A majority has confirmed this leader since the node spoke: that is all a renewal needs.
-    let lease_at = match lease_lane::renew(shared, run) {
+    let lease_at = match lease::renew(shared, run) {
         RenewalOutcome::Renewed { at, .. } => Some(at),
         _ => None,
     };

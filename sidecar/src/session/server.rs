@@ -12,17 +12,14 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::copy_news::CopyNews;
-use super::elector::Elector;
-use super::grant_set::{id_of, terms_of};
-use super::lease_table::{LeaseRules, LeaseTable, Run};
-use super::left_copies::is_left;
-use super::reading::Reading;
-use super::reception::Places;
-use super::sight::ElectorRules;
+use super::accept::Places;
+use super::convert::{id_of, terms_of};
 use super::stamps::ReportedStamps;
-use super::unclaimed::Unclaimed;
-use super::{elections, reception, stamps};
+use super::unknown_streams::Unclaimed;
+use super::{accept, election_driver, stamps};
+use crate::controller::{
+    CopyNews, Elector, ElectorRules, LeaseRules, LeaseTable, Reading, Run, is_left,
+};
 use crate::role::{
     Confirmed, DataLoad, MetadataRole, NodeLoad, NotLeading as RoleNotLeading, Timings,
 };
@@ -174,9 +171,9 @@ impl SessionServer {
         });
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        tasks.spawn(reception::accept(shared.clone(), connections, stopped.clone()));
+        tasks.spawn(accept::run(shared.clone(), connections, stopped.clone()));
         tasks.spawn(watch_leases(shared.clone(), stopped.clone()));
-        tasks.spawn_on(elections::run(shared.clone(), stopped.clone()), side.handle());
+        tasks.spawn_on(election_driver::run(shared.clone(), stopped.clone()), side.handle());
         tasks.spawn_on(stamps::commit(shared.clone(), stopped.clone()), side.handle());
         tasks.spawn_on(tell_changes(shared.clone(), stopped), side.handle());
         SessionServer { shared, stop, tasks, side }

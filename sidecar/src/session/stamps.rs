@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::{Notify, watch};
 
-use super::lease_table::Run;
 use super::server::Shared;
+use crate::controller::Run;
 use crate::role::Answer;
 use crate::state::{DirectoryCommand, NodeId, Stamp};
 use crate::stop_flag::raised;

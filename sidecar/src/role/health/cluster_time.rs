@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::role::voter::millis;
+use crate::role::context::millis;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
 /// The time on which a majority of all `voters` agrees, from the `clocks` of those that are heard.

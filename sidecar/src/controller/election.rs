@@ -1,0 +1,224 @@
+//! One term that has no owner yet: whom to ask, what they answered, and who wins it. Pure.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use palisade_engine::format;
+use palisade_engine::replica::seal::{self, Answer};
+
+use super::clock_reading::Reading;
+use super::input::{Seat, Sight};
+use super::retry_table::Questions;
+use crate::state::{
+    Duty, Epoch, LogPoint, NodeId, Partition, PartitionId, Reason, ReplicaSet, StorageId, View,
+    Won, name,
+};
+
+/// The answers to one term.
+#[derive(Clone, Debug)]
+pub(crate) struct Gathering {
+    pub(crate) term: u32,
+    pub(crate) since: Reading,
+    /// The epoch of the last owner.
+    pub(crate) last_owned: Option<Epoch>,
+    /// Since when the last owner's lease is no longer renewed for the partition.
+    pub(crate) revoked: Reading,
+    pub(crate) asked: Questions,
+    pub(crate) answers: Vec<Answer>,
+    /// Nodes that cannot promise as things are; they are asked again.
+    pub(crate) unable: BTreeSet<NodeId>,
+    /// A higher promise that was met: somebody elected itself, or an older history knew more terms.
+    pub(crate) refused: Option<Reading>,
+    /// Too few can promise as things are.
+    pub(crate) is_stranded: bool,
+}
+
+impl Gathering {
+    pub(crate) fn new(term: u32, last_owned: Option<Epoch>, now: Reading) -> Gathering {
+        Gathering {
+            term,
+            since: now,
+            last_owned,
+            revoked: now,
+            asked: Questions::default(),
+            answers: Vec::new(),
+            unable: BTreeSet::new(),
+            refused: None,
+            is_stranded: false,
+        }
+    }
+
+    /// An owner that hands over first answers what it has admitted; a promise would cut that short.
+    pub(crate) fn waits_for_release(
+        &self,
+        partition: &Partition,
+        seats: &BTreeMap<NodeId, Seat>,
+        sight: Sight,
+    ) -> bool {
+        let reason = partition.history.back().map(|last| &last.reason);
+        let is_planned = matches!(
+            reason,
+            Some(Reason::Requested | Reason::Drained | Reason::ReplicasChanged | Reason::Returned)
+        );
+        let is_there = partition.deposed.is_some_and(|before| sight.is_live(seats, before.node));
+        let is_in_time = sight.now.since(self.since) <= sight.rules.drain;
+        is_planned && is_there && is_in_time
+    }
+
+    /// A first term waits a moment for its preferred owner, which may have just registered and
+    /// still be opening its engine. Faster members would otherwise own the whole of a new stream.
+    pub(crate) fn waits_for_first_owner(
+        &self,
+        partition: &Partition,
+        seats: &BTreeMap<NodeId, Seat>,
+        sight: Sight,
+    ) -> bool {
+        let is_awaited = |node: NodeId| {
+            !self.has_promised(node) && !self.unable.contains(&node) && !sight.is_lost(seats, node)
+        };
+        partition.descriptor.seal_sets.is_empty()
+            && sight.now.since(self.since) <= sight.rules.drain
+            && partition.preferred_owner().is_some_and(is_awaited)
+    }
+
+    /// Where the owner starts from, once enough have promised. Before the first term there is nothing to seal; it begins
+    /// with an empty log when as many copies exist as are to acknowledge.
+    pub(crate) fn decide(&self, partition: &Partition) -> Option<LogPoint> {
+        let descriptor = &partition.descriptor;
+        if descriptor.seal_sets.is_empty() {
+            let enough = usize::from(descriptor.ack_quorum);
+            return (self.answers.len() >= enough).then(LogPoint::default);
+        }
+        // A set that cannot be said in the engine's terms is never sealed.
+        let sets: Option<Vec<_>> = descriptor.seal_sets.iter().map(set_of).collect();
+        let start = seal::decide(&sets.unwrap_or_default(), &self.answers)?;
+        Some(LogPoint { epoch: Epoch(start.epoch.packed()), end: start.end.0 })
+    }
+
+    /// The nodes whose promises are missing and that can be asked now. `cut_off` is an owner that the others do not reach: what
+    /// it alone has nobody could fetch, so it is left out as long as they can do without it.
+    pub(crate) fn whom_to_ask(
+        &self,
+        partition: &Partition,
+        cut_off: Option<NodeId>,
+        seats: &BTreeMap<NodeId, Seat>,
+        sight: Sight,
+    ) -> Vec<NodeId> {
+        let can_promise = |node: NodeId| {
+            Some(node) != cut_off && sight.is_live(seats, node) && !self.unable.contains(&node)
+        };
+        let is_early = sight.now.since(self.since) <= sight.rules.drain;
+        let can_do_without = cut_off.is_some()
+            && (self.decide(partition).is_some()
+                || is_early && partition.can_go_on(can_promise, true));
+        let is_to_ask = |node: &NodeId| {
+            !(can_do_without && Some(*node) == cut_off)
+                && sight.is_live(seats, *node)
+                && !self.has_promised(*node)
+                && self.asked.is_due(*node, sight)
+        };
+        // A node that has another directory by now cannot answer for the one that a set names.
+        let present = storages(partition).filter(|member| sight.view.is_present(*member));
+        let present: BTreeSet<NodeId> = present.map(|(node, _)| node).collect();
+        present.into_iter().filter(is_to_ask).collect()
+    }
+
+    pub(crate) fn has_promised(&self, node: NodeId) -> bool {
+        self.answers.iter().any(|answer| answer.member.node.get() == node.0)
+    }
+
+    /// Whether the last owner answers by no lease any more: it never did, its run is over, or the time is up.
+    pub(crate) fn is_lease_over(&self, partition: &Partition, sight: Sight) -> bool {
+        let Some(before) = partition.awaited_lease() else { return true };
+        sight.view.node(before.node).is_none_or(|node| node.is_over(before.incarnation))
+            || sight.now.since(self.revoked) > sight.rules.lease_over
+    }
+}
+
+/// The epoch of the last owner, if it is remembered.
+pub(crate) fn last_owned(partition: &Partition) -> Option<Epoch> {
+    let mut epochs = partition.history.iter().rev().map(|election| election.epoch);
+    epochs.find(|epoch| epoch.node().is_some())
+}
+
+/// The nodes whose promises the term needs, each once.
+pub(crate) fn members(partition: &Partition) -> BTreeSet<NodeId> {
+    storages(partition).map(|(node, _)| node).collect()
+}
+
+/// The members of the term's set and of the sets that it must seal.
+fn storages(partition: &Partition) -> impl Iterator<Item = (NodeId, StorageId)> {
+    let descriptor = &partition.descriptor;
+    let sealed = descriptor.seal_sets.iter().flat_map(|(set, _)| set);
+    sealed.chain(&descriptor.replica_set).copied()
+}
+
+/// Chooses the owner among the members of the term's set: who was named, who has not failed before, who has the records
+/// already, who is preferred, and who owns least. `able` says whether a node can own it at all, and whether it has failed.
+pub(crate) fn choose(
+    partition: &Partition,
+    start: LogPoint,
+    election: &Gathering,
+    able: impl Fn(NodeId) -> Option<bool>,
+    wins: &BTreeMap<NodeId, usize>,
+    view: &View,
+) -> Option<NodeId> {
+    let has_start = |node: &NodeId| {
+        let mut answers = election.answers.iter();
+        answers.any(|answer| answer.member.node.get() == node.0 && answer.last == point_of(start))
+    };
+    let is_serving =
+        |node: &NodeId| view.node(*node).is_some_and(|node| node.duty == Duty::Serving);
+    let members =
+        partition.descriptor.replica_set.iter().filter(|member| view.is_present(**member));
+    let members = members.map(|(node, _)| *node).enumerate();
+    let able = members.filter_map(|(place, node)| Some((place, node, able(node)?)));
+    let best = able.max_by_key(|(place, node, has_failed)| {
+        let load = view.owned_count(*node) + wins.get(node).copied().unwrap_or(0);
+        let is_wanted = partition.wanted == Some(*node);
+        let is_preferred = partition.preferred_owner() == Some(*node);
+        let is_fit = (!has_failed, is_serving(node), has_start(node));
+        (is_wanted, is_fit, is_preferred, Reverse((load, *place)))
+    });
+    best.map(|(_, node, _)| node)
+}
+
+pub(crate) fn won(
+    id: PartitionId,
+    partition: &Partition,
+    election: &Gathering,
+    winner: NodeId,
+    start: LogPoint,
+    view: &View,
+) -> Won {
+    let name_of = |answer: &Answer| view.node_name(NodeId(answer.member.node.get()));
+    let said = |answer: &Answer| format!("{} {}", name_of(answer), answer.last);
+    let answers: Vec<_> = election.answers.iter().map(said).collect();
+    let (of, quorum) = (partition.descriptor.replica_set.len(), partition.descriptor.ack_quorum);
+    Won {
+        partition: id,
+        epoch: Epoch::named(partition.descriptor.term, winner),
+        incarnation: view.node(winner).map_or(0, |node| node.incarnation),
+        start: (!partition.descriptor.seal_sets.is_empty()).then_some(start),
+        // As long as it is kept: hundreds of them share an entry.
+        evidence: name::shorten(&format!(
+            "from {start}; promised: {}; set of {of}, quorum {quorum}",
+            answers.join(", ")
+        )),
+    }
+}
+
+pub(crate) fn member_of(node: NodeId, storage: StorageId) -> Option<format::Member> {
+    let storage = palisade_engine::id::StorageId(storage.0.as_u128());
+    palisade_engine::id::NodeId::new(node.0).map(|node| format::Member { node, storage })
+}
+
+pub(crate) fn set_of((set, ack_quorum): &ReplicaSet) -> Option<format::ReplicaSet> {
+    let members: Option<_> = set.iter().map(|(node, storage)| member_of(*node, *storage)).collect();
+    members.map(|members| format::ReplicaSet { members, ack_quorum: *ack_quorum })
+}
+
+pub(crate) fn point_of(point: LogPoint) -> palisade_engine::replica::LogPoint {
+    let epoch = palisade_engine::id::Epoch::from_packed(point.epoch.packed());
+    palisade_engine::replica::LogPoint::new(epoch, palisade_engine::id::Offset(point.end))
+}

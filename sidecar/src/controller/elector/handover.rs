@@ -1,0 +1,90 @@
+//! Owners whose node is to own nothing more: it stops in order and has given back its epochs, or it is drained.
+
+use super::{Decisions, Elector, Sight, propose};
+use crate::controller::lease_table::Run;
+use crate::state::{Duty, ElectOwner, Node, NodeId, Partition, PartitionId, Reason, View};
+
+impl Elector {
+    /// Takes new terms from owners that have given back their epoch by themselves: their node is stopping, and nobody has
+    /// to wait until it is missed.
+    pub(super) fn replace_leavers(&mut self, sight: Sight, decisions: &mut Decisions) {
+        let Elector { released, seats, proposed, failed_copies, .. } = self;
+        for (id, epoch) in released {
+            let found = sight.view.partition(*id).filter(|partition| partition.epoch == *epoch);
+            let Some((partition, owner)) = found.and_then(|found| Some((found, found.owner()?)))
+            else {
+                continue;
+            };
+            let live = |other: NodeId| other != owner && sight.is_live(seats, other);
+            if partition.descriptor.replica_set.len() == 1
+                || !partition.can_go_on(live, true)
+                || !propose(proposed, *id, *epoch, sight)
+            {
+                continue;
+            }
+            // It may still be connected, and is to win only if nobody else can.
+            failed_copies.insert((*id, Run { node: owner.0, incarnation: partition.incarnation }));
+            let (partition, expected_epoch) = (*id, *epoch);
+            let reason = Reason::OwnerGone;
+            decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
+        }
+    }
+
+    /// Gives copies that were once too slow as owners another try when a member is drained: their node may have been busy, and the
+    /// drain would wait for as long as it runs. One that is too slow again gets no third one.
+    pub(super) fn try_late_copies_again(&mut self, view: &View) {
+        self.late_copies.retain(|copy| {
+            let served = view.partition(copy.0).filter(|_| !self.awaited.contains_key(&copy.0));
+            if served.is_some_and(|partition| has_drained(partition, view)) {
+                self.failed_copies.remove(copy);
+            }
+            self.failed_copies.contains(copy)
+        });
+    }
+
+    /// Whether a live copy would win against the owner, whose node is drained. Otherwise the owner would win the next term,
+    /// and the one after that, without end.
+    pub(super) fn has_better(
+        &self,
+        id: PartitionId,
+        partition: &Partition,
+        owner: NodeId,
+        sight: Sight,
+    ) -> bool {
+        let has_failed = |node| self.has_failed(id, node, sight.view);
+        let is_serving =
+            |node| sight.view.node(node).is_some_and(|node| node.duty == Duty::Serving);
+        let mut others = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
+        // As `choose` ranks them.
+        others.any(|node| {
+            sight.is_live(&self.seats, node)
+                && is_serving(node)
+                && (!has_failed(node) || has_failed(owner))
+        })
+    }
+
+    /// After a drained node has won because others could not promise: they count as failed, or the next term would be taken
+    /// for them at once, and end in the same way.
+    pub(super) fn pass_over_unable(&mut self, id: PartitionId, winner: NodeId, view: &View) {
+        let Some(election) = self.elections.get(&id) else { return };
+        if view.node(winner).is_some_and(|node| node.duty == Duty::Serving) {
+            return;
+        }
+        let unable = election.unable.iter().filter_map(|node| view.node(*node));
+        let run = |node: &Node| Run { node: node.id.0, incarnation: node.incarnation };
+        self.failed_copies.extend(unable.map(|node| (id, run(node))));
+    }
+
+    /// Whether a copy has failed in the present run of its node, as owner or at all.
+    pub(super) fn has_failed(&self, id: PartitionId, node: NodeId, view: &View) -> bool {
+        let incarnation = view.node(node).map_or(0, |node| node.incarnation);
+        view.copy_fault(node, id).is_some()
+            || self.failed_copies.contains(&(id, Run { node: node.0, incarnation }))
+    }
+}
+
+/// Whether a member is on a node that is to own nothing.
+pub(super) fn has_drained(partition: &Partition, view: &View) -> bool {
+    let mut members = partition.descriptor.replica_set.iter();
+    members.any(|(node, _)| view.node(*node).is_some_and(|node| node.duty != Duty::Serving))
+}

@@ -1,0 +1,65 @@
+//! Gives partitions back to their preferred owners, a few at a time, once those have been there for a while. Pure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::clock_reading::Reading;
+use super::input::{Seat, Sight};
+use crate::state::{Duty, ElectOwner, NodeId, PartitionId, Reason};
+
+/// How many partitions return at a time: each stands still for the moment of its hand-over.
+const RETURNED_MAX: usize = 16;
+/// A partition that does not return is tried again at least so often.
+const AGAIN_MAX: Duration = Duration::from_secs(3600);
+
+/// What was tried.
+#[derive(Debug, Default)]
+pub(crate) struct Returns {
+    /// Partitions that were to return, when, and how often in a row without effect: a preferred owner that lags gets nothing.
+    tried: BTreeMap<PartitionId, (Reading, u32)>,
+    /// When nothing was found that could return. There may be very many partitions to look at.
+    idle: Option<Reading>,
+}
+
+impl Returns {
+    /// Leaves a partition for a while where it goes now: its preferred owner could not serve it.
+    pub(crate) fn postpone(&mut self, id: PartitionId, now: Reading) {
+        let tries = self.tried.get(&id).map_or(0, |(_, tries)| tries + 1);
+        self.tried.insert(id, (now, tries));
+    }
+
+    pub(crate) fn look(&mut self, sight: Sight, seats: &BTreeMap<NodeId, Seat>) -> Vec<ElectOwner> {
+        let Some(after) = sight.view.owners_return_after() else { return Vec::new() };
+        if self.idle.is_some_and(|idle| !sight.is_due(idle)) {
+            return Vec::new();
+        }
+        self.tried.retain(|id, _| sight.view.is_away(*id));
+        let is_back = |id: NodeId| {
+            let is_serving = sight.view.node(id).is_some_and(|node| node.duty == Duty::Serving);
+            let has_stayed = seats.get(&id).is_some_and(|seat| sight.now.since(seat.since) > after);
+            is_serving && has_stayed && sight.is_live(seats, id)
+        };
+        let mut returning = Vec::new();
+        for id in sight.view.away() {
+            if returning.len() == RETURNED_MAX {
+                break;
+            }
+            let Some(partition) = sight.view.partition(id) else { continue };
+            let is_due = self.tried.get(&id).is_none_or(|(tried, tries)| {
+                let pause = after.saturating_mul(2u32.saturating_pow(*tries)).min(AGAIN_MAX);
+                sight.now.since(*tried) > pause
+            });
+            let can_own = |node| is_back(node) && sight.view.copy_fault(node, id).is_none();
+            let is_wanted =
+                partition.joining.is_none() && partition.preferred_owner().is_some_and(can_own);
+            if !is_due || !is_wanted {
+                continue;
+            }
+            self.postpone(id, sight.now);
+            let (expected_epoch, reason) = (partition.epoch, Reason::Returned);
+            returning.push(ElectOwner { partition: id, expected_epoch, reason });
+        }
+        self.idle = returning.is_empty().then_some(sight.now);
+        returning
+    }
+}

@@ -1,0 +1,88 @@
+//! Moves the copies of nodes that are being emptied or have a new directory, a few at a time. Pure.
+//!
+//! Keeps nothing: what is under way stands in the metadata as the set there is to be, so any leader goes on with it.
+
+use std::collections::BTreeMap;
+
+use crate::state::{Duty, Moved, NodeId, ReplicaSet, View, replacement};
+
+/// How many partitions may have new copies on their way at a time.
+const MOVING_MAX: usize = 64;
+/// How many new copies one node is brought at a time.
+const MOVING_TO_ONE_MAX: usize = 4;
+
+/// Names the next copies to move, and where to. `is_live` tells who can take one.
+pub(crate) fn next_moves(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<Moved> {
+    let is_emptied = |id: &NodeId| view.node(*id).is_some_and(|node| node.duty == Duty::Emptying);
+    if !view.nodes().any(|node| node.duty == Duty::Emptying) {
+        return Vec::new();
+    }
+    let is_gone = |id: &NodeId| view.node(*id).is_none_or(|node| node.gone);
+    let mut coming: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let (mut moving, mut moves) = (0, Vec::new());
+    for (id, _, partition) in view.partitions() {
+        let Some((joining, _)) = &partition.joining else { continue };
+        // By storage id: a member that rejoins with a new directory is a newcomer too.
+        let members = &partition.descriptor.replica_set;
+        let newcomers = joining.iter().filter(|it| !members.contains(it)).map(|(node, _)| node);
+        let joining: Vec<NodeId> = joining.iter().map(|(node, _)| *node).collect();
+        let leaving = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
+        let leaving = leaving.filter(|node| !joining.contains(node)).find(is_emptied);
+        // One that is gone and is to have no copies will never follow, whoever asked for it.
+        let given_up = newcomers.clone().copied().find(|node| is_gone(node) && is_emptied(node));
+        if let Some(from) = leaving.filter(|_| newcomers.clone().any(is_gone)).or(given_up) {
+            // It goes elsewhere once this is taken back, which is what naming the present set means.
+            moves.push(Moved { partition: id, expected_epoch: partition.epoch, from, to: from });
+            continue;
+        }
+        moving += 1;
+        newcomers.for_each(|node| *coming.entry(*node).or_default() += 1);
+    }
+    for (id, _, partition) in view.partitions() {
+        let room = MOVING_MAX.saturating_sub(moving + moves.len());
+        let set = &partition.descriptor.replica_set;
+        let from = set.iter().map(|(node, _)| *node).find(is_emptied);
+        let is_busy = partition.joining.is_some()
+            || partition.owner().is_none()
+            || partition.open_sets().len() > 1;
+        let Some(from) = from.filter(|_| room > 0 && !is_busy) else { continue };
+        let has_room = |node: NodeId| {
+            is_live(node) && coming.get(&node).is_none_or(|count| *count < MOVING_TO_ONE_MAX)
+        };
+        let staying: Vec<NodeId> =
+            set.iter().map(|(node, _)| *node).filter(|node| *node != from).collect();
+        let Some(to) = replacement(view, &staying, from, has_room) else { continue };
+        *coming.entry(to).or_default() += 1;
+        moves.push(Moved { partition: id, expected_epoch: partition.epoch, from, to });
+    }
+    moves
+}
+
+/// Names the next partitions in which a node's new directory is to take the place of its old one.
+/// It catches up as a learner first, like any new replica.
+pub(crate) fn next_rejoins(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<Moved> {
+    if !view.has_replaced_directories() {
+        return Vec::new();
+    }
+    let can_seal = |(set, ack_quorum): &ReplicaSet| {
+        let answering = set.iter().filter(|member| view.is_present(**member) && is_live(member.0));
+        answering.count() + usize::from(*ack_quorum) > set.len()
+    };
+    let stays = |node: NodeId| view.node(node).is_some_and(|node| node.duty != Duty::Emptying);
+    let (mut under_way, mut moves) = (0, Vec::new());
+    for (id, _, partition) in view.partitions() {
+        let mut members = partition.descriptor.replica_set.iter();
+        let replaced = members.find(|it| !view.is_present(**it) && is_live(it.0) && stays(it.0));
+        let Some(&(node, _)) = replaced else { continue };
+        if partition.joining.is_some() {
+            under_way += 1;
+        } else if partition.owner().is_some()
+            && matches!(&partition.open_sets()[..], [set] if can_seal(set))
+        {
+            let expected_epoch = partition.epoch;
+            moves.push(Moved { partition: id, expected_epoch, from: node, to: node });
+        }
+    }
+    moves.truncate(MOVING_MAX.saturating_sub(under_way));
+    moves
+}

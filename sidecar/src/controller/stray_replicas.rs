@@ -1,0 +1,88 @@
+//! Copies on which no set counts any more. Pure.
+
+use crate::state::{NodeId, Partition, Reason};
+
+/// Tells whether the copy on `node` may go: only sets without it could still commit, nobody is to join, and every member
+/// is there. A set that an operator made of what was left leaves none behind: what was given up may lie there. Until then the copy may be the one that has what another lacks.
+pub(crate) fn is_left(
+    partition: &Partition,
+    node: NodeId,
+    is_there: impl Fn(NodeId) -> bool,
+) -> bool {
+    let is_steady = partition.owner().is_some()
+        && partition.open_sets().len() == 1
+        && partition.joining.is_none()
+        && partition.must_ask.is_none();
+    let sets = partition.history.iter().rev().map(|past| &past.reason);
+    let made_by =
+        sets.into_iter().find(|it| matches!(it, Reason::ReplicasChanged | Reason::LossAccepted));
+    let is_steady = is_steady && made_by != Some(&Reason::LossAccepted);
+    let mut members = partition.descriptor.replica_set.iter().map(|(member, _)| *member);
+    is_steady && members.all(|member| member != node && is_there(member))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::state::{Descriptor, Election, Epoch, Policy, StorageId};
+
+    /// Moved from node 1 to node 4, and settled.
+    fn moved() -> Partition {
+        let set = |nodes: [u32; 3]| {
+            nodes.map(|node| (NodeId(node), StorageId(Uuid::from_u128(node.into())))).to_vec()
+        };
+        let descriptor = Descriptor {
+            term: 2,
+            replica_set: set([2, 3, 4]),
+            ack_quorum: 2,
+            seal_sets: vec![(set([1, 2, 3]), 2)],
+            policy: Policy::ServeSettled,
+            loss_generation: 0,
+            successors: vec![],
+        };
+        Partition {
+            descriptor,
+            epoch: Epoch::named(2, NodeId(2)),
+            incarnation: 1,
+            version: 1,
+            history: VecDeque::new(),
+            is_settled: true,
+            start: None,
+            deposed: None,
+            wanted: None,
+            must_ask: None,
+            preferred: None,
+            joining: None,
+        }
+    }
+
+    #[test]
+    fn copy_goes_once_the_set_without_it_is_settled_and_whole() {
+        let all = |_| true;
+        assert!(is_left(&moved(), NodeId(1), all));
+        assert!(!is_left(&moved(), NodeId(3), all), "it is a member");
+
+        assert!(!is_left(&moved(), NodeId(1), |node| node != NodeId(4)));
+        let mut later = Partition { is_settled: false, ..moved() };
+        assert!(!is_left(&later, NodeId(1), all));
+        // Nobody settles a term whose set is that of the one before.
+        later.descriptor.seal_sets = vec![(later.descriptor.replica_set.clone(), 2)];
+        assert!(is_left(&later, NodeId(1), all));
+        let (epoch, evidence) = (later.epoch, String::new());
+        later.history.push_back(Election {
+            epoch,
+            reason: Reason::LossAccepted,
+            evidence,
+            index: 9,
+        });
+        assert!(!is_left(&later, NodeId(1), all), "it may have what was given up");
+        let electing = Partition { epoch: Epoch::promise_of(2), ..moved() };
+        assert!(!is_left(&electing, NodeId(1), all));
+        let joining = Some((vec![(NodeId(1), StorageId(Uuid::nil()))], 1));
+        assert!(!is_left(&Partition { joining, ..moved() }, NodeId(1), all));
+    }
+}

@@ -1,0 +1,352 @@
+//! `palisade doctor`: what in the set of voters will hurt one day, each with what to do. Plain values.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::state::{CopyFault, FailedCopies};
+use crate::status::{Finding, PolicyShape};
+
+/// Wall clocks further apart than this make logs and retention hard to read.
+const CLOCKS_APART_MAX: Duration = Duration::from_millis(500);
+/// A log on a healthy disk syncs faster than this, on average.
+const SYNC_TIME_MAX: Duration = Duration::from_millis(50);
+
+/// One voter as the examining one knows it. Of a voter that was never heard only name and liveness are known.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Checkup {
+    pub(crate) name: String,
+    pub(crate) live: bool,
+    pub(crate) in_maintenance: bool,
+    pub(crate) failure_domain: String,
+    pub(crate) version: String,
+    pub(crate) clock_ahead_ms: i64,
+    pub(crate) file_system: String,
+    pub(crate) sync_us: u64,
+    /// 0: not told.
+    pub(crate) lease_ms: u64,
+    /// Why it is kept out, if it is.
+    pub(crate) refused: Option<String>,
+}
+
+/// Looks at all voters together, then at each.
+pub(crate) fn examine(voters: &[Checkup]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    findings.extend(check_count(voters));
+    findings.extend(check_live(voters));
+    findings.extend(check_maintenance(voters));
+    findings.extend(check_domains(voters));
+    findings.extend(check_versions(voters));
+    findings.extend(check_leases(voters));
+    findings.extend(check_clocks(voters));
+    findings.extend(voters.iter().flat_map(check_disk));
+    findings
+}
+
+/// Looks at (name, replicas, `ack_quorum`) of each stream.
+pub(crate) fn check_streams<'s>(
+    streams: impl Iterator<Item = (&'s str, u8, u8)>,
+) -> Option<Finding> {
+    // A seal needs `replicas - ack_quorum + 1` of them (`PROTOCOL.md` 7).
+    let stuck: Vec<_> =
+        streams.filter(|(_, replicas, quorum)| *replicas > 1 && *quorum == 1).collect();
+    let (name, replicas, _) = stuck.first()?;
+    let more = match stuck.len() - 1 {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let what = format!(
+        "acknowledged by one copy: {name}{more}; without its owner all {replicas} must answer before there is another"
+    );
+    let advice =
+        "create such streams anew with a larger `--ack-quorum`, a majority of the replicas";
+    Some(Finding::new("single_acknowledgement", what, advice))
+}
+
+/// Looks at the streams that have partitions without a second copy, where there are nodes for one.
+pub(crate) fn check_copies_kept<'s>(
+    alone: impl Iterator<Item = &'s str>,
+    nodes: usize,
+) -> Option<Finding> {
+    let alone: Vec<_> = alone.filter(|_| nodes > 1).collect();
+    let name = alone.first()?;
+    let more = match alone.len() - 1 {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let what = format!(
+        "partitions with one copy: {name}{more}; without its node nobody can append to one or read it"
+    );
+    let advice = "`palisade partition replicas` gives a partition more copies, `stream create --replicas 3` a new stream";
+    Some(Finding::new("single_copy", what, advice))
+}
+
+/// Looks at the copies that take no part in their partition.
+pub(crate) fn check_copies(failed: &FailedCopies) -> Option<Finding> {
+    let first = failed.first.first()?;
+    let more = match failed.count - 1 {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let what = format!("a copy takes no part: {first}{more}");
+    let advice = match failed.first.iter().find(|copy| copy.fault == CopyFault::Halted) {
+        Some(halted) => format!(
+            "the halted copy of {0} on {1} may be the only one with some acknowledged records: \
+             stop {1} and read them with `palisade log read DIR {0}` before you replace the copy \
+             with `palisade partition replicas` or go on from it with `palisade partition recover`",
+            halted.partition, halted.node
+        ),
+        None => "see the log of its node; a restart looks at the copy anew, `palisade partition \
+                 replicas` puts another in its place"
+            .to_owned(),
+    };
+    Some(Finding::new("copy_failed", what, &advice))
+}
+
+/// Looks for partitions that acknowledge nothing now.
+pub(crate) fn check_served(policies: &[PolicyShape]) -> Option<Finding> {
+    let without_owner: u64 = policies.iter().map(|shape| shape.without_owner).sum();
+    let without_quorum: u64 = policies.iter().map(|shape| shape.without_quorum).sum();
+    (without_owner + without_quorum > 0).then(|| {
+        let what = format!(
+            "partitions without a live owner: {without_owner}; with one, and too few live replicas to acknowledge: {without_quorum}"
+        );
+        let advice = "bring back the replicas that `palisade partition list` shows as not in \
+                      sync; an owner that has restarted needs the majority to own again";
+        Finding::new("partitions_not_served", what, advice)
+    })
+}
+
+fn check_count(voters: &[Checkup]) -> Option<Finding> {
+    let count = voters.len();
+    if count == 1 {
+        let advice = "add two more: `palisade voter add`";
+        return Some(Finding::new(
+            "single_voter",
+            "there is one voter: losing it stops everything".into(),
+            advice,
+        ));
+    }
+    count.is_multiple_of(2).then(|| {
+        let what = format!("{count} voters tolerate no more failures than {} would", count - 1);
+        Finding::new("even_voters", what, "add or remove one, so that their number is odd")
+    })
+}
+
+fn check_live(voters: &[Checkup]) -> Vec<Finding> {
+    let away = voters.iter().filter(|voter| !voter.live && !voter.in_maintenance);
+    away.map(|voter| match &voter.refused {
+        Some(why) => {
+            let what = format!("voter {} is kept out: {why}", voter.name);
+            let advice =
+                "remove it, then add it again on an empty directory: `palisade voter replace`";
+            Finding::new("voter_kept_out", what, advice)
+        }
+        None => {
+            let what = format!("voter {} does not answer", voter.name);
+            Finding::new(
+                "voter_silent",
+                what,
+                "start it again, or replace it: `palisade voter replace`",
+            )
+        }
+    })
+    .collect()
+}
+
+fn check_maintenance(voters: &[Checkup]) -> Option<Finding> {
+    let away: Vec<_> = voters.iter().filter(|v| v.in_maintenance).map(|v| &*v.name).collect();
+    let needed = voters.len() / 2 + 1;
+    (!away.is_empty() && voters.len() - away.len() <= needed).then(|| {
+        let what = format!(
+            "{} is in maintenance: the other {} of {} voters survive no failure",
+            away.join(", "),
+            voters.len() - away.len(),
+            voters.len()
+        );
+        let advice = "end it soon: `palisade voter maintenance NAME --end`; five voters would survive one more";
+        Finding::new("no_margin_in_maintenance", what, advice)
+    })
+}
+
+fn check_domains(voters: &[Checkup]) -> Vec<Finding> {
+    let mut by_domain: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for voter in voters {
+        by_domain.entry(&voter.failure_domain).or_default().push(&voter.name);
+    }
+    let majority = voters.len() / 2 + 1;
+    let mut findings = Vec::new();
+    if let Some(names) = by_domain.remove("")
+        && voters.len() > 1
+    {
+        let what = format!("it is not known what {} fail together with", names.join(", "));
+        let advice = "start each voter with `--failure-domain`, the name of its rack, zone or host";
+        findings.push(Finding::new("failure_domain_unknown", what, advice));
+    }
+    for (domain, names) in by_domain.into_iter().filter(|(_, names)| names.len() > 1) {
+        let names = (names.len(), names.join(", "));
+        let what = match names.0 >= majority {
+            true => format!("{} share {domain}: if it fails, the majority is lost", names.1),
+            false => format!("{} share {domain} and fail together", names.1),
+        };
+        let advice = "move one of them: `palisade voter replace`";
+        findings.push(Finding::new("shared_failure_domain", what, advice));
+    }
+    findings
+}
+
+fn check_versions(voters: &[Checkup]) -> Option<Finding> {
+    let versions: BTreeSet<_> =
+        voters.iter().map(|voter| &*voter.version).filter(|version| !version.is_empty()).collect();
+    (versions.len() > 1).then(|| {
+        let each = voters.iter().filter(|voter| !voter.version.is_empty());
+        let each: Vec<_> = each.map(|voter| format!("{} {}", voter.name, voter.version)).collect();
+        let what = format!("the voters run different versions: {}", each.join(", "));
+        Finding::new("versions_differ", what, "finish the upgrade, one voter at a time")
+    })
+}
+
+fn check_leases(voters: &[Checkup]) -> Option<Finding> {
+    let told = || voters.iter().filter(|voter| voter.lease_ms > 0);
+    let leases: BTreeSet<_> = told().map(|voter| voter.lease_ms).collect();
+    (leases.len() > 1).then(|| {
+        let each: Vec<_> = told().map(|v| format!("{} {} ms", v.name, v.lease_ms)).collect();
+        let what = format!("the voters grant leases of different length: {}", each.join(", "));
+        let advice =
+            "start all voters with the same `--profile` and `--timings`, one after the other";
+        Finding::new("leases_differ", what, advice)
+    })
+}
+
+fn check_clocks(voters: &[Checkup]) -> Option<Finding> {
+    let live = || voters.iter().filter(|voter| voter.live);
+    let first = live().max_by_key(|voter| voter.clock_ahead_ms)?;
+    let last = live().min_by_key(|voter| voter.clock_ahead_ms)?;
+    let apart = Duration::from_millis(first.clock_ahead_ms.abs_diff(last.clock_ahead_ms));
+    (apart > CLOCKS_APART_MAX).then(|| {
+        let what =
+            format!("the clock of {} is {apart:?} ahead of that of {}", first.name, last.name);
+        Finding::new(
+            "clocks_apart",
+            what,
+            "let both follow the same time servers; retention goes by the majority of clocks",
+        )
+    })
+}
+
+fn check_disk(voter: &Checkup) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let name = &voter.name;
+    if ["tmpfs", "ramfs"].contains(&&*voter.file_system) {
+        let what = format!("the directory of {name} is in memory: a power cut forgets its votes");
+        let advice = "move it to a disk: replace the voter with one whose --data-dir is on a disk";
+        findings.push(Finding::new("directory_in_memory", what, advice));
+    }
+    if ["nfs", "smb", "fuse"].contains(&&*voter.file_system) {
+        let what = format!(
+            "the directory of {name} is on {}, not on a disk of its own",
+            voter.file_system
+        );
+        let advice = "replace the voter with one whose --data-dir is on a local disk";
+        findings.push(Finding::new("directory_on_network", what, advice));
+    }
+    let sync = Duration::from_micros(voter.sync_us);
+    if sync > SYNC_TIME_MAX {
+        let what = format!("a synced write of {name} takes {sync:?} on average");
+        let advice =
+            "give it a faster disk, or one that others use less; a slow leader slows every change";
+        findings.push(Finding::new("slow_disk", what, advice));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn healthy(count: usize) -> Vec<Checkup> {
+        let voter = |number: usize| Checkup {
+            name: format!("v{number}"),
+            live: true,
+            failure_domain: format!("rack-{number}"),
+            version: "1.0.0".into(),
+            file_system: "ext4".into(),
+            sync_us: 900,
+            lease_ms: 4000,
+            ..Checkup::default()
+        };
+        (1..=count).map(voter).collect()
+    }
+
+    fn codes(voters: &[Checkup]) -> Vec<String> {
+        examine(voters).into_iter().map(|finding| finding.code).collect()
+    }
+
+    #[test]
+    fn three_healthy_voters_have_no_finding() {
+        assert_eq!(examine(&healthy(3)), []);
+        assert_eq!(examine(&healthy(5)), []);
+    }
+
+    #[test]
+    fn a_single_copy_is_a_fault_where_there_could_be_two() {
+        let found = check_copies_kept(["a", "c"].into_iter(), 2).unwrap();
+
+        assert!(found.what.contains("a and 1 more"), "{}", found.what);
+        assert_eq!(check_copies_kept(["a", "c"].into_iter(), 1), None);
+        assert_eq!(check_copies_kept([].into_iter(), 2), None);
+    }
+
+    #[test]
+    fn each_fault_is_found_alone() {
+        type Fault = fn(&mut Vec<Checkup>);
+        let faults: [(&str, Fault); 12] = [
+            ("even_voters", |voters| voters.extend(healthy(4).pop())),
+            ("single_voter", |voters| voters.truncate(1)),
+            ("voter_silent", |voters| voters[1].live = false),
+            ("no_margin_in_maintenance", |voters| voters[0].in_maintenance = true),
+            ("shared_failure_domain", |voters| voters[2].failure_domain = "rack-1".into()),
+            ("failure_domain_unknown", |voters| voters[2].failure_domain.clear()),
+            ("versions_differ", |voters| voters[2].version = "1.1.0".into()),
+            ("leases_differ", |voters| voters[2].lease_ms = 1000),
+            ("clocks_apart", |voters| voters[2].clock_ahead_ms = -700),
+            ("directory_in_memory", |voters| voters[2].file_system = "tmpfs".into()),
+            ("directory_on_network", |voters| voters[2].file_system = "nfs".into()),
+            ("slow_disk", |voters| voters[2].sync_us = 80_000),
+        ];
+        for (code, fault) in faults {
+            let mut voters = healthy(3);
+            fault(&mut voters);
+
+            assert_eq!(codes(&voters), [code]);
+        }
+    }
+
+    #[test]
+    fn halted_copy_is_to_be_read_before_it_is_replaced() {
+        let (partition, node) = ("s/0".to_owned(), "n1".to_owned());
+        let first = vec![crate::state::FailedCopy { partition, node, fault: CopyFault::Halted }];
+
+        let found = check_copies(&FailedCopies { count: 1, first }).unwrap();
+
+        assert!(found.advice.contains("`palisade log read DIR s/0` before"), "{found:?}");
+    }
+
+    #[test]
+    fn streams_whose_owner_cannot_be_replaced_are_named() {
+        let streams = [("a", 1, 1), ("b", 3, 2), ("c", 3, 1)];
+
+        let found = check_streams(streams.into_iter()).unwrap();
+
+        assert!(found.what.starts_with("acknowledged by one copy: c;"), "{found:?}");
+        assert_eq!(check_streams([("a", 1, 1), ("b", 3, 2)].into_iter()), None);
+    }
+
+    #[test]
+    fn a_voter_that_is_kept_out_is_told_apart_from_a_silent_one() {
+        let mut voters = healthy(3);
+        voters[2].live = false;
+        voters[2].refused = Some("its disk was wiped".into());
+
+        assert_eq!(codes(&voters), ["voter_kept_out"]);
+    }
+}

@@ -1,0 +1,63 @@
+//! What a voter knows of its own machine: the clock on the wall, the file system below its directory.
+//!
+//! For `doctor` only. Nothing here decides anything about the metadata.
+
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::fs::statfs;
+use rustix::time::{ClockId, clock_gettime};
+
+/// Milliseconds since 1970 on this machine's wall clock.
+pub(crate) fn wall_clock_ms() -> u64 {
+    let now = clock_gettime(ClockId::Realtime);
+    let millis = i128::from(now.tv_sec) * 1000 + i128::from(now.tv_nsec) / 1_000_000;
+    u64::try_from(millis).unwrap_or(0)
+}
+
+/// How far another clock is ahead of this one, if it was read halfway through a round trip.
+pub(crate) fn clock_ahead_ms(theirs_ms: u64, round_trip: Duration) -> i64 {
+    let half = i128::try_from(round_trip.as_millis() / 2).unwrap_or(0);
+    let ahead = i128::from(theirs_ms) + half - i128::from(wall_clock_ms());
+    i64::try_from(ahead).unwrap_or(i64::MAX)
+}
+
+/// The kind of file system a directory is on, as far as it matters to a log.
+pub(crate) fn file_system(path: &Path) -> String {
+    // Magic numbers of the kernel. Source: statfs(2).
+    let kind = match statfs(path) {
+        Ok(found) => match u64::try_from(found.f_type).unwrap_or(0) {
+            0x0102_1994 => "tmpfs",
+            0x8584_58f6 => "ramfs",
+            0x6969 => "nfs",
+            0xff53_4d42 | 0xfe53_4d42 | 0x517b => "smb",
+            0x6573_5546 => "fuse",
+            0x794c_7630 => "overlayfs",
+            0xef53 => "ext4",
+            0x5846_5342 => "xfs",
+            0x9123_683e => "btrfs",
+            0x2fc1_2fc1 => "zfs",
+            _ => "other",
+        },
+        Err(error) => {
+            tracing::debug!(%error, "the file system of the data directory is not known");
+            "unknown"
+        }
+    };
+    kind.to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clocks_are_compared_at_the_middle_of_the_round_trip() {
+        let now = wall_clock_ms();
+
+        let ahead = clock_ahead_ms(now + 60_000, Duration::from_millis(200));
+
+        // The machine may pause between the two readings, which only takes away from the difference.
+        assert!((0..=60_100).contains(&ahead), "{ahead}");
+    }
+}

@@ -1,0 +1,113 @@
+//! What is wrong between the voters although they answer: findings for `doctor`, which the status
+//! repeats.
+
+use std::time::Duration;
+
+use crate::role::config::Timings;
+use crate::role::context::Voter;
+use crate::role::leadership::duties::canary_interval;
+use crate::role::metadata_role::MetadataRole;
+use crate::status::Finding;
+
+impl Voter {
+    /// Whether a change, or the canary, was admitted so lately that the next one can be expected to
+    /// be.
+    pub(crate) fn has_admitted_lately(&self) -> bool {
+        let within = canary_interval(self) + self.config.timings.voter_silent * 2;
+        self.ages().admitted.is_some_and(|admitted| admitted.elapsed() <= within)
+    }
+
+    /// Everything that this voter sees of that kind.
+    pub(crate) fn troubles(&self) -> Vec<Finding> {
+        let (own, timings) = (self.name(), self.config.timings);
+        if let Some(reason) = self.halt.reason() {
+            return vec![halted(own, reason)];
+        }
+        let mut findings = Vec::new();
+        for (name, contact) in self.contacts.all() {
+            findings.extend(contact.halted().map(|reason| halted(&name, reason)));
+            if contact.answers(timings.voter_silent) {
+                findings.extend(contact.differs_at.map(|index| differing(own, &name, index)));
+                findings.extend(contact.lost_index.map(|index| rolled_back(&name, index)));
+                findings.extend(contact.round_trip().and_then(|it| far(own, &name, it, &timings)));
+            }
+        }
+        let is_led = self.quorum().is_held() && self.leader().is_some();
+        if is_led && self.drill_left().is_none() && !self.has_admitted_lately() {
+            let what =
+                "a majority is live and has a leader, but no change has been admitted lately";
+            let advice = "look at the voters' disks, and at the round trip between them";
+            findings.push(finding("nothing_admitted", what.to_owned(), advice));
+        }
+        findings
+    }
+}
+
+impl MetadataRole {
+    /// Why this voter has stopped voting for good, if it has. Its metadata must not be shown then.
+    pub(crate) fn halted(&self) -> Option<&str> {
+        self.voter.halt.reason()
+    }
+
+    /// How many other members answer and have other metadata than this voter, or have lost entries.
+    pub(crate) fn voters_differing(&self) -> usize {
+        let silent = self.voter.config.timings.voter_silent;
+        let contacts = self.voter.contacts.all();
+        contacts.values().filter(|it| it.answers(silent) && !it.is_live(silent)).count()
+    }
+}
+
+fn finding(code: &str, what: String, advice: &str) -> Finding {
+    Finding { code: code.to_owned(), what, advice: advice.to_owned() }
+}
+
+fn halted(name: &str, reason: &str) -> Finding {
+    let advice =
+        "stop it, move its directory away, start it with `--join` and run `palisade voter replace`";
+    finding("voter_halted", format!("voter {name} has stopped voting for good: {reason}"), advice)
+}
+
+fn differing(own: &str, other: &str, index: u64) -> Finding {
+    let what = format!(
+        "voters {own} and {other} have different metadata at index {index} and do not work together"
+    );
+    let advice = "start the missing voters: the one that a majority outvotes stops by itself. If \
+                  they are lost for good, choose one with `palisade recover`";
+    finding("voters_differ", what, advice)
+}
+
+fn rolled_back(name: &str, index: u64) -> Finding {
+    let what =
+        format!("voter {name} lacks entry {index}, which it had acknowledged, and gets no more");
+    finding("voter_rolled_back", what, "replace it: `palisade voter replace`")
+}
+
+/// A vote and the round that confirms a lease each wait for one round trip. Half of that wait is
+/// left for disks and queues.
+fn far(own: &str, other: &str, round_trip: Duration, timings: &Timings) -> Option<Finding> {
+    let round_trip_max = timings.election_min.min(timings.lease / 8) / 2;
+    (round_trip > round_trip_max).then(|| {
+        let what = format!(
+            "the round trip between voters {own} and {other} takes {} ms, and the timings allow \
+             {} ms: elections and leases may fail",
+            round_trip.as_millis(),
+            round_trip_max.as_millis()
+        );
+        let advice = "move the voters closer together, or raise `--timings`: election-min to \
+                      twice the round trip, voter-silent to four times and lease to sixteen times";
+        finding("voters_far_apart", what, advice)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_timings_allow_a_round_trip_of_250_ms() {
+        let found = |ms| far("v1", "v2", Duration::from_millis(ms), &Timings::default());
+
+        assert_eq!(found(250), None);
+        assert!(found(300).unwrap().what.contains("takes 300 ms, and the timings allow 250 ms"));
+    }
+}

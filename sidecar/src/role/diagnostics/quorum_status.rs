@@ -1,0 +1,107 @@
+//! The quorum as one voter sees it, in the shape of `palisade status --json`.
+
+use tokio::time::Instant;
+
+use crate::raft::Member;
+use crate::role::context::{Voter, millis};
+use crate::role::membership::members::Quorum;
+use crate::status::{Load, Majority, Membership, QuorumStatus, Seen, VoterStatus, what_goes_on};
+
+impl Voter {
+    pub(crate) fn quorum_status(&self) -> QuorumStatus {
+        let quorum = self.quorum();
+        let drill_left = self.drill_left();
+        let leader = self.leader().filter(|_| drill_left.is_none());
+        let is_led = quorum.is_held() && leader.is_some() && !*self.stop.borrow();
+        let held = is_led && self.has_admitted_lately();
+        let margin = quorum.margin();
+        let Quorum { live, needed, missing } = quorum;
+        let now = Instant::now();
+        let (leader_since, admitted, led) = {
+            let ages = self.ages();
+            let since = ages.leader.as_ref().filter(|(known, _)| *known == leader);
+            (since.map_or(now, |(_, since)| *since), ages.admitted, ages.led)
+        };
+        let age = now.saturating_duration_since(led.unwrap_or(self.started));
+        let (policies, counted) = self.counted(self.nodes_heard());
+        let seen = Seen { held, live, needed, age, lease: self.config.timings.lease };
+        let (continues, mut stops) = what_goes_on(&seen, &policies);
+        stops.extend(self.troubles().into_iter().map(|finding| finding.what));
+        QuorumStatus {
+            majority: Majority {
+                held,
+                live,
+                needed,
+                margin,
+                leader_since_ms: millis(now.saturating_duration_since(leader_since)),
+                last_admitted_age_ms: admitted.map(|at| millis(now.saturating_duration_since(at))),
+                missing,
+                leader: leader.clone(),
+                drill_ms_left: drill_left.map(millis),
+            },
+            continues,
+            stops,
+            voters: self.voter_statuses(&leader),
+            age_ms: millis(age),
+            membership: self.membership(),
+            policies: policies.to_vec(),
+            load: Load::new(counted, self.figures.load()),
+            failed_copies: self.machine.view().name_failed_copies(),
+        }
+    }
+
+    fn membership(&self) -> Membership {
+        let members = self.members();
+        let voters = members.voters().into_iter().map(|member| member.name.clone()).collect();
+        Membership { index: members.log_id.map(|id| id.index), voters }
+    }
+
+    /// The voters by name, then whoever is still learning.
+    fn voter_statuses(&self, leader: &Option<String>) -> Vec<VoterStatus> {
+        let members = self.members();
+        let (maintenance, _) = self.maintenance();
+        let voters = members.voters().into_iter().map(|member| (member, false));
+        let learners = members.learners().map(|member| (member, true));
+        let status = |(member, learner): (&Member, bool)| VoterStatus {
+            learner,
+            in_maintenance: maintenance.contains(&member.name),
+            leads: leader.as_ref() == Some(&member.name),
+            ..self.voter_status(member)
+        };
+        voters.chain(learners).map(status).collect()
+    }
+
+    fn voter_status(&self, member: &Member) -> VoterStatus {
+        let name = member.name.clone();
+        // This voter's own `--peers` may be older than the address at which the others reach it.
+        let is_recorded = member.id == self.id && self.is_reached_at(member, &member.address);
+        let address =
+            if is_recorded { member.address.clone() } else { self.peers.address_of(member) };
+        let seen = if member.id == self.id {
+            let refused = self.seen().1.map(|refusal| refusal.to_string());
+            let report = self.report();
+            (!*self.stop.borrow() && self.halt.reason().is_none(), Some(0), report, refused)
+        } else {
+            let contact = self.contacts.get(&name).unwrap_or_default();
+            let refused = contact.refused.as_ref().map(|(refusal, _)| refusal.to_string());
+            let differs = contact.differs_at.filter(|_| self.halt.reason().is_none());
+            let refused =
+                refused.or(differs.map(|at| format!("its metadata differs at index {at}")));
+            let last_contact_ms = contact.heard.map(|heard| millis(heard.elapsed()));
+            (self.counts(&contact), last_contact_ms, contact.report, refused)
+        };
+        let (live, last_contact_ms, report, refused) = seen;
+        VoterStatus {
+            name,
+            address,
+            admin_address: Some(report.admin_address).filter(|told| !told.is_empty()),
+            live,
+            last_contact_ms,
+            applied_index: report.applied_index,
+            failure_domain: report.facts.failure_domain,
+            version: report.facts.version,
+            refused,
+            ..VoterStatus::default()
+        }
+    }
+}

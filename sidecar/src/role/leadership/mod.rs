@@ -1,0 +1,6 @@
+//! How a voter becomes the Raft leader, proves that it leads, and transfers the leadership.
+
+pub(super) mod duties;
+pub(super) mod leader_check;
+pub(super) mod pre_vote;
+pub(super) mod transfer;

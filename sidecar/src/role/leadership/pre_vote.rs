@@ -1,0 +1,218 @@
+//! When a voter stands for election: once a majority says that it would vote for it, and never before.
+//!
+//! openraft stands by the clock alone and has no pre-vote: a candidate with the shorter log, or two at a time, cost everybody a
+//! whole further election timeout, in which leases run out. So its own clock is off, and it is told when to stand (ADR-0025).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use openraft::{LogId, ServerState, Vote};
+use tokio::time::{Instant, sleep};
+
+use crate::raft::{Member, RaftId, Request, Response};
+use crate::role::config::Timings;
+use crate::role::context::Voter;
+
+/// What the Raft core of a voter holds that decides elections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Held {
+    /// The newest leader or candidate it has agreed to.
+    vote: Vote<RaftId>,
+    /// When that one was last heard.
+    heard: Instant,
+    last_log: Option<LogId<RaftId>>,
+    leads: bool,
+}
+
+impl Held {
+    /// Whether openraft would vote for a candidate whose log ends there, `silent` after it last heard of anybody.
+    fn would_vote(&self, last_log: Option<LogId<RaftId>>, silent: Duration, t: &Timings) -> bool {
+        let is_bound = self.vote.is_committed() && silent <= t.election_max;
+        !is_bound && last_log >= self.last_log
+    }
+
+    /// How long after it last heard of anybody this voter stands. `drawn` is uniform in 0..1 and parts those who would
+    /// stand at the same moment.
+    fn patience(&self, leader: Leader, t: &Timings, drawn: f64) -> Duration {
+        let drawn_timeout = t.election_min + (t.election_max - t.election_min).mul_f64(drawn);
+        match leader {
+            _ if !self.vote.is_committed() => drawn_timeout,
+            // The others vote for nobody else before its last word is so old.
+            Leader::Ended => t.election_max + t.heartbeat.mul_f64(drawn),
+            // It may only be slow.
+            Leader::Silent => t.election_max + drawn_timeout,
+        }
+    }
+}
+
+/// What is known of the process of the leader a voter follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Leader {
+    /// Nothing speaks against it.
+    Silent,
+    /// Its connection has ended and no other one can be opened.
+    Ended,
+}
+
+/// Stands for election whenever there is need, for as long as the Raft core runs.
+pub(crate) async fn run_candidacy(voter: Arc<Voter>) {
+    let timings = voter.config.timings;
+    let mut contacts = voter.contacts.changed();
+    let (mut drawn, mut has_stood) = (fastrand::f64(), false);
+    while let Some(held) = voter.held().await {
+        let pause = if held.leads || !voter.may_stand() {
+            timings.heartbeat
+        } else if voter.members().voters().len() == 1 && !has_stood {
+            // Nobody else can lead, so there is nobody to wait for.
+            Duration::ZERO
+        } else {
+            let patience = held.patience(voter.leader_of(&held.vote), &timings, drawn);
+            patience.saturating_sub(held.heard.elapsed())
+        };
+        if !pause.is_zero() {
+            tokio::select! {
+                () = sleep(pause.min(timings.heartbeat)) => {}
+                // The leader's connection may have ended.
+                _ = contacts.changed() => {}
+            }
+        } else if voter.stand_if_wanted().await {
+            (drawn, has_stood) = (fastrand::f64(), true);
+        } else {
+            sleep(timings.heartbeat.mul_f64(0.25 + fastrand::f64() / 4.0)).await;
+        }
+    }
+}
+
+impl Voter {
+    /// What its Raft core holds; `None` once that has stopped.
+    async fn held(&self) -> Option<Held> {
+        let last_log = self.raft.data_metrics().borrow().last_log;
+        let held = self.raft.with_raft_state(move |state| Held {
+            vote: *state.vote_ref(),
+            heard: state.vote_last_modified().unwrap_or_else(Instant::now),
+            last_log,
+            leads: state.server_state == ServerState::Leader,
+        });
+        held.await.ok()
+    }
+
+    /// Whether this voter would vote for another one whose log ends there. Promises nothing.
+    pub(crate) async fn would_vote(&self, last_log: Option<LogId<RaftId>>) -> bool {
+        // A leader that others acknowledge is none to be replaced, whoever does not hear it.
+        if self.leading_term().is_some() {
+            return false;
+        }
+        let held = self.held().await;
+        held.is_some_and(|held| {
+            held.would_vote(last_log, held.heard.elapsed(), &self.config.timings)
+        })
+    }
+
+    /// Stands for election if a majority would vote for this voter now. Tells whether it did.
+    pub(crate) async fn stand_if_wanted(&self) -> bool {
+        let Some(held) = self.held().await.filter(|held| !held.leads) else { return false };
+        let members = self.members();
+        let within = self.config.timings.election_min;
+        let others = members.voters().into_iter().filter(|member| member.id != self.id);
+        let mut asked: FuturesUnordered<_> = others
+            .map(|member| async {
+                let question = Request::WouldVote { last_log: held.last_log };
+                (&member.name, self.peers.call(member, question, within).await)
+            })
+            .collect();
+        let mut willing = vec![self.name()];
+        while !members.quorum(|name| willing.contains(&name)).is_held() {
+            match asked.next().await {
+                Some((name, Ok(Response::WouldVote(true)))) => willing.push(name),
+                Some(_) => {}
+                None => return false,
+            }
+        }
+        // Who has voted for another meanwhile must not take that one's election away.
+        if self.held().await.is_none_or(|now| now.vote != held.vote) {
+            return false;
+        }
+        tracing::info!(after = held.vote.leader_id().term, "stands for election");
+        self.raft.trigger().elect().await.is_ok()
+    }
+
+    fn leader_of(&self, vote: &Vote<RaftId>) -> Leader {
+        let members = self.members();
+        let followed = vote.leader_id().voted_for().and_then(|id| members.by_id(id));
+        // Who is no member any more leads nobody.
+        let has_ended = followed.is_none_or(|member| {
+            self.contacts.get(&member.name).is_some_and(|contact| contact.is_broken)
+        });
+        if has_ended { Leader::Ended } else { Leader::Silent }
+    }
+
+    /// Whether this voter may stand for election: it is a voter and reaches a majority, nobody keeps it out, and every other voter
+    /// has been asked once, so that it would know if the cluster had been recovered without it.
+    fn may_stand(&self) -> bool {
+        let members = self.members();
+        if members.log_id.is_none() || !members.is_voter(self.id) {
+            return false;
+        }
+        let (quorum, refusal) = self.seen();
+        let is_tried = |member: &Member| {
+            member.id == self.id
+                || self.contacts.get(&member.name).is_some_and(|contact| contact.is_tried())
+        };
+        quorum.is_held()
+            && refusal.is_none()
+            && !self.gives_way.load(Ordering::Relaxed)
+            && members.voters().into_iter().all(is_tried)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::CommittedLeaderId;
+
+    use super::*;
+
+    fn log(term: u64, index: u64) -> Option<LogId<RaftId>> {
+        Some(LogId::new(CommittedLeaderId::new(term, 1), index))
+    }
+
+    fn held(vote: Vote<RaftId>) -> Held {
+        Held { vote, heard: Instant::now(), last_log: log(3, 7), leads: false }
+    }
+
+    #[test]
+    fn nobody_is_voted_for_while_the_leader_was_heard_lately() {
+        let t = Timings::default();
+        let following = held(Vote::new_committed(3, 1));
+        let late = t.election_max + Duration::from_millis(1);
+
+        assert!(!following.would_vote(log(3, 7), t.election_max, &t));
+        assert!(following.would_vote(log(3, 7), late, &t));
+        assert!(held(Vote::new(4, 2)).would_vote(log(3, 7), Duration::ZERO, &t));
+    }
+
+    #[test]
+    fn a_shorter_log_gets_no_vote() {
+        let t = Timings::default();
+        let held = held(Vote::new(4, 2));
+
+        assert!(!held.would_vote(log(3, 6), t.lease, &t));
+        assert!(!held.would_vote(log(2, 9), t.lease, &t));
+        assert!(!held.would_vote(None, t.lease, &t));
+        assert!(held.would_vote(log(4, 1), t.lease, &t));
+    }
+
+    #[test]
+    fn a_leader_whose_process_has_ended_is_replaced_before_one_that_may_be_slow() {
+        for t in [Timings::default(), Timings::fast()] {
+            let following = held(Vote::new_committed(3, 1));
+            let latest_after_end = following.patience(Leader::Ended, &t, 1.0);
+
+            assert!(latest_after_end < following.patience(Leader::Silent, &t, 0.0));
+            // Before that the others would refuse.
+            assert!(following.patience(Leader::Ended, &t, 0.0) >= t.election_max);
+            assert!(held(Vote::new(4, 2)).patience(Leader::Silent, &t, 1.0) <= t.election_max);
+        }
+    }
+}

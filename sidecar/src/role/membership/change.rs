@@ -1,0 +1,411 @@
+//! Changes of the voters themselves: one at a time, by the leader, and only what cannot endanger the majority.
+//!
+//! Who comes in learns first and votes once it has caught up; the leader sees to that, whoever asked for it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::ChangeMembers;
+use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::members::Members;
+use super::safety::{Seat, Seats};
+use crate::raft::{
+    Connection, Member, ProposeAnswer, RaftId, VoterNode, check_identity, is_founder,
+};
+use crate::role::context::Voter;
+use crate::role::proposer::{DEADLINE_MAX, Local};
+use crate::state::{
+    Command, Done, NEWEST_LAYOUT, OperationId, Proposal, Refusal, VOTERS_MAX, name,
+};
+use crate::status::{Answer, VoterChange, VoterRequest};
+
+/// A learner that lacks no more entries than this becomes a voter.
+const CAUGHT_UP_ENTRIES: u64 = 50;
+/// The key of the configuration that lists the voters in maintenance.
+pub(crate) const MAINTENANCE_KEY: &str = "voters.maintenance";
+
+/// What the leader does for a change.
+#[derive(Debug, PartialEq, Eq)]
+enum Step {
+    /// It is so already.
+    Nothing,
+    AddLearner {
+        id: RaftId,
+        node: VoterNode,
+    },
+    SetAddress {
+        id: RaftId,
+        node: VoterNode,
+    },
+    RemoveVoter(RaftId),
+    RemoveLearner(RaftId),
+    HandOver {
+        to: String,
+    },
+    SetMaintenance {
+        value: String,
+        version: u64,
+    },
+}
+
+/// Why a step was not taken.
+enum NotDone {
+    Refused(Refusal),
+    NotLeading,
+    /// It may be in the log.
+    Lost,
+}
+
+impl Voter {
+    /// Makes a change forwarded by another voter, or tells that it does not lead.
+    pub(crate) async fn change_voters_here(
+        &self,
+        request: VoterRequest,
+        deadline: Duration,
+    ) -> ProposeAnswer {
+        let until = Instant::now() + deadline.min(DEADLINE_MAX);
+        if self.leading_term().is_none() {
+            return ProposeAnswer::NotLeading;
+        }
+        match self.change_voters(&request, until).await {
+            Local::Answered(answer) => ProposeAnswer::Answered(answer),
+            Local::NotLeading => ProposeAnswer::NotLeading,
+            Local::Lost => {
+                ProposeAnswer::Answered(Answer::Unknown { operation_id: request.operation })
+            }
+        }
+    }
+
+    /// Makes a change as the leader, after whichever is under way; but a learner that does not catch up holds the next
+    /// change back only for a moment before that is told.
+    pub(crate) async fn change_voters(&self, request: &VoterRequest, until: Instant) -> Local {
+        let patient = until.min(Instant::now() + self.config.timings.lease);
+        loop {
+            let answer = self.change_voters_now(request, until).await;
+            let is_running = matches!(
+                answer,
+                Local::Answered(Answer::Refused { reason: Refusal::VoterChangeRunning, .. })
+            );
+            if !is_running || Instant::now() >= patient {
+                return answer;
+            }
+            sleep(self.config.timings.heartbeat).await;
+        }
+    }
+
+    /// Every change that took effect is recorded under its operation.
+    async fn change_voters_now(&self, request: &VoterRequest, until: Instant) -> Local {
+        let Ok(_turn) = self.changing.try_lock() else {
+            return Local::Answered(self.refuse(Refusal::VoterChangeRunning));
+        };
+        let operation_id = request.operation;
+        let record = Proposal {
+            operation: operation_id,
+            command: Command::RecordVoterChange { change: request.change.to_string() },
+        };
+        let view = self.machine.view();
+        if view.operation(operation_id).is_some() {
+            return self.propose_here(record, 0, until).await;
+        }
+        let has_begun = view.operation(operation_id.begun()).is_some();
+        let step = match self.decide(&request.change).await {
+            Ok(step) => step,
+            // It was removed by this very request, which found no time to record that.
+            Err(Refusal::VoterNotFound { .. }) if has_begun => Step::Nothing,
+            Err(reason) => return Local::Answered(self.refuse(reason)),
+        };
+        let admitted =
+            Answer::Admitted { index: view.index, operation_id, response: Done::Nothing };
+        if request.dry_run {
+            return Local::Answered(admitted);
+        }
+        let is_handover = matches!(step, Step::HandOver { .. });
+        let is_removal = matches!(step, Step::RemoveVoter(_) | Step::RemoveLearner(_));
+        if is_removal && let Err(not_begun) = self.note_begun(request, until).await {
+            return not_begun;
+        }
+        match self.take(step, until).await {
+            // Whoever leads now did not ask for it; there is nothing to repeat.
+            Ok(()) if is_handover && matches!(request.change, VoterChange::Transfer { .. }) => {
+                Local::Answered(admitted)
+            }
+            // A leader that is to leave hands over first; the next one removes it.
+            Ok(()) if is_handover => Local::NotLeading,
+            Ok(()) => self.propose_here(record, 0, until).await,
+            Err(NotDone::Refused(reason)) => Local::Answered(self.refuse(reason)),
+            Err(NotDone::NotLeading) => Local::NotLeading,
+            Err(NotDone::Lost) => Local::Lost,
+        }
+    }
+
+    /// Notes that a removal begins. Afterwards nothing else tells it from a name that no voter ever had.
+    async fn note_begun(&self, request: &VoterRequest, until: Instant) -> Result<(), Local> {
+        let change = format!("begin to {}", request.change);
+        let command = Command::RecordVoterChange { change };
+        let proposal = Proposal { operation: request.operation.begun(), command };
+        match self.propose_here(proposal, 0, until).await {
+            Local::Answered(Answer::Admitted { .. }) => Ok(()),
+            Local::Answered(Answer::Unknown { .. }) => Err(Local::Lost),
+            other => Err(other),
+        }
+    }
+
+    async fn decide(&self, change: &VoterChange) -> Result<Step, Refusal> {
+        let members = self.members();
+        match change {
+            VoterChange::Add { name, address } => self.decide_add(&members, name, address).await,
+            VoterChange::Remove { name, force } => {
+                let member = members.by_name(name);
+                let member = member.ok_or_else(|| Refusal::VoterNotFound { name: name.clone() })?;
+                if !members.is_voter(member.id) {
+                    return Ok(Step::RemoveLearner(member.id));
+                }
+                expect_settled(&members)?;
+                self.seats().may_remove(name, *force)?;
+                if member.id != self.id {
+                    return Ok(Step::RemoveVoter(member.id));
+                }
+                self.successor().map(|to| Step::HandOver { to })
+            }
+            VoterChange::Transfer { name } if name == self.name() => Ok(Step::Nothing),
+            VoterChange::Transfer { name } => {
+                let found = members.by_name(name).filter(|member| members.is_voter(member.id));
+                found.ok_or_else(|| Refusal::VoterNotFound { name: name.clone() })?;
+                let is_live = self
+                    .contacts
+                    .get(name)
+                    .is_some_and(|contact| contact.is_live(self.config.timings.voter_silent));
+                if !is_live {
+                    let why = "it did not answer lately".to_owned();
+                    return Err(Refusal::VoterUnreachable { name: name.clone(), why });
+                }
+                Ok(Step::HandOver { to: name.clone() })
+            }
+            VoterChange::Maintain { name, on } => {
+                if *on {
+                    self.seats().may_stop(name)?;
+                }
+                let (mut names, version) = self.maintenance();
+                let is_changed = if *on { names.insert(name.clone()) } else { names.remove(name) };
+                if !is_changed {
+                    return Ok(Step::Nothing);
+                }
+                let value = names.into_iter().collect::<Vec<_>>().join(",");
+                Ok(Step::SetMaintenance { value, version })
+            }
+        }
+    }
+
+    async fn decide_add(
+        &self,
+        members: &Members,
+        name: &str,
+        address: &str,
+    ) -> Result<Step, Refusal> {
+        name::check_node_name(name)?;
+        name::check_address(address)?;
+        let greeted = self.peers.greet(name, address).await.map_err(|error| {
+            Refusal::VoterUnreachable { name: name.to_owned(), why: error.to_string() }
+        })?;
+        let (id, known) = (greeted.greeting.id, members.by_name(name));
+        let node = VoterNode { name: name.to_owned(), address: address.to_owned() };
+        if let Some(known) = known.filter(|known| self.is_member(known, &greeted)) {
+            let is_same = known.address == address;
+            return Ok(if is_same { Step::Nothing } else { Step::SetAddress { id, node } });
+        }
+        // What is wrong with the newcomer comes first, then what removing another voter would cure:
+        // `voter replace` tells the two apart before it removes anybody.
+        if greeted.greeting.cluster.is_some() || is_founder(id) {
+            return Err(Refusal::VoterNotWaiting { name: name.to_owned() });
+        }
+        let is_newest = self.machine.view().has_directories();
+        let found = if is_newest { NEWEST_LAYOUT } else { self.layout_read_by_all() };
+        let supported = greeted.layout();
+        if supported < found {
+            return Err(Refusal::NewerVersion { found, supported });
+        }
+        if known.is_some() {
+            return Err(Refusal::VoterExists { name: name.to_owned() });
+        }
+        expect_settled(members)?;
+        if members.all().count() as u64 >= VOTERS_MAX {
+            return Err(Refusal::LimitReached { limit: "voters".into(), value: VOTERS_MAX });
+        }
+        Ok(Step::AddLearner { id, node })
+    }
+
+    /// Whether the process that was greeted is this member: it has its directory, and not a copy
+    /// that runs beside it.
+    fn is_member(&self, member: &Member, greeted: &Connection) -> bool {
+        let running = match member.id == self.id {
+            true => Some(self.peers.introduction().run),
+            false => self.contacts.get(&member.name).and_then(|contact| contact.run),
+        };
+        let told = &greeted.greeting;
+        member.id == told.id
+            && check_identity(&self.machine.view(), member.id, &member.name, told).is_ok()
+            && running.is_none_or(|run| Some(run) == greeted.run())
+    }
+
+    /// The entry for a member that says it is somewhere else than the membership has it, and is
+    /// reached there.
+    fn new_address_of(&self, member: &Member) -> Option<(RaftId, VoterNode)> {
+        let address = self.peers.told_address(member.id)?.address;
+        (address != member.address && self.is_reached_at(member, &address))
+            .then(|| (member.id, VoterNode { name: member.name.clone(), address }))
+    }
+
+    /// Whether a member answers at `address`, to a voter that knows its present entry in the
+    /// membership. For this voter itself the others tell.
+    pub(crate) fn is_reached_at(&self, member: &Member, address: &str) -> bool {
+        let silent = self.config.timings.voter_silent;
+        let live = self.contacts.all().into_iter().filter(|(_, contact)| contact.is_live(silent));
+        let mut reached = live.filter_map(|(name, contact)| match member.id == self.id {
+            true => contact.account.reaches_you,
+            false => self.peers.reached(member.id).filter(|_| name == member.name),
+        });
+        reached.any(|reached| reached.address == address && reached.recorded == member.address)
+    }
+
+    async fn take(&self, step: Step, until: Instant) -> Result<(), NotDone> {
+        let (change, retain) = match step {
+            Step::Nothing => return Ok(()),
+            Step::AddLearner { id, node } => {
+                (ChangeMembers::AddNodes(BTreeMap::from([(id, node)])), true)
+            }
+            Step::SetAddress { id, node } => {
+                (ChangeMembers::SetNodes(BTreeMap::from([(id, node)])), true)
+            }
+            Step::RemoveVoter(id) => (ChangeMembers::RemoveVoters(BTreeSet::from([id])), false),
+            Step::RemoveLearner(id) => (ChangeMembers::RemoveNodes(BTreeSet::from([id])), true),
+            Step::HandOver { to } => {
+                let target = self.other(&to).ok_or(NotDone::NotLeading)?;
+                let why = "it did not take the leadership over".to_owned();
+                return match self.hand_over(&target).await {
+                    true => Ok(()),
+                    false => Err(NotDone::Refused(Refusal::VoterUnreachable { name: to, why })),
+                };
+            }
+            Step::SetMaintenance { value, version } => {
+                let command = Command::SetConfig {
+                    key: MAINTENANCE_KEY.into(),
+                    value,
+                    expected_version: Some(version),
+                };
+                let proposal = Proposal { operation: OperationId::random(), command };
+                return match self.propose_here(proposal, 0, until).await {
+                    Local::Answered(Answer::Admitted { .. }) => Ok(()),
+                    Local::Answered(Answer::Refused { reason, .. }) => {
+                        Err(NotDone::Refused(reason))
+                    }
+                    Local::NotLeading => Err(NotDone::NotLeading),
+                    _ => Err(NotDone::Lost),
+                };
+            }
+        };
+        match timeout_at(until, self.raft.change_membership(change, retain)).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
+                Err(NotDone::NotLeading)
+            }
+            Ok(Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::InProgress(_),
+            )))) => Err(NotDone::Refused(Refusal::VoterChangeRunning)),
+            Ok(Err(error)) => {
+                tracing::error!(%error, "a change of voters failed");
+                Err(NotDone::Lost)
+            }
+            Err(_elapsed) => Err(NotDone::Lost),
+        }
+    }
+
+    /// Who is to lead if this voter does not.
+    pub(crate) fn successor(&self) -> Result<String, Refusal> {
+        let seats = self.seats();
+        let successor = seats.successor_of(self.name()).map(str::to_owned);
+        successor.ok_or(Refusal::CannotKnow { what: "who could lead instead".into() })
+    }
+
+    /// The voters in maintenance, and the version of that list.
+    pub(crate) fn maintenance(&self) -> (BTreeSet<String>, u64) {
+        let view = self.machine.view();
+        let set = view.config().find(|(key, _)| *key == MAINTENANCE_KEY);
+        set.map_or_else(Default::default, |(_, entry)| {
+            let names = entry.value.split(',').filter(|name| !name.is_empty());
+            (names.map(str::to_owned).collect(), entry.version)
+        })
+    }
+
+    /// The voters as this one sees them.
+    pub(crate) fn seats(&self) -> Seats {
+        let silent = self.config.timings.voter_silent;
+        let (maintenance, _) = self.maintenance();
+        let seat = |name: &str| {
+            let in_maintenance = maintenance.contains(name);
+            let name = name.to_owned();
+            if name == self.name() {
+                let applied_index = self.machine.view().index;
+                return Seat { name, live: Some(true), applied_index, in_maintenance };
+            }
+            let contact = self.contacts.get(&name).unwrap_or_default();
+            let live = contact.is_tried().then(|| contact.is_live(silent));
+            let applied_index = contact.report.applied_index;
+            Seat { name, live, applied_index, in_maintenance }
+        };
+        Seats(self.members().voters().into_iter().map(|member| seat(&member.name)).collect())
+    }
+}
+
+/// One change at a time: no other one is half done, and nobody is still learning.
+fn expect_settled(members: &Members) -> Result<(), Refusal> {
+    let is_settled = !members.is_changing() && members.learners().next().is_none();
+    if is_settled { Ok(()) } else { Err(Refusal::VoterChangeRunning) }
+}
+
+/// As the leader: makes voters of learners that have caught up, records where members have moved,
+/// and ends what a former leader left half done.
+pub(crate) async fn run_promotion(voter: Arc<Voter>) {
+    let timings = voter.config.timings;
+    loop {
+        sleep(timings.heartbeat).await;
+        if voter.leading_term().is_none() {
+            continue;
+        }
+        let Some(change) = next_change(&voter) else { continue };
+        let Ok(_turn) = voter.changing.try_lock() else { continue };
+        match timeout(timings.lease, voter.raft.change_membership(change, false)).await {
+            Ok(Ok(_)) => {
+                let voters = voter.members();
+                let names: Vec<_> = voters.voters().iter().map(|m| m.name.clone()).collect();
+                tracing::info!(voters = names.join(","), "the voters have changed");
+            }
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "a change of voters failed; it is tried again")
+            }
+            Err(_) => tracing::warn!("a change of voters takes long; it is tried again"),
+        }
+    }
+}
+
+fn next_change(voter: &Voter) -> Option<ChangeMembers<RaftId, VoterNode>> {
+    let members = voter.members();
+    if let Some(target) = members.target() {
+        return Some(ChangeMembers::ReplaceAllVoters(target));
+    }
+    if let Some(moved) = members.all().find_map(|member| voter.new_address_of(member)) {
+        return Some(ChangeMembers::SetNodes(BTreeMap::from([moved])));
+    }
+    let metrics = voter.raft.metrics();
+    let metrics = metrics.borrow();
+    let replication = metrics.replication.as_ref()?;
+    let last = metrics.last_log_index?;
+    let has_caught_up = |id: &RaftId| {
+        let matched = replication.get(id).copied().flatten();
+        matched.is_some_and(|matched| matched.index + CAUGHT_UP_ENTRIES >= last)
+    };
+    let ready = members.learners().map(|member| member.id).find(has_caught_up)?;
+    Some(ChangeMembers::AddVoterIds(BTreeSet::from([ready])))
+}

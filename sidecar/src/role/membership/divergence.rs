@@ -1,0 +1,165 @@
+//! Whether the voters have the same metadata, and what becomes of one that has not.
+//!
+//! Voters show each other their [`History`] with every ping. Two that differ do not work together:
+//! neither counts the other as live, votes for it or takes its entries. A voter halts for good only
+//! when a majority agrees against it, since nothing else tells which of two is wrong.
+
+use std::sync::{Arc, PoisonError};
+
+use openraft::raft::AppendEntriesRequest;
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
+
+use super::members::Members;
+use crate::raft::{Comparison, Digester, HelloRefusal, History, RaftId, TypeConfig};
+use crate::role::context::Voter;
+
+/// After a digest the task rests so many times as long as it took, and from one to four pings.
+const REST_FACTOR: u32 = 20;
+
+/// Keeps the digests of the newest indexes, beside everything else: applying entries never waits
+/// for it.
+pub(crate) async fn run_digests(voter: Arc<Voter>) {
+    let mut applied = voter.machine.applied();
+    let (mut digester, mut index_last) = (Digester::default(), 0);
+    loop {
+        let began = Instant::now();
+        // Busy voters look at different indexes. The checkpoint is at one that all of them look at.
+        for view in [voter.machine.checkpoint(), voter.machine.view()] {
+            if view.index <= index_last {
+                continue;
+            }
+            index_last = view.index;
+            let digested = tokio::task::spawn_blocking(move || (digester.digest(view), digester));
+            let digest;
+            (digest, digester) = match digested.await {
+                Ok(digested) => digested,
+                Err(error) => return tracing::error!(%error, "the metadata is compared no more"),
+            };
+            voter.digests.lock().unwrap_or_else(PoisonError::into_inner).note(index_last, digest);
+        }
+        let ping = voter.config.timings.ping;
+        sleep((began.elapsed() * REST_FACTOR).clamp(ping, ping * 4)).await;
+        if applied.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+impl Voter {
+    /// What this voter has applied lately.
+    pub(crate) fn history(&self) -> History {
+        let digests = self.digests.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        History { authors: self.machine.authors(), digests }
+    }
+
+    /// What this voter answers to callers if it has halted.
+    pub(crate) fn halted(&self) -> Option<HelloRefusal> {
+        self.halt.reason().map(|reason| HelloRefusal::Halted { reason: reason.to_owned() })
+    }
+
+    /// An index that the process `run` of a member has acknowledged to this voter, as the leader,
+    /// and no longer has.
+    pub(crate) fn lost_by(&self, id: RaftId, run: Option<Uuid>) -> Option<u64> {
+        self.followers.lost(self.log.vote()?, id, run)
+    }
+
+    /// Compares this voter with another one. Where that tells nothing, the last result stands.
+    pub(crate) fn note_comparison(&self, name: &str, theirs: &History) {
+        match self.history().compare(theirs) {
+            Comparison::Unknown => {}
+            Comparison::Equal => self.contacts.note_difference(name, None),
+            Comparison::Different { index } => self.contacts.note_difference(name, Some(index)),
+        }
+    }
+
+    /// Halts because `leader` has found that this voter lost an entry. It may have lost votes as
+    /// well.
+    pub(crate) async fn halt_as_rolled_back(&self, leader: &str, index: u64) {
+        let reason = format!(
+            "it lacks entry {index}, which it had acknowledged to {leader}: its directory was \
+             restored from a backup, or its disk lost writes"
+        );
+        self.stop_voting(reason).await;
+    }
+
+    /// Halts if a majority of the voters agrees on other metadata than this voter has.
+    pub(crate) async fn halt_if_outvoted(&self) {
+        let silent = self.config.timings.voter_silent;
+        let contacts = self.contacts.all();
+        let differing = contacts.iter().filter(|(_, it)| it.answers(silent));
+        let differing: Vec<_> = differing
+            .filter(|(_, contact)| contact.differs_at.is_some())
+            .map(|(name, contact)| (name.as_str(), &contact.account.history))
+            .collect();
+        if let Some(names) = majority_among(&self.members(), &differing) {
+            let reason = format!(
+                "its metadata differs from that of {}, which agree and are a majority: some voter \
+                 was restored from a backup or copied, and admitted changes may be lost",
+                names.join(", ")
+            );
+            self.stop_voting(reason).await;
+        }
+    }
+
+    /// Whether a leader's append would replace an entry that this voter has applied. openraft would
+    /// cut the log and keep the metadata that was made of it.
+    pub(crate) fn refuses_append(
+        &self,
+        from: &str,
+        rpc: &AppendEntriesRequest<TypeConfig>,
+    ) -> bool {
+        // A former leader may have entries that were never committed. It is told of the later one.
+        if self.log.vote().is_some_and(|own| own > rpc.vote) {
+            return false;
+        }
+        let authors = self.machine.authors();
+        let mut ids = rpc.prev_log_id.iter().chain(rpc.entries.iter().map(|entry| &entry.log_id));
+        let Some(id) = ids.find(|id| authors.contradicts(id)) else { return false };
+        self.contacts.note_difference(from, Some(id.index));
+        true
+    }
+
+    async fn stop_voting(&self, reason: String) {
+        if self.halt.reason().is_some() {
+            return;
+        }
+        tracing::error!(
+            reason,
+            "this voter stops voting for good; replace it: `palisade voter replace`"
+        );
+        if let Err(error) = self.halt.begin(reason).await {
+            tracing::error!(%error, "that was not written to its directory: do not start it again");
+        }
+    }
+}
+
+/// The names of some of these voters that agree with each other and are a majority of all voters.
+fn majority_among<'n>(members: &Members, voters: &[(&'n str, &History)]) -> Option<Vec<&'n str>> {
+    voters.iter().find_map(|(first, history)| {
+        let agreeing = voters
+            .iter()
+            .filter(|(name, other)| name == first || history.compare(other) == Comparison::Equal);
+        let names: Vec<&str> = agreeing.map(|(name, _)| *name).collect();
+        members.quorum(|name| names.contains(&name)).is_held().then_some(names)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_majority_that_agrees_outvotes_a_voter() {
+        let peers = ["v1", "v2", "v3"].map(|name| (name.to_owned(), format!("{name}:1")));
+        let members = Members::founding(&peers);
+        let [one, other] = [7, 8].map(|digest| History::of(&[1], &[(1, digest)]));
+
+        let agreeing = majority_among(&members, &[("v2", &one), ("v3", &one)]);
+
+        assert_eq!(agreeing, Some(vec!["v2", "v3"]));
+        assert_eq!(majority_among(&members, &[("v2", &one)]), None);
+        assert_eq!(majority_among(&members, &[("v2", &one), ("v3", &other)]), None);
+        assert_eq!(majority_among(&members, &[("v2", &one), ("learner", &one)]), None);
+    }
+}

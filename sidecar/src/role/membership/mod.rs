@@ -1,0 +1,8 @@
+//! The members of the Raft group: who they are, which of them are live, and how they change.
+
+pub(super) mod change;
+pub(super) mod contacts;
+pub(super) mod divergence;
+pub(super) mod handshake;
+pub(super) mod members;
+pub(super) mod safety;

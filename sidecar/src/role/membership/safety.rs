@@ -1,0 +1,154 @@
+//! What may be done to voters without endangering the majority. Plain values: whoever looks fills in what it sees, and
+//! what cannot be known is refused.
+
+use crate::state::Refusal;
+
+/// A live voter that has applied so many entries less than the newest one is no help if another stops.
+pub(crate) const LAG_ENTRIES_MAX: u64 = 500;
+
+/// One voter, as seen from where it is asked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Seat {
+    pub(crate) name: String,
+    /// Whether it answered lately; `None`: not asked long enough to tell.
+    pub(crate) live: Option<bool>,
+    pub(crate) applied_index: u64,
+    /// Whether an operator has said that it is about to stop.
+    pub(crate) in_maintenance: bool,
+}
+
+/// All voters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Seats(pub(crate) Vec<Seat>);
+
+impl Seats {
+    /// Whether a voter can be counted on: live, up to date and to stay.
+    fn is_steady(&self, seat: &Seat) -> bool {
+        let newest = self.0.iter().map(|seat| seat.applied_index).max().unwrap_or(0);
+        seat.live == Some(true)
+            && !seat.in_maintenance
+            && seat.applied_index + LAG_ENTRIES_MAX >= newest
+    }
+
+    /// Steady voters beside `name`.
+    fn steady_without(&self, name: &str) -> usize {
+        self.0.iter().filter(|seat| seat.name != name && self.is_steady(seat)).count()
+    }
+
+    fn expect(&self, name: &str) -> Result<&Seat, Refusal> {
+        if let Some(unknown) = self.0.iter().find(|seat| seat.live.is_none()) {
+            let what = format!("whether voter {} is live", unknown.name);
+            return Err(Refusal::CannotKnow { what });
+        }
+        let found = self.0.iter().find(|seat| seat.name == name);
+        found.ok_or_else(|| Refusal::VoterNotFound { name: name.to_owned() })
+    }
+
+    /// Whether a voter can stop for a while and the rest still admit changes.
+    pub(crate) fn may_stop(&self, name: &str) -> Result<(), Refusal> {
+        let seat = self.expect(name)?;
+        let (left, needed) = (self.steady_without(name), majority(self.0.len()));
+        // One that is down already takes nothing away.
+        if left >= needed || seat.live == Some(false) {
+            return Ok(());
+        }
+        Err(Refusal::EndangersMajority { name: name.to_owned(), left, needed })
+    }
+
+    /// Whether a voter can leave for good. `force` accepts that no further failure is survived, never the loss of the
+    /// majority itself.
+    pub(crate) fn may_remove(&self, name: &str, force: bool) -> Result<(), Refusal> {
+        self.expect(name)?;
+        let steady = self.0.iter().filter(|seat| self.is_steady(seat)).count();
+        let before = margin(steady, majority(self.0.len()));
+        let (left, needed) = (self.steady_without(name), majority(self.0.len() - 1));
+        let after = margin(left, needed);
+        if left < needed {
+            return Err(Refusal::EndangersMajority { name: name.to_owned(), left, needed });
+        }
+        if after < 1 && after < before && !force {
+            return Err(Refusal::LeavesNoMargin { name: name.to_owned() });
+        }
+        Ok(())
+    }
+
+    /// Who is best placed to lead instead of `leader`.
+    pub(crate) fn successor_of(&self, leader: &str) -> Option<&str> {
+        let others = self.0.iter().filter(|seat| seat.name != leader && self.is_steady(seat));
+        others.max_by_key(|seat| seat.applied_index).map(|seat| seat.name.as_str())
+    }
+}
+
+/// How many of so many voters are needed.
+fn majority(voters: usize) -> usize {
+    voters / 2 + 1
+}
+
+fn margin(live: usize, needed: usize) -> i64 {
+    let signed = |count: usize| i64::try_from(count).expect("a count of voters");
+    signed(live) - signed(needed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `+` live, `-` silent, `?` not known, `m` in maintenance, `l` lagging.
+    fn seats(states: &str) -> Seats {
+        let seat = |(place, state): (usize, char)| Seat {
+            name: format!("v{}", place + 1),
+            live: match state {
+                '?' => None,
+                state => Some(state != '-'),
+            },
+            applied_index: if state == 'l' { 10 } else { 10_000 },
+            in_maintenance: state == 'm',
+        };
+        Seats(states.chars().enumerate().map(seat).collect())
+    }
+
+    #[test]
+    fn one_of_three_may_stop_and_a_second_may_not() {
+        assert_eq!(seats("+++").may_stop("v2"), Ok(()));
+        for states in ["-++", "m++", "l++"] {
+            let refused = seats(states).may_stop("v2").unwrap_err();
+            assert!(matches!(refused, Refusal::EndangersMajority { left: 1, needed: 2, .. }));
+        }
+        assert_eq!(seats("m+++l").may_stop("v2").unwrap_err().code(), "endangers_majority");
+        assert_eq!(seats("++++-").may_stop("v2"), Ok(()));
+        assert_eq!(seats("+").may_stop("v1").unwrap_err().code(), "endangers_majority");
+    }
+
+    #[test]
+    fn what_is_down_already_may_be_stopped() {
+        assert_eq!(seats("-++").may_stop("v1"), Ok(()));
+    }
+
+    #[test]
+    fn nothing_is_allowed_while_somebody_is_not_known() {
+        assert_eq!(seats("+?+").may_stop("v1").unwrap_err().code(), "cannot_know");
+        assert_eq!(seats("+?+").may_remove("v1", true).unwrap_err().code(), "cannot_know");
+    }
+
+    #[test]
+    fn voters_leave_until_the_last_failure_that_is_survived() {
+        assert_eq!(seats("+++++").may_remove("v5", false), Ok(()));
+        assert_eq!(seats("++++").may_remove("v4", false), Ok(()));
+        assert_eq!(seats("+++").may_remove("v3", false).unwrap_err().code(), "leaves_no_margin");
+        assert_eq!(seats("+++").may_remove("v3", true), Ok(()));
+        assert_eq!(seats("++-").may_remove("v3", false), Ok(()), "a lost one gives nothing");
+        let lost = seats("++-").may_remove("v1", true).unwrap_err();
+        assert!(matches!(lost, Refusal::EndangersMajority { left: 1, needed: 2, .. }), "{lost}");
+        assert!(seats("+").may_remove("v1", true).is_err());
+        assert_eq!(seats("+++").may_remove("v9", true).unwrap_err().code(), "voter_not_found");
+    }
+
+    #[test]
+    fn the_one_that_is_furthest_leads_next() {
+        let mut seats = seats("+l+m");
+        seats.0[0].applied_index = 10_001;
+
+        assert_eq!(seats.successor_of("v1"), Some("v3"));
+        assert_eq!(seats.successor_of("v3"), Some("v1"));
+    }
+}

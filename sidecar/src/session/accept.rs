@@ -1,0 +1,166 @@
+//! Where the connections of nodes come in: who says hello gets to its lane, as long as that has room.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::JoinSet;
+
+use super::server::Shared;
+use super::{control, lease, lookup};
+use crate::descriptors::Descriptors;
+use crate::rare_warning::RareWarning;
+use crate::role::SessionConnection;
+use crate::state::{Node, NodeId, View};
+use crate::stop_flag::raised;
+use crate::wire::WireError;
+use crate::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
+use crate::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane, Welcome};
+use crate::wire::strangers::{Strangers, Unknown};
+use crate::wire::version::NEWEST_VERSION;
+
+/// The connections of each lane that one voter serves at a time: of a thousand nodes, and as many that are about to end. None
+/// takes a place of another lane's. There are fewer where the limit on open files is low.
+pub const LANES_MAX: usize = 2_048;
+/// How many callers may not have said hello yet.
+const STRANGERS_MAX: usize = 1_024;
+/// How long a stranger may take to say hello.
+const HELLO_WAIT: Duration = Duration::from_secs(5);
+
+/// Room for the connections of each lane.
+#[derive(Debug)]
+pub(super) struct Places {
+    lease: Semaphore,
+    control: Semaphore,
+    lookup: Semaphore,
+    per_lane: usize,
+    lookups: usize,
+    full: RareWarning,
+}
+
+impl Default for Places {
+    fn default() -> Places {
+        let descriptors = Descriptors::of_process();
+        let per_lane = descriptors.for_lane(LANES_MAX);
+        // Each node has one more look-up lane to every voter, for its health reports.
+        let lookups = descriptors.for_lane(2 * LANES_MAX);
+        let [lease, control, lookup] = [per_lane, per_lane, lookups].map(Semaphore::new);
+        Places { lease, control, lookup, per_lane, lookups, full: RareWarning::default() }
+    }
+}
+
+impl Places {
+    /// How many connections of a lane there is room for.
+    fn count(&self, lane: Lane) -> usize {
+        if lane == Lane::Lookup { self.lookups } else { self.per_lane }
+    }
+
+    fn of(&self, lane: Lane) -> &Semaphore {
+        match lane {
+            Lane::Lease => &self.lease,
+            Lane::Control => &self.control,
+            Lane::Lookup | Lane::Data => &self.lookup,
+        }
+    }
+}
+
+/// Serves every connection until told to stop.
+pub(super) async fn run(
+    shared: Arc<Shared>,
+    mut connections: mpsc::Receiver<SessionConnection>,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let mut strangers = Strangers::new(Descriptors::of_process().for_strangers(STRANGERS_MAX));
+    let mut lanes = JoinSet::new();
+    loop {
+        let connection = tokio::select! {
+            connection = connections.recv() => connection,
+            () = raised(&mut stopped) => break,
+            Some(_ended) = lanes.join_next() => continue,
+        };
+        let Some(connection) = connection else { break };
+        let shared = shared.clone();
+        strangers.serve(&mut lanes, |unknown| async move {
+            let from = connection.from;
+            if let Err(error) = serve(&shared, connection.stream, unknown).await {
+                tracing::debug!(%from, %error, "a session connection ended");
+            }
+        });
+        // Lets the caller speak before later ones can make it give way.
+        tokio::task::yield_now().await;
+    }
+    lanes.shutdown().await;
+}
+
+async fn serve(
+    shared: &Arc<Shared>,
+    mut stream: TcpStream,
+    unknown: Unknown,
+) -> Result<(), WireError> {
+    stream.set_nodelay(true)?;
+    let hello: Hello = match within(HELLO_WAIT, receive(&mut stream, HELLO_BYTES_MAX)).await {
+        // Of another release: it reads from the first byte of the answer which one this is.
+        Err(WireError::Version { found, supported }) => {
+            let refusal = HelloRefusal::Version { yours: found, mine: supported };
+            return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
+        }
+        hello => hello?,
+    };
+    let view = shared.role.view();
+    let Some(cluster) = view.cluster.map(|cluster| cluster.as_u128()) else {
+        return send(&mut stream, &HelloAnswer::Refused(HelloRefusal::NotReady)).await;
+    };
+    if let Err(refusal) = check(&hello, cluster, &view) {
+        tracing::warn!(name = ?hello.name, %refusal, "refused a session");
+        return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
+    }
+    // Anybody may open a look-up lane and leave it idle. Unless it is a node's, it still gives way.
+    let _unknown = (hello.lane == Lane::Lookup && hello.node.is_none()).then_some(unknown);
+    let Ok(_place) = shared.places.of(hello.lane).try_acquire() else {
+        if shared.places.full.is_due() {
+            tracing::warn!(
+                name = ?hello.name, lane = ?hello.lane,
+                "refused a session: too many; a higher limit on open files may allow more"
+            );
+        }
+        let refusal = HelloRefusal::TooMany { connections: shared.places.count(hello.lane) };
+        return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
+    };
+    let welcome =
+        Welcome { version: NEWEST_VERSION, ..Welcome::of_voter(cluster, shared.role.name()) };
+    send(&mut stream, &HelloAnswer::Welcome(welcome)).await?;
+    match hello.lane {
+        Lane::Control => apart(shared, control::serve(shared.clone(), stream, hello)).await,
+        Lane::Lease => lease::serve(shared, stream, &hello).await,
+        Lane::Lookup => apart(shared, lookup::serve(shared.clone(), stream, hello)).await,
+        Lane::Data => Ok(()),
+    }
+}
+
+/// Serves a lane where it delays no lease; ends it when the caller ends.
+async fn apart(
+    shared: &Shared,
+    lane: impl Future<Output = Result<(), WireError>> + Send + 'static,
+) -> Result<(), WireError> {
+    let mut task = JoinSet::new();
+    task.spawn_on(lane, &shared.side);
+    match task.join_next().await {
+        Some(Err(error)) => Err(WireError::Io(std::io::Error::other(error))),
+        Some(Ok(outcome)) => outcome,
+        None => Ok(()),
+    }
+}
+
+fn check(hello: &Hello, cluster: u128, view: &View) -> Result<(), HelloRefusal> {
+    hello.check(cluster, &[Lane::Control, Lane::Lease, Lane::Lookup])?;
+    let known = hello.node.and_then(|node| view.node(NodeId(node)));
+    // A restored directory has an old incarnation; its registration decides what becomes of it.
+    let is_old = |node: &Node| hello.lane != Lane::Control && node.incarnation > hello.incarnation;
+    match known {
+        Some(node) if node.name != hello.name || is_old(node) => {
+            Err(HelloRefusal::Incarnation { incarnation: hello.incarnation })
+        }
+        _ => Ok(()),
+    }
+}

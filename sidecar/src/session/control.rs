@@ -1,0 +1,312 @@
+//! The control lane: a node registers, then takes the pushes of what it may serve, in order.
+//!
+//! Pushes carry applied metadata only; their point orders them, whichever voter sent them (I8).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::sync::{mpsc, watch};
+
+use super::convert::{frame_of, id_of, told_of};
+use super::registration::{self, Applicant};
+use super::server::Shared;
+use crate::controller::{GrantSet, News, Promise, Reading, Run, parts_of};
+use crate::state::{Duty, Epoch, LogPoint, Node, NodeId, StorageId, View};
+use crate::wire::WireError;
+use crate::wire::directory::{DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage};
+use crate::wire::frame::{MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, send, within};
+use crate::wire::hello::Hello;
+use crate::wire::session::{
+    FromNode, FromVoter, GrantReport, GrantReportOutcome, MetadataPoint, NotLeading, Peer,
+    PromiseOutcome, PromiseReport, Push,
+};
+use crate::wire::version::Versioned::{V9, V10};
+
+/// Messages of the node that may wait to be looked at.
+const MESSAGES_MAX: usize = 64;
+
+/// Serves one control lane until it ends.
+pub(super) async fn serve(
+    shared: Arc<Shared>,
+    mut stream: TcpStream,
+    hello: Hello,
+) -> Result<(), WireError> {
+    let first = NodeMessage::receive(&mut stream, RENEWAL_BYTES_MAX);
+    let (registration, history) = match within(shared.timings.lease, first).await? {
+        V9(FromNode::Register(registration)) => (registration, None),
+        V10(DirectoryRequest::Register(registration, history)) => (registration, Some(history)),
+        V10(DirectoryRequest::Check(history)) => {
+            let answer =
+                match shared.role.view().is_behind(&hello.name, hello.incarnation, &history) {
+                    true => DirectoryAnswer::Behind,
+                    false => DirectoryAnswer::NotBehind,
+                };
+            return VoterMessage::V10(answer).send(&mut stream).await;
+        }
+        _ => return Err(WireError::Unexpected { expected: "a registration" }),
+    };
+    if registration.name != hello.name || registration.incarnation != hello.incarnation {
+        return Err(WireError::Unexpected { expected: "the registration of who said hello" });
+    }
+    let applicant = Applicant { registration, known_as: hello.node.map(NodeId), history };
+    let (run, registered) = match registration::register(&shared, &applicant).await {
+        Ok(admitted) => admitted,
+        Err(refusal) => return refusal.send(&mut stream).await,
+    };
+    let since = registered.at;
+    let answer: VoterMessage = match applicant.history {
+        Some(_) => V10(DirectoryAnswer::Admitted { registered, incarnation: run.incarnation }),
+        None => V9(FromVoter::Registered(registered)),
+    };
+    if let Err(error) = answer.send(&mut stream).await {
+        shared.leases().disconnect(run);
+        return Err(error);
+    }
+    let (told, questions) = shared.take_control(run.node);
+    shared.elector().connect(run, Reading::now());
+    shared.stirred.notify_one();
+    tracing::info!(node = hello.name, incarnation = run.incarnation, "session");
+    let outcome = converse(&shared, stream, run, since, told.clone(), questions).await;
+    // A lane that another has replaced says nothing about the node.
+    if shared.drop_control(run.node, &told) {
+        shared.leases().disconnect(run);
+        shared.elector().disconnect(run, Reading::now());
+        shared.stirred.notify_one();
+    }
+    outcome
+}
+
+async fn converse(
+    shared: &Arc<Shared>,
+    stream: TcpStream,
+    run: Run,
+    since: MetadataPoint,
+    told: watch::Receiver<()>,
+    questions: mpsc::Receiver<FromVoter>,
+) -> Result<(), WireError> {
+    let (reader, writer) = stream.into_split();
+    let (sender, mut messages) = mpsc::channel(MESSAGES_MAX);
+    // Receiving is not cancel safe, so it has a task of its own; it ends with the connection or with us.
+    let mut listening = tokio::task::JoinSet::new();
+    listening.spawn(listen(reader, sender));
+    let reports = async {
+        while let Some(message) = messages.recv().await {
+            match message? {
+                V9(message) => note(shared, run, since, message),
+                V10(DirectoryRequest::Advanced(stamp)) => shared.stamps.report(run, stamp),
+                V10(_) => return Err(WireError::Unexpected { expected: "a report" }),
+            }
+        }
+        Ok(())
+    };
+    tokio::select! {
+        outcome = reports => outcome,
+        outcome = push(shared, writer, run, since, told.clone(), questions) => outcome,
+        () = superseded(told) => Ok(()),
+    }
+}
+
+/// Waits until another lane of the node counts.
+async fn superseded(mut told: watch::Receiver<()>) {
+    while told.changed().await.is_ok() {}
+}
+
+async fn listen<R: AsyncRead + Unpin>(
+    mut reader: R,
+    sender: mpsc::Sender<Result<NodeMessage, WireError>>,
+) {
+    loop {
+        let message = NodeMessage::receive(&mut reader, MESSAGE_BYTES_MAX).await;
+        let is_over = message.is_err();
+        if sender.send(message).await.is_err() || is_over {
+            return;
+        }
+    }
+}
+
+fn note(shared: &Shared, run: Run, since: MetadataPoint, message: FromNode) {
+    match message {
+        FromNode::Applied(point) => shared.note_health(run, |health| health.applied = point),
+        FromNode::Reports(reports) => note_reports(shared, run, &reports),
+        FromNode::Promised(answers) => note_promises(shared, run, answers),
+        FromNode::Described(reports) => {
+            let mut elector = shared.elector();
+            for report in reports {
+                elector.describe(run, id_of(report.partition), told_of(report));
+            }
+            drop(elector);
+            shared.stirred.notify_one();
+        }
+        FromNode::Copies(reports) => {
+            let mut elector = shared.elector();
+            for report in reports {
+                let following = report.following.into_iter().map(NodeId).collect();
+                elector.follow(id_of(report.partition), Epoch(report.epoch), following);
+            }
+            drop(elector);
+            shared.stirred.notify_one();
+        }
+        FromNode::Holds(streams) => {
+            let view = shared.role.view();
+            let deleted = shared.unclaimed.sort(NodeId(run.node), streams, &view);
+            if !deleted.is_empty() {
+                shared.tell(run.node, FromVoter::Deleted(deleted));
+            }
+        }
+        // A state before the registration could lack that the node was named again.
+        FromNode::HasCopies(copies) if point_of(&shared.role.view()) >= since => {
+            for part in parts_of(shared.left_copies(NodeId(run.node), copies)) {
+                shared.tell(run.node, FromVoter::Remove(part));
+            }
+        }
+        FromNode::HasCopies(_) => {}
+        FromNode::Failed(copies) => {
+            let failed = copies.into_iter().map(|copy| (id_of(copy.partition), copy.fault));
+            shared.copy_news().tell(run, failed.collect());
+            shared.stirred.notify_one();
+        }
+        FromNode::Register(_) => {
+            tracing::debug!(node = run.node, "a second registration on one lane is ignored");
+        }
+    }
+}
+
+fn note_reports(shared: &Shared, run: Run, reports: &[GrantReport]) {
+    for report in reports {
+        tracing::debug!(node = run.node, ?report, "a grant was taken up or ended");
+        shared.note_health(run, |health| match report.outcome {
+            GrantReportOutcome::Ready | GrantReportOutcome::ReadyWith { .. } => health.ready += 1,
+            GrantReportOutcome::Released => health.ready = health.ready.saturating_sub(1),
+            _ => {}
+        });
+        let news = match &report.outcome {
+            GrantReportOutcome::Ready => News::Ready,
+            GrantReportOutcome::ReadyWith { self_elected } => {
+                let epochs = self_elected.iter().copied().map(Epoch);
+                shared.elector().tell_self_elected(id_of(report.partition), epochs);
+                News::Ready
+            }
+            GrantReportOutcome::Released => News::Released,
+            GrantReportOutcome::Fenced { .. } => News::Fenced,
+            GrantReportOutcome::Failed { .. } | GrantReportOutcome::DiskFull => News::Failed,
+            GrantReportOutcome::CutOff => News::CutOff,
+            GrantReportOutcome::Taken => continue,
+        };
+        shared.elector().tell(run, id_of(report.partition), Epoch(report.epoch), news);
+    }
+    shared.stirred.notify_one();
+}
+
+fn note_promises(shared: &Shared, run: Run, answers: Vec<PromiseReport>) {
+    let now = Reading::now();
+    let mut elector = shared.elector();
+    for answer in answers {
+        let promise = match answer.outcome {
+            PromiseOutcome::Given { storage_id, last } => Promise::Given {
+                storage: StorageId(uuid::Uuid::from_u128(storage_id)),
+                last: LogPoint { epoch: Epoch(last.epoch), end: last.end },
+            },
+            PromiseOutcome::Refused { promised } => Promise::Refused { promised: Epoch(promised) },
+            PromiseOutcome::Unable { reason } => {
+                let (node, partition) = (shared.name_of(run), answer.partition);
+                tracing::warn!(node, ?partition, reason, "no promise");
+                Promise::Unable
+            }
+        };
+        let term = Epoch(answer.epoch).term();
+        elector.answer(run, id_of(answer.partition), term, promise, now);
+    }
+    drop(elector);
+    shared.stirred.notify_one();
+}
+
+/// Pushes the full set, then every change, for as long as this voter leads.
+async fn push<W: AsyncWrite + Unpin>(
+    shared: &Arc<Shared>,
+    mut writer: W,
+    run: Run,
+    since: MetadataPoint,
+    mut told: watch::Receiver<()>,
+    mut questions: mpsc::Receiver<FromVoter>,
+) -> Result<(), WireError> {
+    // A state before the registration could lack what the node holds by right.
+    if shared.role.applied().wait_for(|applied| *applied >= since.index).await.is_err() {
+        return Ok(());
+    }
+    let mut peers_index = 0;
+    let mut leading = shared.leading.subscribe();
+    let mut grants = GrantSet::default();
+    let mut grants_index = None;
+    loop {
+        told.borrow_and_update();
+        let view = shared.role.view();
+        if let Some(peers) = next_peers(&view, run, &mut peers_index) {
+            send(&mut writer, &FromVoter::Peers(peers)).await?;
+        }
+        for push in next_pushes(&view, run, &mut grants, &mut grants_index) {
+            send(&mut writer, &FromVoter::Push(push)).await?;
+            shared.counters.pushes.fetch_add(1, Ordering::Relaxed);
+        }
+        tokio::time::sleep(shared.push_pause()).await;
+        let is_leading = loop {
+            let question = tokio::select! {
+                Some(question) = questions.recv() => question,
+                changed = told.changed() => {
+                    if changed.is_err() { return Ok(()) }
+                    break true
+                }
+                // What a node has taken up is shown to people: now and then it is brought up to date without a change.
+                () = tokio::time::sleep(shared.timings.lease) => break true,
+                deposed = leading.wait_for(|leading| !leading) => { drop(deposed); break false }
+            };
+            send(&mut writer, &question).await?;
+        };
+        if !is_leading {
+            let answer = FromVoter::NotLeading(NotLeading::default());
+            return send(&mut writer, &answer).await;
+        }
+    }
+}
+
+/// Where other nodes are reached that have changed since; nobody needs it while there is one replica of everything.
+fn next_peers(view: &View, run: Run, peers_index: &mut u64) -> Option<Vec<Peer>> {
+    if !view.is_replicated() || view.nodes_index() <= *peers_index {
+        return None;
+    }
+    let changed = view.nodes().filter(|node| {
+        node.version > *peers_index && node.id.0 != run.node && node.duty != Duty::Waiting
+    });
+    let peer = |node: &Node| Peer {
+        node: node.id.0,
+        address: node.data_address.clone(),
+        name: node.name.clone(),
+    };
+    let peers: Vec<_> = changed.map(peer).collect();
+    *peers_index = view.nodes_index();
+    Some(peers).filter(|peers| !peers.is_empty())
+}
+
+fn next_pushes(
+    view: &View,
+    run: Run,
+    grants: &mut GrantSet,
+    grants_index: &mut Option<u64>,
+) -> Vec<Push> {
+    let at = point_of(view);
+    let node = view.node(NodeId(run.node));
+    let changed = node.map(|node| node.grants_index);
+    if grants.pushed().is_some() && *grants_index == changed {
+        return grants.advance(at).into_iter().collect();
+    }
+    *grants_index = changed;
+    let held = view.grants_for(NodeId(run.node)).into_iter();
+    // An epoch belongs to one run (`PROTOCOL.md` 3): a grant of another is not this session's.
+    let held = held.filter(|grant| grant.incarnation == run.incarnation).map(frame_of);
+    grants.bring_to(at, held.collect())
+}
+
+fn point_of(view: &View) -> MetadataPoint {
+    MetadataPoint { lineage: view.lineage, index: view.index }
+}

@@ -1,0 +1,112 @@
+//! Does what the elector decides: asks nodes for promises, takes new terms, records owners.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::convert::{key_of, terms_of};
+use super::server::Shared;
+use crate::controller::{Decisions, Reading, cut, parts_of};
+use crate::role::Answer;
+use crate::state::{Adopted, Command, CopiesTold, View, encode};
+use crate::stop_flag::raised;
+use crate::wire::session::{FromVoter, GRANTS_PER_PUSH_MAX};
+
+/// Terms one command takes at most; a command has 256 KiB.
+const TERMS_MAX: usize = 4096;
+/// Owners one command records at most, each with its evidence.
+const OWNERS_MAX: usize = 512;
+/// How many bytes one command adopts of terms that were lost.
+const ADOPTED_BYTES_MAX: usize = 128 << 10;
+/// What happens within so long is looked at together.
+const LOOK_PAUSE: Duration = Duration::from_millis(2);
+
+/// Looks whenever the metadata or a node has something new, and now and then, for as long as this voter leads.
+pub(super) async fn run(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
+    let mut applied = shared.role.applied();
+    loop {
+        tokio::select! {
+            () = shared.stirred.notified() => {}
+            changed = applied.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(shared.timings.heartbeat) => {}
+            () = raised(&mut stopped) => return,
+        }
+        if !*shared.leading.borrow() {
+            continue;
+        }
+        let view = shared.role.view();
+        let now = Reading::now();
+        let silent = shared.leases().silent(now);
+        let decisions = {
+            let mut elector = shared.elector();
+            elector.expect_leases(shared.longest_wait());
+            elector.look(&view, &silent, now)
+        };
+        // With ten thousand partitions a look takes a while, and each of them has something to tell.
+        let pause = LOOK_PAUSE.max(Reading::now().since(now));
+        note_stranded(&shared, decisions.stranded);
+        let told = shared.copy_news().look(&view);
+        act(&shared, &view, decisions, told).await;
+        tokio::time::sleep(pause).await;
+    }
+}
+
+fn note_stranded(shared: &Shared, stranded: usize) {
+    let before = shared.stranded.swap(stranded, Ordering::Relaxed);
+    if stranded > before {
+        tracing::warn!(
+            partitions = stranded,
+            "too few replicas answer to elect an owner; waiting for one to come back"
+        );
+    }
+}
+
+async fn act(shared: &Shared, view: &View, decisions: Decisions, told: Vec<CopiesTold>) {
+    for (node, partitions) in &decisions.ask {
+        for part in parts_of(terms_of(view, partitions)) {
+            shared.tell(node.0, FromVoter::Promise(part));
+        }
+    }
+    for (node, partitions) in &decisions.describe {
+        for part in partitions.chunks(GRANTS_PER_PUSH_MAX) {
+            let keys = part.iter().map(|id| key_of(*id)).collect();
+            shared.tell(node.0, FromVoter::Describe(keys));
+        }
+    }
+    let Decisions { elect, record, unseen, settle, moved, join, adopt, .. } = decisions;
+    if !elect.is_empty() || !record.is_empty() {
+        tracing::info!(terms = elect.len(), owners = record.len(), "elections");
+    }
+    let mut commands = Vec::new();
+    commands.extend(elect.chunks(TERMS_MAX).map(|part| Command::ElectOwners(part.to_vec())));
+    commands.extend(record.chunks(OWNERS_MAX).map(|part| Command::RecordOwners(part.to_vec())));
+    commands.extend(settle.chunks(TERMS_MAX).map(|part| Command::SettleTerms(part.to_vec())));
+    if !unseen.is_empty() {
+        commands.push(Command::RecordUnseen(unseen));
+    }
+    if !told.is_empty() {
+        commands.push(Command::NoteCopies(told));
+    }
+    if !moved.is_empty() {
+        commands.push(Command::MoveReplicas(moved));
+    }
+    commands.extend(join.chunks(TERMS_MAX).map(|part| Command::JoinReplicas(part.to_vec())));
+    let bytes_of = |adopted: &Adopted| encode(adopted).len();
+    let adopt = cut(adopt, TERMS_MAX, ADOPTED_BYTES_MAX, bytes_of);
+    commands.extend(adopt.into_iter().map(Command::AdoptTerms));
+    if commands.is_empty() {
+        return;
+    }
+    // What this voter decided from what nodes told it; another leader is told by them itself.
+    let Some(term) = shared.leases().leading_term() else { return };
+    let deadline = shared.timings.lease / 4;
+    let proposed = commands.into_iter().map(|it| shared.role.propose_in(term, it, deadline));
+    for answer in futures_util::future::join_all(proposed).await {
+        // Whatever had no effect is decided again.
+        if !matches!(answer, Answer::Admitted { .. }) {
+            tracing::debug!(?answer, "a command of an election was not admitted");
+        }
+    }
+}
