@@ -99,7 +99,7 @@ impl Group {
 
     /// Writes a snapshot on a voter and drops its log.
     async fn compact(&self, place: usize, index: u64) {
-        let raft = &self.role(place).voter.raft;
+        let raft = self.role(place).voter.node.raft();
         raft.trigger().snapshot().await.unwrap();
         let metrics = || raft.metrics().borrow().clone();
         until("the snapshot is written", || {
@@ -133,7 +133,8 @@ async fn a_snapshot_replaces_an_uncommitted_membership_on_a_lagging_voter() {
     let voter = &group.role(lagging).voter;
     let removed = voter.other(&group.configs[others[0]].name).unwrap().id;
     let removal = ChangeMembers::RemoveVoters(BTreeSet::from([removed]));
-    let asked = timeout(Duration::from_millis(300), voter.raft.change_membership(removal, false));
+    let asked =
+        timeout(Duration::from_millis(300), voter.node.raft().change_membership(removal, false));
     assert!(asked.await.is_err(), "nobody is there to admit it");
     assert!(voter.members().is_changing(), "it stands in its own log");
     group.stop_one(lagging).await;
@@ -215,7 +216,7 @@ async fn a_leader_that_nobody_confirms_for_a_moment_keeps_its_sessions() {
     let followers: Vec<usize> = (0..3).filter(|place| *place != leader).collect();
     let stall = timings.lease * 3 / 10;
     for place in &followers {
-        group.role(*place).voter.raft.external_request(move |_| {
+        group.role(*place).voter.node.raft().external_request(move |_| {
             let (_held, go_on) = std::sync::mpsc::channel::<()>();
             let _timed_out = tokio::task::block_in_place(|| go_on.recv_timeout(stall));
         });
@@ -254,7 +255,7 @@ async fn a_removal_that_was_made_and_not_recorded_is_admitted_when_it_is_repeate
     role.propose_as(operation.begun(), begins, PATIENCE).await;
     let id = role.voter.other(&name).unwrap().id;
     let removal = ChangeMembers::RemoveVoters(BTreeSet::from([id]));
-    role.voter.raft.change_membership(removal, false).await.unwrap();
+    role.voter.node.raft().change_membership(removal, false).await.unwrap();
 
     let again = remove(operation).await;
     let of_nobody = remove(OperationId::random()).await;
@@ -310,14 +311,14 @@ async fn entries_that_a_snapshot_replaced_keep_no_place_at_the_next_leader() {
         assert!(!voter.commits_barrier(Duration::from_millis(20)).await);
     }
 
-    let (meta, mut view) = decode_snapshot(&voter.machine.encode_now()).unwrap();
-    let term = voter.raft.metrics().borrow().current_term + 1;
+    let (meta, mut view) = decode_snapshot(&voter.node.machine().encode_now()).unwrap();
+    let term = voter.node.metrics().borrow().current_term + 1;
     let last = LogId::new(CommittedLeaderId::new(term, next), index + 1000);
     view.apply(last.index, &[]);
     let meta = SnapshotMeta { last_log_id: Some(last), snapshot_id: "newer".into(), ..meta };
     let snapshot = Box::new(Cursor::new(encode_snapshot(&meta, &view)));
     let vote = Vote::new_committed(term, next);
-    voter.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await.unwrap();
+    voter.node.raft().install_full_snapshot(vote, Snapshot { meta, snapshot }).await.unwrap();
     // With one other voter only this one can win. That one still follows it in the old term.
     group.start_one(others[0]).await;
 
@@ -327,7 +328,7 @@ async fn entries_that_a_snapshot_replaced_keep_no_place_at_the_next_leader() {
         }
     };
     let leads = timeout(PATIENCE, leads).await;
-    assert!(leads.is_ok(), "{:?}", group.role(cut_off).voter.raft.metrics().borrow());
+    assert!(leads.is_ok(), "{:?}", group.role(cut_off).voter.node.metrics().borrow());
     assert!(group.admit(cut_off, 1).await > last.index);
 }
 
@@ -336,7 +337,7 @@ async fn entries_that_a_snapshot_replaced_keep_no_place_at_the_next_leader() {
 async fn a_voter_whose_log_fails_ends_and_says_why() {
     let group = Group::start().await;
     let leader = group.leader().await;
-    group.role(leader).voter.log.close();
+    group.role(leader).voter.node.log().close();
 
     let why = timeout(PATIENCE, group.role(leader).ended()).await.unwrap();
 
@@ -353,7 +354,7 @@ async fn a_leader_whose_core_stands_still_does_not_go_on_claiming_to_lead() {
     let leader = group.leader().await;
     group.admit(leader, 1).await;
     let (release, held) = std::sync::mpsc::channel::<()>();
-    group.role(leader).voter.raft.external_request(move |_| {
+    group.role(leader).voter.node.raft().external_request(move |_| {
         // Ends when the test lets go of the other side.
         let _ = held.recv();
     });

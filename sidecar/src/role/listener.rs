@@ -10,10 +10,10 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::context::Voter;
+use super::context::VoterContext;
 use super::leadership::transfer;
 use super::membership::handshake::Caller;
-use super::metadata_role::{SESSION_MAGIC, SessionConnection};
+use super::session_queue::{SESSION_MAGIC, SessionConnection};
 use crate::descriptors::Descriptors;
 use crate::raft::{
     Account, FRAME_BYTES_MAX, FrameError, HelloAnswer, Request, Response, VOTER_MAGIC, read_frame,
@@ -36,7 +36,7 @@ const HELLO_WITHIN: Duration = Duration::from_secs(2);
 const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
 
 /// Accepts for ever.
-pub(super) async fn run_listener(voter: Arc<Voter>, listener: TcpListener) {
+pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut strangers = Strangers::new(Descriptors::of_process().for_strangers(STRANGERS_MAX));
     let (mut connections, not_accepted) = (JoinSet::new(), RareWarning::default());
@@ -65,7 +65,7 @@ pub(super) async fn run_listener(voter: Arc<Voter>, listener: TcpListener) {
 }
 
 async fn serve(
-    voter: &Arc<Voter>,
+    voter: &Arc<VoterContext>,
     mut stream: TcpStream,
     from: SocketAddr,
     unknown: Unknown,
@@ -79,10 +79,9 @@ async fn serve(
     read?;
     match magic {
         // The node asks another voter.
-        SESSION_MAGIC if voter.halt.reason().is_some() => Ok(()),
+        SESSION_MAGIC if voter.directory.is_halted() => Ok(()),
         SESSION_MAGIC => {
-            // A full queue closes the connection; the node comes again.
-            let _ = voter.sessions.try_send(SessionConnection { stream, from });
+            voter.sessions.push(SessionConnection { stream, from });
             Ok(())
         }
         VOTER_MAGIC => serve_voter(voter, stream, unknown, places).await,
@@ -91,7 +90,11 @@ async fn serve(
 }
 
 /// Tells who wanted another port what this one is.
-async fn turn_away(voter: &Voter, stream: TcpStream, first: [u8; 8]) -> Result<(), FrameError> {
+async fn turn_away(
+    voter: &VoterContext,
+    stream: TcpStream,
+    first: [u8; 8],
+) -> Result<(), FrameError> {
     let [a, b, c, d, version, ..] = first;
     let reached = Port::Voter;
     match Port::wanted_by([a, b, c, d]) {
@@ -113,7 +116,7 @@ async fn turn_away(voter: &Voter, stream: TcpStream, first: [u8; 8]) -> Result<(
 }
 
 async fn serve_voter(
-    voter: &Arc<Voter>,
+    voter: &Arc<VoterContext>,
     mut stream: TcpStream,
     unknown: Unknown,
     places: &Semaphore,
@@ -144,8 +147,8 @@ async fn serve_voter(
 }
 
 /// Whether a request is answered. What was true at the handshake may have changed since.
-fn is_served(voter: &Voter, caller: &Caller, request: &Request) -> bool {
-    if voter.is_out_for_good() || caller.is_duplicate(voter) {
+fn is_served(voter: &VoterContext, caller: &Caller, request: &Request) -> bool {
+    if voter.directory.is_excluded() || caller.is_duplicate(voter) {
         return false;
     }
     let from = &caller.hello.from;
@@ -157,11 +160,11 @@ fn is_served(voter: &Voter, caller: &Caller, request: &Request) -> bool {
     }
 }
 
-async fn answer_to(voter: &Arc<Voter>, caller: &Caller, request: Request) -> Response {
+async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request) -> Response {
     match request {
-        Request::Append(rpc) => Response::Append(voter.raft.append_entries(rpc).await),
-        Request::Vote(rpc) => Response::Vote(voter.raft.vote(rpc).await),
-        Request::Snapshot(rpc) => Response::Snapshot(voter.raft.install_snapshot(rpc).await),
+        Request::Append(rpc) => Response::Append(voter.node.raft().append_entries(rpc).await),
+        Request::Vote(rpc) => Response::Vote(voter.node.raft().vote(rpc).await),
+        Request::Snapshot(rpc) => Response::Snapshot(voter.node.raft().install_snapshot(rpc).await),
         Request::Propose { proposal, deadline_ms } => {
             let deadline = Duration::from_millis(deadline_ms);
             Response::Propose(voter.propose_forwarded(proposal, deadline).await)
@@ -177,7 +180,7 @@ async fn answer_to(voter: &Arc<Voter>, caller: &Caller, request: Request) -> Res
             voter.peers.note_introduction(id, introduction);
             let account = Account {
                 history: voter.history(),
-                lost_index: voter.lost_by(id, introduction.map(|it| it.run)),
+                lost_index: voter.node.lost_by(id, introduction.map(|it| it.run)),
                 reaches_you: voter.peers.reached(id),
             };
             Response::Inquire(voter.report(), Box::new(account))
@@ -191,10 +194,10 @@ async fn answer_to(voter: &Arc<Voter>, caller: &Caller, request: Request) -> Res
             Response::Understood
         }
         Request::Drill { for_ms } => {
-            voter.drill(Duration::from_millis(for_ms));
+            voter.drill.set(Duration::from_millis(for_ms));
             Response::Understood
         }
         Request::WouldVote { last_log } => Response::WouldVote(voter.would_vote(last_log).await),
-        Request::Follows => Response::Follows(voter.vote().await),
+        Request::Follows => Response::Follows(voter.node.vote().await),
     }
 }

@@ -1,17 +1,16 @@
 //! `MetadataRole`: one voter of the metadata role, as the rest of the process uses it.
 
-use std::net::SocketAddr;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::config::{StartError, Timings, VoterConfig, VoterOptions};
-use super::context::Voter;
+use super::context::VoterContext;
 use super::proposer::Asked;
+use super::session_queue::SessionConnection;
 use super::start;
 use crate::state::{
     AnyProposal, Command, DirectoryCommand, NEWEST_LAYOUT, NodeId, OperationId, Outcome, Proposal,
@@ -20,35 +19,21 @@ use crate::state::{
 use crate::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
 };
-use crate::stop_flag::raised;
-
-/// The first bytes a node sends on a connection to a voter's `--listen` address, to reach its session server. The voter
-/// reads them and hands the connection on.
-pub const SESSION_MAGIC: [u8; 8] = *b"PALSESS1";
-
-/// A node's connection, behind [`SESSION_MAGIC`].
-#[derive(Debug)]
-pub struct SessionConnection {
-    /// The connection; the magic has been read.
-    pub stream: TcpStream,
-    /// Where it comes from.
-    pub from: SocketAddr,
-}
 
 /// One running voter. Cheap to clone; every clone is the same voter, and dropping the last one stops it.
 #[derive(Clone, Debug)]
 pub struct MetadataRole {
-    pub(super) voter: Arc<Voter>,
+    pub(super) voter: Arc<VoterContext>,
     _last: Arc<StopOnDrop>,
 }
 
 /// Tells the voter's tasks to end when the last handle goes.
 #[derive(Debug)]
-struct StopOnDrop(watch::Sender<bool>);
+struct StopOnDrop(Arc<VoterContext>);
 
 impl Drop for StopOnDrop {
     fn drop(&mut self) {
-        self.0.send_replace(true);
+        self.0.lifecycle.request_stop();
     }
 }
 
@@ -91,8 +76,8 @@ impl MetadataRole {
         Ok(MetadataRole::of(start::start(config, VoterOptions::default(), listener).await?))
     }
 
-    fn of(voter: Arc<Voter>) -> MetadataRole {
-        let last = Arc::new(StopOnDrop(voter.stop.clone()));
+    fn of(voter: Arc<VoterContext>) -> MetadataRole {
+        let last = Arc::new(StopOnDrop(Arc::clone(&voter)));
         MetadataRole { voter, _last: last }
     }
 
@@ -164,7 +149,7 @@ impl MetadataRole {
     /// Whether this voter is the leader of `term` as far as it has heard. Proves nothing: only that nobody has told it
     /// otherwise, so that what it knows need not be thrown away.
     pub(crate) fn is_elected(&self, term: u64) -> bool {
-        self.voter.elected_term() == Some(term) && self.voter.drill_left().is_none()
+        self.voter.elected_term() == Some(term) && !self.voter.drill.is_active()
     }
 
     /// Proposes what only the leader of `term` can know; refused by any other voter, and not forwarded.
@@ -205,7 +190,7 @@ impl MetadataRole {
     pub(crate) async fn leader_known(&self, within: Duration) {
         let until = Instant::now() + within;
         let (mut contacts, mut metrics) =
-            (self.voter.contacts.changed(), self.voter.raft.metrics());
+            (self.voter.contacts.changed(), self.voter.node.metrics());
         while self.voter.likely_leader().is_none() {
             tokio::select! {
                 _ = contacts.changed() => {}
@@ -218,18 +203,18 @@ impl MetadataRole {
     /// The metadata as this voter has applied it.
     #[must_use]
     pub fn view(&self) -> Arc<View> {
-        self.voter.machine.view()
+        self.voter.node.view()
     }
 
     /// The applied index, as it rises.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
-        self.voter.machine.applied()
+        self.voter.node.machine().applied()
     }
 
     /// Takes note that a node has asked this voter something.
     pub(crate) fn hear_node(&self, node: NodeId, incarnation: u64) {
-        self.voter.sightings.note(node, incarnation);
+        self.voter.last_seen.note(node, incarnation);
     }
 
     /// Live nodes, by the metadata, that this voter has not heard lately although nobody leads who would look after them.
@@ -250,13 +235,13 @@ impl MetadataRole {
     /// The state machine itself, to stall it.
     #[cfg(test)]
     pub(crate) fn machine(&self) -> &crate::raft::StateMachine {
-        &self.voter.machine
+        self.voter.node.machine()
     }
 
     /// How many proposals this voter has refused because too many waited.
     #[must_use]
     pub fn throttled(&self) -> u64 {
-        self.voter.throttled.load(Ordering::Relaxed)
+        self.voter.proposals.throttled()
     }
 
     /// Begins a snapshot now instead of after the next thousands of entries. It is written beside everything else.
@@ -265,19 +250,19 @@ impl MetadataRole {
     ///
     /// [`StartError::Raft`]: this voter has stopped.
     pub async fn begin_snapshot(&self) -> Result<(), StartError> {
-        let begun = self.voter.raft.trigger().snapshot().await;
+        let begun = self.voter.node.raft().trigger().snapshot().await;
         begun.map_err(|source| StartError::Raft { source: Box::new(source) })
     }
 
     /// Changes this process has seen admitted while it led; canaries do not count.
     #[must_use]
     pub fn changes_admitted(&self) -> u64 {
-        self.voter.figures.changes()
+        self.voter.stats.changes()
     }
 
     /// Takes what the nodes told the leader's session server, for the status of every voter.
     pub(crate) fn set_data_load(&self, data: Option<DataLoad>) {
-        self.voter.figures.set_data(data);
+        self.voter.stats.set_data(data);
     }
 
     /// Where the leader is, as far as known; `None` also when it is this voter's guess that nobody leads.
@@ -289,7 +274,7 @@ impl MetadataRole {
     /// The connections of nodes; to be taken once, by the session server.
     #[must_use]
     pub fn session_connections(&self) -> Option<mpsc::Receiver<SessionConnection>> {
-        self.voter.session_receiver.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.voter.sessions.take_receiver()
     }
 
     /// The voter's name.
@@ -312,14 +297,12 @@ impl MetadataRole {
     /// Waits until the voter has stopped. Returns why, if nobody asked it to: its disk has failed, most likely. Started again on
     /// its directory, it looks at what is there.
     pub async fn ended(&self) -> Option<String> {
-        // The sender is in the voter this handle holds, so the wait ends only by being stopped.
-        raised(&mut self.voter.stopped.subscribe()).await;
-        self.voter.failure.get().cloned()
+        self.voter.lifecycle.stopped().await
     }
 
     /// Stops the voter in order: afterwards nothing is in flight, and its directory and address are free.
     pub async fn stop(&self) {
-        self.voter.stop.send_replace(true);
+        self.voter.lifecycle.request_stop();
         self.ended().await;
     }
 }

@@ -7,12 +7,18 @@ mod cluster_tests;
 mod config;
 mod context;
 mod diagnostics;
+mod directory;
+mod drill;
 mod health;
 mod leadership;
+mod lifecycle;
 mod listener;
 mod membership;
 mod metadata_role;
+mod proposal_queue;
 mod proposer;
+mod raft_node;
+mod session_queue;
 mod start;
 
 pub use config::{StartError, Timings, VoterConfig, VoterOptions};
@@ -20,7 +26,8 @@ pub use diagnostics::examine::DRILL_MAX;
 pub(crate) use health::ClusterHealth;
 pub use health::{ReplicaState, ReplicaStatus};
 pub(crate) use membership::safety::{Seat, Seats};
-pub use metadata_role::{MetadataRole, SESSION_MAGIC, SessionConnection};
+pub use metadata_role::MetadataRole;
+pub use session_queue::{SESSION_MAGIC, SessionConnection};
 
 pub use crate::status::{
     Answer, Confirmed, DataLoad, Finding, Job, Load, Majority, Membership, MetadataLoad, NodeLoad,

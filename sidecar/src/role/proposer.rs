@@ -1,42 +1,26 @@
 //! Takes proposals to a majority: many waiting ones become one entry, several entries are in flight.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::ServerState;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::context::{Route, Voter, millis};
+use super::context::{Route, VoterContext, millis};
+use super::proposal_queue::{ProposalBatches, PushError, Reply};
 use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
 use crate::state::{AnyProposal, Command, OperationId, Outcome, Proposal, Refusal, encode};
 use crate::status::{Answer, VoterRequest};
-use crate::stop_flag::raised;
 
-/// How many proposals may wait on the leader.
-pub(crate) const WAITING_MAX: usize = 8192;
 /// How large one command may be.
 const COMMAND_BYTES_MAX: usize = 256 << 10;
-/// An entry takes no more proposals once it is so large.
-const ENTRY_BYTES_TARGET: usize = 256 << 10;
-/// An entry takes at most so many proposals.
-const ENTRY_PROPOSALS_MAX: usize = 1024;
 /// How many entries are in flight; while they are, proposals gather.
 pub(crate) const ENTRIES_IN_FLIGHT_MAX: usize = 4;
 /// The longest deadline a caller gets.
 pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(60);
 /// How long to wait before looking again where nothing told of a change.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
-
-/// One proposal in the leader's queue.
-#[derive(Debug)]
-pub(crate) struct Waiting {
-    proposal: AnyProposal,
-    bytes: usize,
-    /// Dropped without an answer if the entry was not seen to be committed.
-    answer: oneshot::Sender<(u64, Outcome)>,
-}
 
 /// What became of a proposal on this voter.
 pub(crate) enum Local {
@@ -92,7 +76,7 @@ impl Asked {
     }
 }
 
-impl Voter {
+impl VoterContext {
     /// Proposes from any voter; see [`MetadataRole::propose_as`](super::MetadataRole::propose_as).
     pub(crate) async fn propose(&self, proposal: Proposal, deadline: Duration) -> Answer {
         match self.sized(&proposal) {
@@ -105,7 +89,7 @@ impl Voter {
     pub(crate) async fn ask(&self, asked: Asked, deadline: Duration) -> Answer {
         let until = Instant::now() + deadline.min(DEADLINE_MAX);
         let unknown = Answer::Unknown { operation_id: asked.operation() };
-        let (mut contacts, mut metrics) = (self.contacts.changed(), self.raft.metrics());
+        let (mut contacts, mut metrics) = (self.contacts.changed(), self.node.metrics());
         let mut may_be_in_log = false;
         loop {
             let route = self.route();
@@ -130,7 +114,7 @@ impl Voter {
             let is_final = match route {
                 Route::Stopped | Route::KeptOut(_) => true,
                 // A voter that has just started has not met the others yet.
-                Route::NoMajority => self.started.elapsed() > self.config.timings.voter_silent,
+                Route::NoMajority => self.lifecycle.uptime() > self.config.timings.voter_silent,
                 _ => false,
             };
             if is_final || Instant::now() >= until {
@@ -230,15 +214,11 @@ impl Voter {
     ) -> Local {
         let proposal = proposal.into();
         let operation_id = operation_of(&proposal);
-        let (answer, answered) = oneshot::channel();
-        match self.proposals.try_send(Waiting { proposal, bytes, answer }) {
-            Ok(()) => {}
-            Err(mpsc::error::TrySendError::Full(_)) => {
-                self.throttled.fetch_add(1, Ordering::Relaxed);
-                return Local::Answered(self.refuse(Refusal::Busy));
-            }
-            Err(mpsc::error::TrySendError::Closed(_)) => return Local::NotLeading,
-        }
+        let answered = match self.proposals.push(proposal, bytes) {
+            Ok(answered) => answered,
+            Err(PushError::Full) => return Local::Answered(self.refuse(Refusal::Busy)),
+            Err(PushError::Closed) => return Local::NotLeading,
+        };
         match timeout_at(until, answered).await {
             Ok(Ok((index, Outcome::Done(response)))) => {
                 Local::Answered(Answer::Admitted { index, operation_id, response })
@@ -278,63 +258,38 @@ fn operation_of(proposal: &AnyProposal) -> OperationId {
     }
 }
 
-/// Gathers what waits into entries.
-pub(crate) async fn run_proposer(voter: Arc<Voter>, mut queue: mpsc::Receiver<Waiting>) {
+/// Turns queued proposals into log entries, with a bounded number of entries in flight.
+pub(crate) async fn run_proposer(voter: Arc<VoterContext>, mut batches: ProposalBatches) {
     let in_flight = Arc::new(Semaphore::new(ENTRIES_IN_FLIGHT_MAX));
     loop {
         let Ok(permit) = Arc::clone(&in_flight).acquire_owned().await else { return };
-        let Some(first) = queue.recv().await else { return };
-        let entry = gather(first, &mut queue);
-        if entry.is_empty() {
-            continue;
-        }
+        let Some((proposals, replies)) = batches.next_batch().await else { return };
         let voter = Arc::clone(&voter);
         tokio::spawn(async move {
             let _permit = permit;
-            let mut stop = voter.stop.subscribe();
             tokio::select! {
-                () = commit(&voter, entry) => {}
-                () = raised(&mut stop) => {}
+                () = commit(&voter, proposals, replies) => {}
+                () = voter.lifecycle.stop_requested() => {}
             }
         });
     }
 }
 
-/// Takes what waits, up to the limits of an entry, and leaves out whose caller has given up.
-fn gather(first: Waiting, queue: &mut mpsc::Receiver<Waiting>) -> Vec<Waiting> {
-    let mut bytes = 0;
-    let mut entry = Vec::new();
-    let mut next = Some(first);
-    while let Some(waiting) = next {
-        if !waiting.answer.is_closed() {
-            bytes += waiting.bytes;
-            entry.push(waiting);
-        }
-        if bytes >= ENTRY_BYTES_TARGET || entry.len() >= ENTRY_PROPOSALS_MAX {
-            break;
-        }
-        next = queue.try_recv().ok();
-    }
-    entry
-}
-
-async fn commit(voter: &Voter, entry: Vec<Waiting>) {
-    let (proposals, answers): (Vec<_>, Vec<_>) =
-        entry.into_iter().map(|waiting| (waiting.proposal, waiting.answer)).unzip();
+async fn commit(voter: &VoterContext, proposals: Vec<AnyProposal>, replies: Vec<Reply>) {
     let changes = proposals.iter().filter(|proposal| proposal.is_change()).count();
     let written = tokio::select! {
         biased;
-        written = voter.raft.client_write(Change { proposals }) => written,
+        written = voter.node.raft().client_write(Change { proposals }) => written,
         // A snapshot that takes the place of the log answers nobody, and this entry would hold its place for good.
         () = deposed(voter) => return,
     };
     match written {
         Ok(written) => {
-            voter.figures.note_changes(changes);
-            voter.ages().admitted = Some(Instant::now());
-            for (answer, outcome) in answers.into_iter().zip(written.data.outcomes) {
+            voter.stats.note_changes(changes);
+            voter.leadership.record_admitted(Instant::now());
+            for (reply, outcome) in replies.into_iter().zip(written.data.outcomes) {
                 // A caller that has given up was told that the outcome is unknown.
-                let _ = answer.send((written.log_id.index, outcome));
+                let _ = reply.send((written.log_id.index, outcome));
             }
         }
         Err(error) => tracing::debug!(%error, "an entry was not seen to be committed"),
@@ -342,8 +297,8 @@ async fn commit(voter: &Voter, entry: Vec<Waiting>) {
 }
 
 /// Resolves a lease after this voter has ceased to be the leader it is now.
-async fn deposed(voter: &Voter) {
-    let mut metrics = voter.raft.metrics();
+async fn deposed(voter: &VoterContext) {
+    let mut metrics = voter.node.metrics();
     let term = metrics.borrow_and_update().current_term;
     let is_over = |metrics: &openraft::RaftMetrics<RaftId, VoterNode>| {
         metrics.state != ServerState::Leader || metrics.current_term != term

@@ -1,28 +1,36 @@
 //! Starts a voter: checks its configuration, opens its directory, starts the Raft core and the tasks around it.
 
 use std::collections::BTreeSet;
-use std::future::Future;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::config::{StartError, VoterConfig, VoterOptions};
-use super::context::{Voter, millis, supervise};
+use super::context::{VoterContext, millis};
 use super::diagnostics::host_info;
 use super::diagnostics::last_seen::Sightings;
-use super::diagnostics::stats::{Figures, run_figures};
+use super::diagnostics::stats::Figures;
+use super::directory::LocalDirectory;
+use super::drill::Drill;
+use super::health::HealthBoard;
+use super::leadership::check_queue::{CheckQueue, CheckRounds};
+use super::leadership::state::Leadership;
 use super::leadership::{duties, leader_check, pre_vote};
-use super::membership::contacts::{Contacts, run_contacts};
+use super::lifecycle::Lifecycle;
+use super::membership::contacts::Contacts;
+use super::membership::digest_log::DigestLog;
 use super::membership::members::Members;
-use super::membership::{change, divergence};
+use super::membership::roster::Roster;
+use super::membership::{change, divergence, pings};
+use super::proposal_queue::{ProposalBatches, ProposalQueue};
+use super::raft_node::RaftNode;
+use super::session_queue::SessionQueue;
 use super::{listener, proposer};
 use crate::raft::{
     DirectoryError, Followers, LogStore, Network, OwnAddress, Peers, Raft, RaftId, SnapshotError,
@@ -42,24 +50,16 @@ const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
 const SNAPSHOT_WITHIN_MS: u64 = 10_000;
 /// How many entries go into one append; bytes are bounded by the log store.
 const APPEND_ENTRIES_MAX: u64 = 256;
-/// How many connections of nodes may wait for the session server.
-const SESSIONS_WAITING_MAX: usize = 1024;
 
 /// After so long without a byte the system asks whether the other side is still there, and again at each interval.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What the tasks receive from.
-struct Queues {
-    proposals: mpsc::Receiver<proposer::Waiting>,
-    confirmations: mpsc::Receiver<leader_check::Waiter>,
-}
-
 pub(super) async fn start(
     config: VoterConfig,
     options: VoterOptions,
     listener: TcpListener,
-) -> Result<Arc<Voter>, StartError> {
+) -> Result<Arc<VoterContext>, StartError> {
     let founder = check(&config, &options)?;
     let bound = notice_the_vanished(&listener).and_then(|()| listener.local_addr());
     let bound = bound.map_err(|source| StartError::Listen { address: config.listen, source })?;
@@ -83,49 +83,31 @@ pub(super) async fn start(
     let raft = Raft::new(id, raft_config, network, log.clone(), machine.clone());
     let raft = raft.await.map_err(raft_error)?;
     let is_member = raft.is_initialized().await.map_err(raft_error)?;
-    let (proposals, proposals_queue) = mpsc::channel(proposer::WAITING_MAX);
-    let (confirmations, confirmations_queue) = mpsc::channel(leader_check::WAITING_MAX);
-    let (sessions, session_receiver) = mpsc::channel(SESSIONS_WAITING_MAX);
-    let voter = Arc::new(Voter {
-        core_words: Mutex::new((raft.metrics(), Instant::now())),
-        id,
-        storage: identity.storage,
-        raft,
-        machine,
-        log,
-        peers,
-        followers,
-        halt,
-        digests: Mutex::default(),
+    let (proposals, batches) = ProposalQueue::new();
+    let (leader_checks, rounds) = CheckQueue::new();
+    let file_system = host_info::file_system(&config.data_directory);
+    let voter = Arc::new(VoterContext {
         admin_address: options.advertise_admin.unwrap_or_else(|| config.admin_listen.to_string()),
+        lifecycle: Lifecycle::new(),
+        directory: LocalDirectory::new(directory, halt, file_system),
+        node: RaftNode::new(id, raft, machine, log, followers),
+        peers,
+        roster: Roster::new(config.peers.clone()),
         contacts: Contacts::new(),
-        members: Mutex::default(),
-        changing: tokio::sync::Mutex::default(),
-        is_resigning: AtomicBool::new(false),
-        gives_way: AtomicBool::new(false),
-        superseded: watch::channel(None).0,
-        drill_until: Mutex::default(),
-        file_system: host_info::file_system(&config.data_directory),
-        directory: Mutex::new(Some(directory)),
+        digests: DigestLog::default(),
+        leadership: Leadership::new(Instant::now()),
         proposals,
-        throttled: AtomicU64::new(0),
-        confirmations,
-        sessions,
-        session_receiver: Mutex::new(Some(session_receiver)),
-        barrier: watch::channel(None).0,
-        started: Instant::now(),
-        ages: Mutex::default(),
-        figures: Figures::default(),
-        sightings: Sightings::default(),
-        failure: OnceLock::new(),
-        stop: watch::channel(false).0,
-        stopped: watch::channel(false).0,
+        leader_checks,
+        drill: Drill::default(),
+        sessions: SessionQueue::new(),
+        last_seen: Sightings::default(),
+        health_reports: HealthBoard::default(),
+        stats: Figures::default(),
         config,
     });
-    let queues = Queues { proposals: proposals_queue, confirmations: confirmations_queue };
     // The lowest-named voter forms the cluster; a directory that has been in one never does.
     let forms = founder == Some(1) && id == 1 && !was_in_cluster && !is_member;
-    spawn_tasks(&voter, listener, queues, forms);
+    spawn_tasks(&voter, listener, batches, rounds, forms);
     Ok(voter)
 }
 
@@ -151,32 +133,64 @@ fn notice_the_vanished(listener: &TcpListener) -> std::io::Result<()> {
     SockRef::from(listener).set_tcp_keepalive(&keepalive)
 }
 
-fn spawn_tasks(voter: &Arc<Voter>, listener: TcpListener, queues: Queues, forms: bool) {
+fn spawn_tasks(
+    voter: &Arc<VoterContext>,
+    listener: TcpListener,
+    batches: ProposalBatches,
+    rounds: CheckRounds,
+    forms: bool,
+) {
     let mut tasks = JoinSet::new();
-    let mut run = |task: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
-        tasks.spawn(task);
-    };
-    run(Box::pin(listener::run_listener(Arc::clone(voter), listener)));
-    run(Box::pin(proposer::run_proposer(Arc::clone(voter), queues.proposals)));
-    run(Box::pin(leader_check::run_confirmer(Arc::clone(voter), queues.confirmations)));
-    run(Box::pin(pre_vote::run_candidacy(Arc::clone(voter))));
-    run(Box::pin(duties::run_leading(Arc::clone(voter))));
-    run(Box::pin(duties::run_fence(Arc::clone(voter))));
-    run(Box::pin(duties::run_joining(Arc::clone(voter))));
-    run(Box::pin(run_figures(Arc::clone(voter))));
-    run(Box::pin(run_contacts(Arc::clone(voter))));
-    run(Box::pin(change::run_promotion(Arc::clone(voter))));
-    run(Box::pin(divergence::run_digests(Arc::clone(voter))));
-    if let Some(reason) = voter.halt.reason() {
+    tasks.spawn(listener::run_listener(Arc::clone(voter), listener));
+    tasks.spawn(proposer::run_proposer(Arc::clone(voter), batches));
+    tasks.spawn(leader_check::run_leader_checks(Arc::clone(voter), rounds));
+    tasks.spawn(pre_vote::run_candidacy(Arc::clone(voter)));
+    tasks.spawn(duties::run_leading(Arc::clone(voter)));
+    tasks.spawn(duties::run_fence(Arc::clone(voter)));
+    tasks.spawn(duties::run_joining(Arc::clone(voter)));
+    tasks.spawn(duties::run_rate_sampler(Arc::clone(voter)));
+    tasks.spawn(pings::run_contacts(Arc::clone(voter)));
+    tasks.spawn(change::run_promotion(Arc::clone(voter)));
+    tasks.spawn(divergence::run_digests(Arc::clone(voter)));
+    if let Some(reason) = voter.directory.halt_reason() {
         tracing::error!(
             reason,
             "this voter has stopped voting for good; replace it: `palisade voter replace`"
         );
     }
     if forms {
-        run(Box::pin(duties::run_formation(Arc::clone(voter))));
+        tasks.spawn(duties::run_formation(Arc::clone(voter)));
     }
     tokio::spawn(supervise(Arc::clone(voter), tasks));
+}
+
+/// Waits for a stop request or a failure of the Raft core, then shuts the voter down.
+async fn supervise(voter: Arc<VoterContext>, mut tasks: JoinSet<()>) {
+    let mut metrics = voter.node.metrics();
+    tokio::select! {
+        () = voter.lifecycle.stop_requested() => {}
+        failed = metrics.wait_for(|metrics| metrics.running_state.is_err()) => {
+            // A failed write is never retried, because its effect is unknown. The voter stops.
+            if let Ok(metrics) = failed
+                && let Err(error) = &metrics.running_state
+            {
+                tracing::error!(%error, "the raft core has failed; this voter stops");
+                voter.lifecycle.fail(error.to_string());
+            }
+        }
+    }
+    voter.lifecycle.request_stop();
+    tasks.shutdown().await;
+    if let Err(error) = voter.node.raft().shutdown().await {
+        tracing::error!(%error, "the raft core did not shut down cleanly");
+    }
+    voter.peers.close();
+    let log = voter.node.log().clone();
+    if let Err(error) = tokio::task::spawn_blocking(move || log.close()).await {
+        tracing::error!(%error, "the log store did not close cleanly");
+    }
+    voter.directory.close();
+    voter.lifecycle.mark_stopped();
 }
 
 /// Checks names and peers; returns the voter's Raft id if it is among the first ones.

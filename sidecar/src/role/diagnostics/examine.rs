@@ -6,7 +6,7 @@ use super::doctor::{
     Checkup, check_copies, check_copies_kept, check_served, check_streams, examine,
 };
 use crate::raft::{Member, Request, Response};
-use crate::role::context::{Voter, millis};
+use crate::role::context::{VoterContext, millis};
 use crate::role::metadata_role::MetadataRole;
 use crate::state::{Duty, Refusal};
 use crate::status::Finding;
@@ -22,7 +22,7 @@ impl MetadataRole {
         let members = voter.members();
         let checkups: Vec<_> =
             members.voters().into_iter().map(|member| voter.checkup(member)).collect();
-        let view = voter.machine.view();
+        let view = voter.node.view();
         let streams = view.streams().map(|it| (it.name.as_str(), it.replicas, it.ack_quorum));
         let mut findings = examine(&checkups);
         findings.extend(voter.troubles());
@@ -56,7 +56,7 @@ impl MetadataRole {
         let lasts = lasts.min(DRILL_MAX);
         let for_ms = millis(lasts);
         let members = voter.members();
-        let others = members.all().filter(|member| member.id != voter.id);
+        let others = members.all().filter(|member| member.id != voter.node.id());
         let asked = others.map(|member| async {
             let silent = voter.config.timings.voter_silent;
             match voter.peers.call(member, Request::Drill { for_ms }, silent).await {
@@ -65,21 +65,21 @@ impl MetadataRole {
             }
         });
         let missed = futures_util::future::join_all(asked).await;
-        voter.drill(lasts);
+        voter.drill.set(lasts);
         Ok(missed.into_iter().flatten().collect())
     }
 
     /// The metadata as of now, in the form of a snapshot file: what `palisade snapshot save` writes.
     #[must_use]
     pub fn snapshot(&self) -> Vec<u8> {
-        self.voter.machine.encode_now()
+        self.voter.node.machine().encode_now()
     }
 }
 
-impl Voter {
+impl VoterContext {
     fn checkup(&self, member: &Member) -> Checkup {
         let (maintenance, _) = self.maintenance();
-        let (live, clock_ahead_ms, facts, refused) = if member.id == self.id {
+        let (live, clock_ahead_ms, facts, refused) = if member.id == self.node.id() {
             (true, 0, self.facts(), self.seen().1.map(|refusal| refusal.to_string()))
         } else {
             let contact = self.contacts.get(&member.name).unwrap_or_default();

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::role::health::HealthBoard;
 use crate::state::NodeId;
 
 /// What this voter has heard from the nodes themselves.
@@ -15,8 +14,6 @@ use crate::state::NodeId;
 pub(crate) struct Sightings {
     /// When each node was last heard, and which incarnation of it.
     heard: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
-    /// What each reported last.
-    pub(crate) health: HealthBoard,
 }
 
 impl Sightings {
@@ -38,5 +35,21 @@ impl Sightings {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Instant, u64)>> {
         // An entry is whole at every step.
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_is_listed_once_with_its_latest_incarnation() {
+        let last_seen = Sightings::default();
+        assert!(!last_seen.is_any_after(Instant::now()));
+
+        last_seen.note(NodeId(1), 4);
+        last_seen.note(NodeId(1), 5);
+
+        assert_eq!(last_seen.within(Duration::MAX), BTreeMap::from([(NodeId(1), 5)]));
     }
 }

@@ -4,23 +4,23 @@
 use std::time::Duration;
 
 use crate::role::config::Timings;
-use crate::role::context::Voter;
+use crate::role::context::VoterContext;
 use crate::role::leadership::duties::canary_interval;
 use crate::role::metadata_role::MetadataRole;
 use crate::status::Finding;
 
-impl Voter {
+impl VoterContext {
     /// Whether a change, or the canary, was admitted so lately that the next one can be expected to
     /// be.
     pub(crate) fn has_admitted_lately(&self) -> bool {
         let within = canary_interval(self) + self.config.timings.voter_silent * 2;
-        self.ages().admitted.is_some_and(|admitted| admitted.elapsed() <= within)
+        self.leadership.last_admitted().is_some_and(|admitted| admitted.elapsed() <= within)
     }
 
     /// Everything that this voter sees of that kind.
     pub(crate) fn troubles(&self) -> Vec<Finding> {
         let (own, timings) = (self.name(), self.config.timings);
-        if let Some(reason) = self.halt.reason() {
+        if let Some(reason) = self.directory.halt_reason() {
             return vec![halted(own, reason)];
         }
         let mut findings = Vec::new();
@@ -33,7 +33,7 @@ impl Voter {
             }
         }
         let is_led = self.quorum().is_held() && self.leader().is_some();
-        if is_led && self.drill_left().is_none() && !self.has_admitted_lately() {
+        if is_led && !self.drill.is_active() && !self.has_admitted_lately() {
             let what =
                 "a majority is live and has a leader, but no change has been admitted lately";
             let advice = "look at the voters' disks, and at the round trip between them";
@@ -46,7 +46,7 @@ impl Voter {
 impl MetadataRole {
     /// Why this voter has stopped voting for good, if it has. Its metadata must not be shown then.
     pub(crate) fn halted(&self) -> Option<&str> {
-        self.voter.halt.reason()
+        self.voter.directory.halt_reason()
     }
 
     /// How many other members answer and have other metadata than this voter, or have lost entries.

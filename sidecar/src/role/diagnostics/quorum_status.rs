@@ -3,27 +3,27 @@
 use tokio::time::Instant;
 
 use crate::raft::Member;
-use crate::role::context::{Voter, millis};
+use crate::role::context::{VoterContext, millis};
 use crate::role::membership::members::Quorum;
-use crate::status::{Load, Majority, Membership, QuorumStatus, Seen, VoterStatus, what_goes_on};
+use crate::status::{
+    Load, Majority, Membership, MetadataLoad, PolicyShape, QuorumStatus, Seen, VoterStatus,
+    what_goes_on,
+};
 
-impl Voter {
+impl VoterContext {
     pub(crate) fn quorum_status(&self) -> QuorumStatus {
         let quorum = self.quorum();
-        let drill_left = self.drill_left();
+        let drill_left = self.drill.remaining();
         let leader = self.leader().filter(|_| drill_left.is_none());
-        let is_led = quorum.is_held() && leader.is_some() && !*self.stop.borrow();
+        let is_led = quorum.is_held() && leader.is_some() && !self.lifecycle.is_stopping();
         let held = is_led && self.has_admitted_lately();
         let margin = quorum.margin();
         let Quorum { live, needed, missing } = quorum;
         let now = Instant::now();
-        let (leader_since, admitted, led) = {
-            let ages = self.ages();
-            let since = ages.leader.as_ref().filter(|(known, _)| *known == leader);
-            (since.map_or(now, |(_, since)| *since), ages.admitted, ages.led)
-        };
-        let age = now.saturating_duration_since(led.unwrap_or(self.started));
-        let (policies, counted) = self.counted(self.nodes_heard());
+        let leader_since = self.leadership.leader_since(leader.as_deref()).unwrap_or(now);
+        let admitted = self.leadership.last_admitted();
+        let age = now.saturating_duration_since(self.leadership.last_led());
+        let (policies, counted) = self.counts_by_policy();
         let seen = Seen { held, live, needed, age, lease: self.config.timings.lease };
         let (continues, mut stops) = what_goes_on(&seen, &policies);
         stops.extend(self.troubles().into_iter().map(|finding| finding.what));
@@ -44,16 +44,24 @@ impl Voter {
             voters: self.voter_statuses(&leader),
             age_ms: millis(age),
             membership: self.membership(),
-            policies: policies.to_vec(),
-            load: Load::new(counted, self.figures.load()),
-            failed_copies: self.machine.view().name_failed_copies(),
+            policies,
+            load: Load::new(counted, self.stats.load()),
+            failed_copies: self.node.view().name_failed_copies(),
         }
+    }
+
+    /// Counts streams and partitions. With very many of them the result may be slightly stale.
+    fn counts_by_policy(&self) -> (Vec<PolicyShape>, MetadataLoad) {
+        let (view, heard) = (self.node.view(), self.nodes_heard());
+        self.stats.counts(view.index, heard.as_ref(), self.config.timings.renew, || {
+            (self.health().policies(heard.as_ref()), MetadataLoad::counted(&view))
+        })
     }
 
     fn membership(&self) -> Membership {
         let members = self.members();
         let voters = members.voters().into_iter().map(|member| member.name.clone()).collect();
-        Membership { index: members.log_id.map(|id| id.index), voters }
+        Membership { index: members.log_id().map(|id| id.index), voters }
     }
 
     /// The voters by name, then whoever is still learning.
@@ -74,17 +82,18 @@ impl Voter {
     fn voter_status(&self, member: &Member) -> VoterStatus {
         let name = member.name.clone();
         // This voter's own `--peers` may be older than the address at which the others reach it.
-        let is_recorded = member.id == self.id && self.is_reached_at(member, &member.address);
+        let is_recorded =
+            member.id == self.node.id() && self.is_reached_at(member, &member.address);
         let address =
             if is_recorded { member.address.clone() } else { self.peers.address_of(member) };
-        let seen = if member.id == self.id {
+        let seen = if member.id == self.node.id() {
             let refused = self.seen().1.map(|refusal| refusal.to_string());
             let report = self.report();
-            (!*self.stop.borrow() && self.halt.reason().is_none(), Some(0), report, refused)
+            (!self.lifecycle.is_stopping() && !self.directory.is_halted(), Some(0), report, refused)
         } else {
             let contact = self.contacts.get(&name).unwrap_or_default();
             let refused = contact.refused.as_ref().map(|(refusal, _)| refusal.to_string());
-            let differs = contact.differs_at.filter(|_| self.halt.reason().is_none());
+            let differs = contact.differs_at.filter(|_| !self.directory.is_halted());
             let refused =
                 refused.or(differs.map(|at| format!("its metadata differs at index {at}")));
             let last_contact_ms = contact.heard.map(|heard| millis(heard.elapsed()));

@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::role::context::Voter;
 use crate::state::NodeId;
-use crate::status::{DataLoad, LeaderLoad, MetadataLoad, PolicyShape, percent};
+use crate::status::{DataLoad, LeaderLoad, MetadataLoad, PolicyShape};
 
-/// Over how long rates are taken.
-const WINDOW: Duration = Duration::from_secs(2);
 /// Counting streams takes at most one part in so many of a core's time, however many there are and however often the
 /// status is asked for.
 const COUNTING_SHARE: u32 = 50;
@@ -32,7 +29,7 @@ struct Counted {
     index: u64,
     /// The nodes that were there, where the metadata alone did not say.
     heard: Option<BTreeMap<NodeId, u64>>,
-    policies: Arc<Vec<PolicyShape>>,
+    policies: Vec<PolicyShape>,
     metadata: MetadataLoad,
     /// Not counted again before.
     next: Instant,
@@ -62,55 +59,72 @@ impl Figures {
     pub(crate) fn set_data(&self, data: Option<DataLoad>) {
         lock(&self.load).data = data;
     }
-}
 
-impl Voter {
-    /// The streams by policy, and how many of what there are; a moment old when there are very many.
-    pub(crate) fn counted(
+    /// Stores the leader's rate of changes and the fill level of its proposal queue.
+    pub(crate) fn set_rates(&self, changes_per_s: u64, queue_percent: u8) {
+        let mut load = lock(&self.load);
+        (load.changes_per_s, load.queue_percent) = (changes_per_s, queue_percent);
+    }
+
+    /// Returns the counts for the metadata at `index` and the nodes in `heard`. Calls `count` only
+    /// if the cached counts are outdated and counting stays within its share of the CPU.
+    pub(crate) fn counts(
         &self,
-        heard: Option<BTreeMap<NodeId, u64>>,
-    ) -> (Arc<Vec<PolicyShape>>, MetadataLoad) {
-        let mut counted = lock(&self.figures.counted);
-        let view = self.machine.view();
+        index: u64,
+        heard: Option<&BTreeMap<NodeId, u64>>,
+        age_max: Duration,
+        count: impl FnOnce() -> (Vec<PolicyShape>, MetadataLoad),
+    ) -> (Vec<PolicyShape>, MetadataLoad) {
+        let mut counted = lock(&self.counted);
         let began = Instant::now();
-        if let Some(last) = &*counted
-            && (began < last.next
-                || ((last.index, &last.heard) == (view.index, &heard) && began < last.expires))
-        {
-            return (Arc::clone(&last.policies), last.metadata.clone());
+        if let Some(last) = &*counted {
+            let is_same_input = (last.index, last.heard.as_ref()) == (index, heard);
+            if began < last.next || (is_same_input && began < last.expires) {
+                return (last.policies.clone(), last.metadata.clone());
+            }
         }
-        let policies = Arc::new(self.health().policies(heard.as_ref()));
-        let metadata = MetadataLoad::counted(&view);
-        let next = Instant::now() + began.elapsed() * COUNTING_SHARE;
+        let (policies, metadata) = count();
         *counted = Some(Counted {
-            index: view.index,
-            heard,
-            policies: Arc::clone(&policies),
+            index,
+            heard: heard.cloned(),
+            policies: policies.clone(),
             metadata: metadata.clone(),
-            next,
-            expires: began + self.config.timings.renew,
+            next: Instant::now() + began.elapsed() * COUNTING_SHARE,
+            expires: began + age_max,
         });
         (policies, metadata)
-    }
-}
-
-/// As the leader, keeps the rate of changes and the fill of the queue.
-pub(crate) async fn run_figures(voter: Arc<Voter>) {
-    let mut before = 0;
-    loop {
-        sleep(WINDOW).await;
-        let now = voter.figures.changes();
-        if voter.leading_term().is_some() {
-            let (free, all) = (voter.proposals.capacity(), voter.proposals.max_capacity());
-            let mut load = lock(&voter.figures.load);
-            load.changes_per_s = (now - before).div_ceil(WINDOW.as_secs());
-            load.queue_percent = percent((all - free) as u64, all as u64);
-        }
-        before = now;
     }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Each critical section leaves its value whole at every step, so a panic elsewhere harms nothing.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unchanged_metadata_is_counted_once() {
+        let stats = Figures::default();
+        let age_max = Duration::from_secs(3600);
+        let load = MetadataLoad { streams: 4, ..MetadataLoad::default() };
+        stats.counts(7, None, age_max, || (Vec::new(), load.clone()));
+
+        let (_, cached) = stats.counts(7, None, age_max, || panic!("counted again"));
+
+        assert_eq!(cached, load);
+    }
+
+    #[test]
+    fn rates_and_data_load_are_set_independently() {
+        let stats = Figures::default();
+        let data = Some(DataLoad { nodes: 3, ..DataLoad::default() });
+
+        stats.set_data(data.clone());
+        stats.set_rates(20, 5);
+
+        assert_eq!(stats.load(), LeaderLoad { changes_per_s: 20, queue_percent: 5, data });
+    }
 }

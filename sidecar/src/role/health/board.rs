@@ -45,7 +45,7 @@ impl Received {
 
 /// The reports of all nodes: one for each node of the metadata at most.
 #[derive(Debug, Default)]
-pub(in crate::role) struct HealthBoard {
+pub(crate) struct HealthBoard {
     reports: Mutex<BTreeMap<NodeId, Received>>,
     counted_time: Mutex<Option<(Instant, u64)>>,
 }

@@ -16,11 +16,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-pub(super) use self::board::HealthBoard;
+pub(crate) use self::board::HealthBoard;
 use self::board::Received;
 pub(crate) use self::cluster_health::ClusterHealth;
 pub use self::cluster_health::{ReplicaState, ReplicaStatus};
-use super::context::{Voter, millis};
+use super::context::{VoterContext, millis};
 use super::metadata_role::MetadataRole;
 use crate::role::diagnostics::host_info::wall_clock_ms;
 use crate::state::{Duty, NodeId};
@@ -43,14 +43,14 @@ impl MetadataRole {
         if let Some(node) = hello.node.and_then(|node| view.node(NodeId(node))) {
             let (incarnation, at) = (hello.incarnation, Instant::now());
             let received = Received { report, incarnation, wall_ms, at, is_closed: false };
-            voter.sightings.health.post(node, received, voter.report_fresh_for());
+            voter.health_reports.post(node, received, voter.report_fresh_for());
         }
         voter.cluster_time_ms(Some((hello.name.as_str(), wall_ms)))
     }
 
     /// Notes that a node has closed the connection on which it sent `report` last.
     pub(crate) fn end_reports(&self, node: NodeId, report: &Arc<HealthReport>) {
-        self.voter.sightings.health.close(node, report);
+        self.voter.health_reports.close(node, report);
     }
 
     /// The nodes and replicas as of now.
@@ -72,21 +72,21 @@ impl MetadataRole {
     }
 }
 
-impl Voter {
+impl VoterContext {
     fn report_fresh_for(&self) -> Duration {
         self.config.timings.lease.max(FRESH_FOR_MIN)
     }
 
     pub(super) fn health(&self) -> ClusterHealth {
-        let view = self.machine.view();
-        let (reports, fresh_for) = (self.sightings.health.all(), self.report_fresh_for());
+        let view = self.node.view();
+        let (reports, fresh_for) = (self.health_reports.all(), self.report_fresh_for());
         let mut health = ClusterHealth::new(Arc::clone(&view));
         // A leader declares silent nodes gone. Without one, only this voter's own ears count.
         let is_led = self.leader().is_some();
         let heard = self.nodes_heard();
         let round = self.config.timings.lease * 2;
-        let is_long_unled = self.ages().led.unwrap_or(self.started).elapsed() > round;
-        let sighted = is_long_unled.then(|| self.sightings.within(round));
+        let is_long_unled = self.leadership.last_led().elapsed() > round;
+        let sighted = is_long_unled.then(|| self.last_seen.within(round));
         for node in view.nodes().filter(|node| !node.gone) {
             let received = reports.get(&node.id);
             match received.filter(|received| received.is_current(fresh_for)) {
@@ -133,7 +133,7 @@ impl Voter {
         voters: &BTreeMap<String, u64>,
         asker: Option<(&str, u64)>,
     ) -> Option<u64> {
-        let (view, board) = (self.machine.view(), &self.sightings.health);
+        let (view, board) = (self.node.view(), &self.health_reports);
         let count = || {
             let (reports, fresh_for) = (board.all(), self.report_fresh_for());
             let nodes = view.nodes().filter_map(|node| {

@@ -2,8 +2,7 @@
 //! leader.
 
 use std::net::IpAddr;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ServerState;
@@ -12,13 +11,16 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use crate::raft::Member;
-use crate::role::context::Voter;
+use crate::role::context::VoterContext;
 use crate::role::membership::members::Members;
 use crate::state::{ADMISSION, CANARY_INTERVAL, Command, MANUAL, OperationId, Proposal, StorageId};
 use crate::status::Answer;
 
+/// The period over which the rate of changes is averaged.
+const RATE_WINDOW: Duration = Duration::from_secs(2);
+
 /// Forms the group once, on the lowest-named voter, when every voter has been met and none has been in a cluster.
-pub(crate) async fn run_formation(voter: Arc<Voter>) {
+pub(crate) async fn run_formation(voter: Arc<VoterContext>) {
     let mut contacts = voter.contacts.changed();
     let founders = Members::founding(&voter.config.peers);
     let mut told = false;
@@ -36,14 +38,14 @@ pub(crate) async fn run_formation(voter: Arc<Voter>) {
                  own disk (never on a backup), or with --join for `palisade voter replace`"
             );
         }
-        if formed.is_none() && founders.all().all(|m| m.id == voter.id || is_met(&m.name)) {
+        if formed.is_none() && founders.all().all(|m| m.id == voter.node.id() || is_met(&m.name)) {
             break;
         }
         if contacts.changed().await.is_err() {
             return;
         }
     }
-    match voter.raft.initialize(founders.nodes()).await {
+    match voter.node.raft().initialize(founders.nodes()).await {
         Ok(()) => tracing::info!(voters = voter.config.peers.len(), "the cluster is formed"),
         Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {
             tracing::debug!("already a member");
@@ -53,48 +55,37 @@ pub(crate) async fn run_formation(voter: Arc<Voter>) {
 }
 
 /// Notes in the directory which cluster it is in, once that is known.
-pub(crate) async fn run_joining(voter: Arc<Voter>) {
-    let mut applied = voter.machine.applied();
-    let Ok(_) = applied.wait_for(|_| voter.machine.view().cluster.is_some()).await else { return };
-    let Some(cluster) = voter.machine.view().cluster else { return };
-    let noted = tokio::task::spawn_blocking(move || {
-        let mut directory = voter.directory.lock().unwrap_or_else(PoisonError::into_inner);
-        match directory.as_mut() {
-            Some(directory) if directory.identity().cluster.is_none() => directory.join(cluster),
-            _ => Ok(()),
-        }
-    });
-    match noted.await {
-        Ok(Err(error)) => tracing::error!(%error, "the voter's identity was not written"),
-        Err(error) => tracing::debug!(%error, "stopped while joining"),
-        Ok(Ok(())) => {}
-    }
+pub(crate) async fn run_joining(voter: Arc<VoterContext>) {
+    let mut applied = voter.node.machine().applied();
+    let Ok(_) = applied.wait_for(|_| voter.node.view().cluster.is_some()).await else { return };
+    let Some(cluster) = voter.node.view().cluster else { return };
+    voter.directory.join(cluster).await;
 }
 
 /// As the leader: a barrier at every gain of leadership, the cluster's identity, then the canary.
-pub(crate) async fn run_leading(voter: Arc<Voter>) {
+pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
-    let mut metrics = voter.raft.metrics();
+    let mut metrics = voter.node.metrics();
     loop {
         match voter.leading_term() {
             None => {
-                voter.barrier.send_replace(None);
+                voter.leadership.clear_barrier();
                 tokio::select! {
                     _ = metrics.changed() => {}
                     () = sleep(timings.heartbeat) => {}
                 }
             }
-            Some(term) if *voter.barrier.borrow() != Some(term) => {
+            Some(term) if !voter.leadership.has_barrier(term) => {
                 let is_committed = voter.commits_barrier(timings.lease).await;
                 // The same term afterwards: the barrier was committed in it, by this process.
                 if is_committed && voter.leading_term() == Some(term) {
                     tracing::info!(term, "leads the metadata role");
-                    voter.barrier.send_replace(Some(term));
+                    voter.leadership.record_barrier(term);
                 } else {
                     sleep(timings.heartbeat).await;
                 }
             }
-            Some(_) if voter.machine.view().cluster.is_none() => {
+            Some(_) if voter.node.view().cluster.is_none() => {
                 if let Some(voters) = all_storages(&voter) {
                     admit_by_hand(&voter).await;
                     let command = Command::FormCluster { cluster: Uuid::new_v4(), voters };
@@ -103,7 +94,7 @@ pub(crate) async fn run_leading(voter: Arc<Voter>) {
                 sleep(timings.heartbeat).await;
             }
             Some(_) => {
-                let age = voter.ages().admitted.map(|admitted| admitted.elapsed());
+                let age = voter.leadership.last_admitted().map(|admitted| admitted.elapsed());
                 let interval = canary_interval(&voter);
                 match age.and_then(|age| interval.checked_sub(age)) {
                     Some(rest) if !rest.is_zero() => sleep(rest.min(timings.heartbeat)).await,
@@ -124,7 +115,7 @@ pub(crate) async fn run_leading(voter: Arc<Voter>) {
 
 /// Where other machines reach the voters, whoever finds them could register as a node. Decided once, before any node is
 /// served; `palisade config set admission open` takes it back.
-async fn admit_by_hand(voter: &Voter) {
+async fn admit_by_hand(voter: &VoterContext) {
     let is_local = |address: &str| {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -138,15 +129,15 @@ async fn admit_by_hand(voter: &Voter) {
     }
 }
 
-async fn propose_own(voter: &Voter, command: Command, deadline: Duration) -> Answer {
+async fn propose_own(voter: &VoterContext, command: Command, deadline: Duration) -> Answer {
     voter.propose(Proposal { operation: OperationId::random(), command }, deadline).await
 }
 
 /// The directories of all voters, once all have been met.
-fn all_storages(voter: &Voter) -> Option<Vec<(String, StorageId)>> {
+fn all_storages(voter: &VoterContext) -> Option<Vec<(String, StorageId)>> {
     let storage = |member: &Member| {
-        let storage = if member.id == voter.id {
-            voter.storage
+        let storage = if member.id == voter.node.id() {
+            voter.directory.storage()
         } else {
             voter.contacts.get(&member.name)?.greeting?.storage
         };
@@ -155,8 +146,8 @@ fn all_storages(voter: &Voter) -> Option<Vec<(String, StorageId)>> {
     voter.members().voters().into_iter().map(storage).collect()
 }
 
-pub(crate) fn canary_interval(voter: &Voter) -> Duration {
-    let view = voter.machine.view();
+pub(crate) fn canary_interval(voter: &VoterContext) -> Duration {
+    let view = voter.node.view();
     let set = view.config().find(|(key, _)| *key == CANARY_INTERVAL);
     set.and_then(|(_, entry)| crate::state::name::parse_duration(&entry.value))
         .unwrap_or(voter.config.timings.canary)
@@ -166,12 +157,12 @@ pub(crate) fn canary_interval(voter: &Voter) -> Duration {
 ///
 /// openraft's leader never steps down by itself: seen by a follower that still hears it, it would keep the rest from
 /// electing another (a bridge partition).
-pub(crate) async fn run_fence(voter: Arc<Voter>) {
+pub(crate) async fn run_fence(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     let mut acknowledged = Instant::now();
     let mut is_off = false;
     loop {
-        let leads = voter.raft.metrics().borrow().state == ServerState::Leader;
+        let leads = voter.node.metrics().borrow().state == ServerState::Leader;
         if !leads || voter.members().voters().len() == 1 {
             acknowledged = Instant::now();
         } else if let Some(at) = voter.acknowledged() {
@@ -180,27 +171,38 @@ pub(crate) async fn run_fence(voter: Arc<Voter>) {
         // By then nobody takes it for the leader any more. Leases run on meanwhile, so the next one should be there before they end.
         let is_stale = leads && acknowledged.elapsed() > timings.voter_silent * 2;
         // A hand-over switches them off and on by itself.
-        if is_stale != is_off && !voter.is_resigning.load(Ordering::Relaxed) {
+        if is_stale != is_off && !voter.leadership.is_transferring() {
             is_off = is_stale;
             match is_off {
                 true => tracing::warn!("a leader without a majority stops its heartbeats"),
                 false => tracing::info!("heartbeats are no longer held back"),
             }
-            voter.raft.runtime_config().heartbeat(!is_off);
+            voter.node.raft().runtime_config().heartbeat(!is_off);
         }
         note_leader(&voter);
         sleep(timings.heartbeat).await;
     }
 }
 
-fn note_leader(voter: &Voter) {
-    let leader = voter.leader().filter(|_| voter.drill_left().is_none());
+fn note_leader(voter: &VoterContext) {
+    let leader = voter.leader().filter(|_| !voter.drill.is_active());
     let now = Instant::now();
-    let mut ages = voter.ages();
     if leader.as_deref() == Some(voter.name()) {
-        ages.led = Some(now);
+        voter.leadership.record_led(now);
     }
-    if ages.leader.as_ref().is_none_or(|(known, _)| *known != leader) {
-        ages.leader = Some((leader, now));
+    voter.leadership.observe_leader(leader, now);
+}
+
+/// Samples the rate of changes and the fill level of the proposal queue while this voter leads.
+pub(crate) async fn run_rate_sampler(voter: Arc<VoterContext>) {
+    let mut changes_before = 0;
+    loop {
+        sleep(RATE_WINDOW).await;
+        let changes = voter.stats.changes();
+        if voter.leading_term().is_some() {
+            let changes_per_s = (changes - changes_before).div_ceil(RATE_WINDOW.as_secs());
+            voter.stats.set_rates(changes_per_s, voter.proposals.fill_percent());
+        }
+        changes_before = changes;
     }
 }

@@ -8,46 +8,26 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use openraft::Vote;
-use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::raft::{RaftId, Request, Response};
-use crate::role::context::Voter;
+use super::check_queue::{CheckRounds, Unconfirmed};
+use crate::raft::{Request, Response};
+use crate::role::context::VoterContext;
 use crate::role::membership::members::Quorum;
 use crate::status::{Confirmed, NotLeading};
 
-/// How many requests may wait for a round.
-pub(crate) const WAITING_MAX: usize = 16_384;
-
-/// Who waits for a round.
-pub(crate) type Waiter = oneshot::Sender<Result<Confirmed, Unconfirmed>>;
-
-/// Why a round confirmed nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unconfirmed {
-    /// Not the leader, or with no barrier in this term yet.
-    NotLeading,
-    /// Too few answered in time; another round may do.
-    TooFew,
-}
-
-impl Voter {
+impl VoterContext {
     pub(crate) async fn confirm_leadership(
         &self,
         deadline: Duration,
     ) -> Result<Confirmed, NotLeading> {
         let until = Instant::now() + deadline;
-        let mut barrier = self.barrier.subscribe();
-        while let Some(term) = self.elected_term().filter(|_| self.drill_left().is_none()) {
+        while let Some(term) = self.elected_term().filter(|_| !self.drill.is_active()) {
             // A leader of a moment commits its barrier first; it cannot be confirmed before.
-            let in_term = barrier.wait_for(|committed| *committed == Some(term));
-            if timeout_at(until, in_term).await.is_err() {
+            if timeout_at(until, self.leadership.barrier_committed(term)).await.is_err() {
                 break;
             }
-            let (waiter, answer) = oneshot::channel();
-            if self.confirmations.try_send(waiter).is_err() {
-                break;
-            }
+            let Some(answer) = self.leader_checks.request() else { break };
             match timeout_at(until, answer).await {
                 Ok(Ok(Ok(confirmed))) => return Ok(confirmed),
                 // Connections that are refused fail at once.
@@ -60,22 +40,17 @@ impl Voter {
         Err(NotLeading { leader: leader.and_then(|leader| self.hint(&leader)), live, needed })
     }
 
-    /// The vote this voter holds: the newest leader or candidate it has agreed to. `None` once its Raft core has stopped.
-    pub(crate) async fn vote(&self) -> Option<Vote<RaftId>> {
-        self.raft.with_raft_state(|state| *state.vote_ref()).await.ok()
-    }
-
     /// A majority that still holds the vote of this leader has elected nobody else by now: whoever is elected later, is so
     /// after this round began.
     async fn confirm_once(&self) -> Result<Confirmed, Unconfirmed> {
-        let own = self.vote().await.ok_or(Unconfirmed::NotLeading)?;
+        let own = self.node.vote().await.ok_or(Unconfirmed::NotLeading)?;
         let term = own.leader_id.term;
-        if own != Vote::new_committed(term, self.id) || *self.barrier.borrow() != Some(term) {
+        if own != Vote::new_committed(term, self.node.id()) || !self.leadership.has_barrier(term) {
             return Err(Unconfirmed::NotLeading);
         }
         let members = self.members();
         let within = self.config.timings.lease / 8;
-        let others = members.voters().into_iter().filter(|member| member.id != self.id);
+        let others = members.voters().into_iter().filter(|member| member.id != self.node.id());
         let mut asked: FuturesUnordered<_> = others
             .map(|member| async {
                 (&member.name, self.peers.call(member, Request::Follows, within).await)
@@ -91,24 +66,16 @@ impl Voter {
                 None => return Err(Unconfirmed::TooFew),
             }
         }
-        self.ages().confirmed = Some((term, Instant::now()));
+        self.leadership.record_confirmed(term, Instant::now());
         // What is committed and not applied yet is not waited for (ADR-0018): whoever could push it is this voter, later.
-        let view = self.machine.view();
+        let view = self.node.view();
         Ok(Confirmed { lineage: view.lineage, index: view.index, term })
     }
 }
 
-/// Runs rounds, one at a time, each for everybody who waits when it begins.
-pub(crate) async fn run_confirmer(voter: Arc<Voter>, mut queue: mpsc::Receiver<Waiter>) {
-    while let Some(first) = queue.recv().await {
-        let mut waiters = vec![first];
-        while let Ok(next) = queue.try_recv() {
-            waiters.push(next);
-        }
-        let confirmed = voter.confirm_once().await;
-        for waiter in waiters {
-            // A waiter that has gone needs no answer.
-            let _ = waiter.send(confirmed);
-        }
+/// Runs one round at a time. Each round answers the requests that were queued when it began.
+pub(crate) async fn run_leader_checks(voter: Arc<VoterContext>, mut rounds: CheckRounds) {
+    while let Some(round) = rounds.begin().await {
+        round.finish(voter.confirm_once().await);
     }
 }

@@ -1,6 +1,8 @@
 //! How a voter becomes the Raft leader, proves that it leads, and transfers the leadership.
 
+pub(super) mod check_queue;
 pub(super) mod duties;
 pub(super) mod leader_check;
 pub(super) mod pre_vote;
+pub(super) mod state;
 pub(super) mod transfer;

@@ -4,7 +4,6 @@
 //! whole further election timeout, in which leases run out. So its own clock is off, and it is told when to stand (ADR-0025).
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -13,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::raft::{Member, RaftId, Request, Response};
 use crate::role::config::Timings;
-use crate::role::context::Voter;
+use crate::role::context::VoterContext;
 
 /// What the Raft core of a voter holds that decides elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +56,7 @@ enum Leader {
 }
 
 /// Stands for election whenever there is need, for as long as the Raft core runs.
-pub(crate) async fn run_candidacy(voter: Arc<Voter>) {
+pub(crate) async fn run_candidacy(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     let mut contacts = voter.contacts.changed();
     let (mut drawn, mut has_stood) = (fastrand::f64(), false);
@@ -85,11 +84,11 @@ pub(crate) async fn run_candidacy(voter: Arc<Voter>) {
     }
 }
 
-impl Voter {
+impl VoterContext {
     /// What its Raft core holds; `None` once that has stopped.
     async fn held(&self) -> Option<Held> {
-        let last_log = self.raft.data_metrics().borrow().last_log;
-        let held = self.raft.with_raft_state(move |state| Held {
+        let last_log = self.node.raft().data_metrics().borrow().last_log;
+        let held = self.node.raft().with_raft_state(move |state| Held {
             vote: *state.vote_ref(),
             heard: state.vote_last_modified().unwrap_or_else(Instant::now),
             last_log,
@@ -115,7 +114,7 @@ impl Voter {
         let Some(held) = self.held().await.filter(|held| !held.leads) else { return false };
         let members = self.members();
         let within = self.config.timings.election_min;
-        let others = members.voters().into_iter().filter(|member| member.id != self.id);
+        let others = members.voters().into_iter().filter(|member| member.id != self.node.id());
         let mut asked: FuturesUnordered<_> = others
             .map(|member| async {
                 let question = Request::WouldVote { last_log: held.last_log };
@@ -135,7 +134,7 @@ impl Voter {
             return false;
         }
         tracing::info!(after = held.vote.leader_id().term, "stands for election");
-        self.raft.trigger().elect().await.is_ok()
+        self.node.raft().trigger().elect().await.is_ok()
     }
 
     fn leader_of(&self, vote: &Vote<RaftId>) -> Leader {
@@ -152,17 +151,17 @@ impl Voter {
     /// has been asked once, so that it would know if the cluster had been recovered without it.
     fn may_stand(&self) -> bool {
         let members = self.members();
-        if members.log_id.is_none() || !members.is_voter(self.id) {
+        if members.log_id().is_none() || !members.is_voter(self.node.id()) {
             return false;
         }
         let (quorum, refusal) = self.seen();
         let is_tried = |member: &Member| {
-            member.id == self.id
+            member.id == self.node.id()
                 || self.contacts.get(&member.name).is_some_and(|contact| contact.is_tried())
         };
         quorum.is_held()
             && refusal.is_none()
-            && !self.gives_way.load(Ordering::Relaxed)
+            && !self.directory.knows_newer_lineage()
             && members.voters().into_iter().all(is_tried)
     }
 }

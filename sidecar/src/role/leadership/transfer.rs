@@ -4,39 +4,38 @@
 //! about the longest election timeout.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use openraft::ServerState;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::raft::{Member, Request, Response};
-use crate::role::context::Voter;
+use crate::role::context::VoterContext;
 
 /// For how many of the longest election timeouts the target tries before it leaves the matter to the others.
 const TRIES: u32 = 5;
 
 /// A leader's silence. However it ends, the heartbeats are on again for the next time it leads.
-struct Silence<'v>(&'v Voter);
+struct Silence<'v>(&'v VoterContext);
 
 impl<'v> Silence<'v> {
     /// `None` while another hand-over is under way.
-    fn begin(voter: &'v Voter) -> Option<Silence<'v>> {
-        if voter.is_resigning.swap(true, Ordering::Relaxed) {
+    fn begin(voter: &'v VoterContext) -> Option<Silence<'v>> {
+        if !voter.leadership.begin_transfer() {
             return None;
         }
-        voter.raft.runtime_config().heartbeat(false);
+        voter.node.raft().runtime_config().heartbeat(false);
         Some(Silence(voter))
     }
 }
 
 impl Drop for Silence<'_> {
     fn drop(&mut self) {
-        self.0.raft.runtime_config().heartbeat(true);
-        self.0.is_resigning.store(false, Ordering::Relaxed);
+        self.0.node.raft().runtime_config().heartbeat(true);
+        self.0.leadership.end_transfer();
     }
 }
 
-impl Voter {
+impl VoterContext {
     /// Hands the leadership to another voter. Tells whether this one has ceased to lead.
     pub(crate) async fn hand_over(&self, target: &Member) -> bool {
         let timings = self.config.timings;
@@ -44,7 +43,7 @@ impl Voter {
         tracing::info!(to = %target.name, "hands the leadership over");
         match self.peers.call(target, Request::TakeOver, timings.voter_silent).await {
             Ok(Response::Understood) => {
-                let mut metrics = self.raft.metrics();
+                let mut metrics = self.node.metrics();
                 let ceased = metrics.wait_for(|metrics| metrics.state != ServerState::Leader);
                 let within = timings.election_max * TRIES;
                 tokio::select! {
@@ -60,6 +59,7 @@ impl Voter {
             }
         }
     }
+
     async fn majority_lost(&self) {
         while self.seen().0.is_held() {
             sleep(self.config.timings.heartbeat).await;
@@ -68,13 +68,13 @@ impl Voter {
 }
 
 /// Stands for election as soon as the others would vote for this voter.
-pub(crate) async fn take_over(voter: Arc<Voter>) {
+pub(crate) async fn take_over(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
-    let term = voter.raft.metrics().borrow().current_term;
+    let term = voter.node.metrics().borrow().current_term;
     let until = Instant::now() + timings.election_max * TRIES;
-    while Instant::now() < until && !*voter.stop.borrow() {
+    while Instant::now() < until && !voter.lifecycle.is_stopping() {
         let is_decided = {
-            let metrics = voter.raft.metrics();
+            let metrics = voter.node.metrics();
             let metrics = metrics.borrow();
             metrics.state == ServerState::Leader
                 || (metrics.current_term > term && metrics.current_leader.is_some())

@@ -15,7 +15,7 @@ use super::safety::{Seat, Seats};
 use crate::raft::{
     Connection, Member, ProposeAnswer, RaftId, VoterNode, check_identity, is_founder,
 };
-use crate::role::context::Voter;
+use crate::role::context::VoterContext;
 use crate::role::proposer::{DEADLINE_MAX, Local};
 use crate::state::{
     Command, Done, NEWEST_LAYOUT, OperationId, Proposal, Refusal, VOTERS_MAX, name,
@@ -59,7 +59,7 @@ enum NotDone {
     Lost,
 }
 
-impl Voter {
+impl VoterContext {
     /// Makes a change forwarded by another voter, or tells that it does not lead.
     pub(crate) async fn change_voters_here(
         &self,
@@ -98,7 +98,7 @@ impl Voter {
 
     /// Every change that took effect is recorded under its operation.
     async fn change_voters_now(&self, request: &VoterRequest, until: Instant) -> Local {
-        let Ok(_turn) = self.changing.try_lock() else {
+        let Some(_change) = self.roster.begin_change() else {
             return Local::Answered(self.refuse(Refusal::VoterChangeRunning));
         };
         let operation_id = request.operation;
@@ -106,7 +106,7 @@ impl Voter {
             operation: operation_id,
             command: Command::RecordVoterChange { change: request.change.to_string() },
         };
-        let view = self.machine.view();
+        let view = self.node.view();
         if view.operation(operation_id).is_some() {
             return self.propose_here(record, 0, until).await;
         }
@@ -165,7 +165,7 @@ impl Voter {
                 }
                 expect_settled(&members)?;
                 self.seats().may_remove(name, *force)?;
-                if member.id != self.id {
+                if member.id != self.node.id() {
                     return Ok(Step::RemoveVoter(member.id));
                 }
                 self.successor().map(|to| Step::HandOver { to })
@@ -221,7 +221,7 @@ impl Voter {
         if greeted.greeting.cluster.is_some() || is_founder(id) {
             return Err(Refusal::VoterNotWaiting { name: name.to_owned() });
         }
-        let is_newest = self.machine.view().has_directories();
+        let is_newest = self.node.view().has_directories();
         let found = if is_newest { NEWEST_LAYOUT } else { self.layout_read_by_all() };
         let supported = greeted.layout();
         if supported < found {
@@ -240,13 +240,13 @@ impl Voter {
     /// Whether the process that was greeted is this member: it has its directory, and not a copy
     /// that runs beside it.
     fn is_member(&self, member: &Member, greeted: &Connection) -> bool {
-        let running = match member.id == self.id {
+        let running = match member.id == self.node.id() {
             true => Some(self.peers.introduction().run),
             false => self.contacts.get(&member.name).and_then(|contact| contact.run),
         };
         let told = &greeted.greeting;
         member.id == told.id
-            && check_identity(&self.machine.view(), member.id, &member.name, told).is_ok()
+            && check_identity(&self.node.view(), member.id, &member.name, told).is_ok()
             && running.is_none_or(|run| Some(run) == greeted.run())
     }
 
@@ -263,7 +263,7 @@ impl Voter {
     pub(crate) fn is_reached_at(&self, member: &Member, address: &str) -> bool {
         let silent = self.config.timings.voter_silent;
         let live = self.contacts.all().into_iter().filter(|(_, contact)| contact.is_live(silent));
-        let mut reached = live.filter_map(|(name, contact)| match member.id == self.id {
+        let mut reached = live.filter_map(|(name, contact)| match member.id == self.node.id() {
             true => contact.account.reaches_you,
             false => self.peers.reached(member.id).filter(|_| name == member.name),
         });
@@ -306,7 +306,7 @@ impl Voter {
                 };
             }
         };
-        match timeout_at(until, self.raft.change_membership(change, retain)).await {
+        match timeout_at(until, self.node.raft().change_membership(change, retain)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
                 Err(NotDone::NotLeading)
@@ -331,7 +331,7 @@ impl Voter {
 
     /// The voters in maintenance, and the version of that list.
     pub(crate) fn maintenance(&self) -> (BTreeSet<String>, u64) {
-        let view = self.machine.view();
+        let view = self.node.view();
         let set = view.config().find(|(key, _)| *key == MAINTENANCE_KEY);
         set.map_or_else(Default::default, |(_, entry)| {
             let names = entry.value.split(',').filter(|name| !name.is_empty());
@@ -347,7 +347,7 @@ impl Voter {
             let in_maintenance = maintenance.contains(name);
             let name = name.to_owned();
             if name == self.name() {
-                let applied_index = self.machine.view().index;
+                let applied_index = self.node.view().index;
                 return Seat { name, live: Some(true), applied_index, in_maintenance };
             }
             let contact = self.contacts.get(&name).unwrap_or_default();
@@ -367,7 +367,7 @@ fn expect_settled(members: &Members) -> Result<(), Refusal> {
 
 /// As the leader: makes voters of learners that have caught up, records where members have moved,
 /// and ends what a former leader left half done.
-pub(crate) async fn run_promotion(voter: Arc<Voter>) {
+pub(crate) async fn run_promotion(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     loop {
         sleep(timings.heartbeat).await;
@@ -375,8 +375,8 @@ pub(crate) async fn run_promotion(voter: Arc<Voter>) {
             continue;
         }
         let Some(change) = next_change(&voter) else { continue };
-        let Ok(_turn) = voter.changing.try_lock() else { continue };
-        match timeout(timings.lease, voter.raft.change_membership(change, false)).await {
+        let Some(_change) = voter.roster.begin_change() else { continue };
+        match timeout(timings.lease, voter.node.raft().change_membership(change, false)).await {
             Ok(Ok(_)) => {
                 let voters = voter.members();
                 let names: Vec<_> = voters.voters().iter().map(|m| m.name.clone()).collect();
@@ -390,7 +390,7 @@ pub(crate) async fn run_promotion(voter: Arc<Voter>) {
     }
 }
 
-fn next_change(voter: &Voter) -> Option<ChangeMembers<RaftId, VoterNode>> {
+fn next_change(voter: &VoterContext) -> Option<ChangeMembers<RaftId, VoterNode>> {
     let members = voter.members();
     if let Some(target) = members.target() {
         return Some(ChangeMembers::ReplaceAllVoters(target));
@@ -398,7 +398,7 @@ fn next_change(voter: &Voter) -> Option<ChangeMembers<RaftId, VoterNode>> {
     if let Some(moved) = members.all().find_map(|member| voter.new_address_of(member)) {
         return Some(ChangeMembers::SetNodes(BTreeMap::from([moved])));
     }
-    let metrics = voter.raft.metrics();
+    let metrics = voter.node.metrics();
     let metrics = metrics.borrow();
     let replication = metrics.replication.as_ref()?;
     let last = metrics.last_log_index?;

@@ -4,39 +4,38 @@
 //! neither counts the other as live, votes for it or takes its entries. A voter halts for good only
 //! when a majority agrees against it, since nothing else tells which of two is wrong.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, sleep};
-use uuid::Uuid;
 
 use super::members::Members;
-use crate::raft::{Comparison, Digester, HelloRefusal, History, RaftId, TypeConfig};
-use crate::role::context::Voter;
+use crate::raft::{Comparison, Digester, History, TypeConfig};
+use crate::role::context::VoterContext;
 
 /// After a digest the task rests so many times as long as it took, and from one to four pings.
 const REST_FACTOR: u32 = 20;
 
 /// Keeps the digests of the newest indexes, beside everything else: applying entries never waits
 /// for it.
-pub(crate) async fn run_digests(voter: Arc<Voter>) {
-    let mut applied = voter.machine.applied();
-    let (mut digester, mut index_last) = (Digester::default(), 0);
+pub(crate) async fn run_digests(voter: Arc<VoterContext>) {
+    let mut applied = voter.node.machine().applied();
+    let mut digester = Digester::default();
     loop {
         let began = Instant::now();
         // Busy voters look at different indexes. The checkpoint is at one that all of them look at.
-        for view in [voter.machine.checkpoint(), voter.machine.view()] {
-            if view.index <= index_last {
+        for view in [voter.node.machine().checkpoint(), voter.node.view()] {
+            let index = view.index;
+            if index <= voter.digests.index_last() {
                 continue;
             }
-            index_last = view.index;
             let digested = tokio::task::spawn_blocking(move || (digester.digest(view), digester));
             let digest;
             (digest, digester) = match digested.await {
                 Ok(digested) => digested,
                 Err(error) => return tracing::error!(%error, "the metadata is compared no more"),
             };
-            voter.digests.lock().unwrap_or_else(PoisonError::into_inner).note(index_last, digest);
+            voter.digests.record(index, digest);
         }
         let ping = voter.config.timings.ping;
         sleep((began.elapsed() * REST_FACTOR).clamp(ping, ping * 4)).await;
@@ -46,22 +45,11 @@ pub(crate) async fn run_digests(voter: Arc<Voter>) {
     }
 }
 
-impl Voter {
+impl VoterContext {
     /// What this voter has applied lately.
     pub(crate) fn history(&self) -> History {
-        let digests = self.digests.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        History { authors: self.machine.authors(), digests }
-    }
-
-    /// What this voter answers to callers if it has halted.
-    pub(crate) fn halted(&self) -> Option<HelloRefusal> {
-        self.halt.reason().map(|reason| HelloRefusal::Halted { reason: reason.to_owned() })
-    }
-
-    /// An index that the process `run` of a member has acknowledged to this voter, as the leader,
-    /// and no longer has.
-    pub(crate) fn lost_by(&self, id: RaftId, run: Option<Uuid>) -> Option<u64> {
-        self.followers.lost(self.log.vote()?, id, run)
+        let digests = self.digests.recent();
+        History { authors: self.node.machine().authors(), digests }
     }
 
     /// Compares this voter with another one. Where that tells nothing, the last result stands.
@@ -80,7 +68,7 @@ impl Voter {
             "it lacks entry {index}, which it had acknowledged to {leader}: its directory was \
              restored from a backup, or its disk lost writes"
         );
-        self.stop_voting(reason).await;
+        self.directory.halt(reason).await;
     }
 
     /// Halts if a majority of the voters agrees on other metadata than this voter has.
@@ -98,7 +86,7 @@ impl Voter {
                  was restored from a backup or copied, and admitted changes may be lost",
                 names.join(", ")
             );
-            self.stop_voting(reason).await;
+            self.directory.halt(reason).await;
         }
     }
 
@@ -110,27 +98,14 @@ impl Voter {
         rpc: &AppendEntriesRequest<TypeConfig>,
     ) -> bool {
         // A former leader may have entries that were never committed. It is told of the later one.
-        if self.log.vote().is_some_and(|own| own > rpc.vote) {
+        if self.node.log().vote().is_some_and(|own| own > rpc.vote) {
             return false;
         }
-        let authors = self.machine.authors();
+        let authors = self.node.machine().authors();
         let mut ids = rpc.prev_log_id.iter().chain(rpc.entries.iter().map(|entry| &entry.log_id));
         let Some(id) = ids.find(|id| authors.contradicts(id)) else { return false };
         self.contacts.note_difference(from, Some(id.index));
         true
-    }
-
-    async fn stop_voting(&self, reason: String) {
-        if self.halt.reason().is_some() {
-            return;
-        }
-        tracing::error!(
-            reason,
-            "this voter stops voting for good; replace it: `palisade voter replace`"
-        );
-        if let Err(error) = self.halt.begin(reason).await {
-            tracing::error!(%error, "that was not written to its directory: do not start it again");
-        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::raft::{
     Greeting, Hello, HelloAnswer, HelloRefusal, Introduction, check_identity, id_of_disk,
 };
-use crate::role::context::Voter;
+use crate::role::context::VoterContext;
 
 /// The voter at the other end of an incoming connection.
 #[derive(Debug)]
@@ -18,16 +18,16 @@ pub(crate) struct Caller {
 impl Caller {
     /// Decides on the hello. `None`: the caller could not decode the refusal, so the connection is
     /// just closed.
-    pub(crate) async fn greet(&self, voter: &Arc<Voter>) -> Option<HelloAnswer> {
+    pub(crate) async fn greet(&self, voter: &Arc<VoterContext>) -> Option<HelloAnswer> {
         let hello = &self.hello;
         if let Some(lineage) = newer_lineage(voter, &hello.greeting) {
-            voter.give_way(lineage).await;
+            voter.directory.supersede(lineage).await;
         }
         let refusal = match check_caller(voter, hello) {
             _ if hello.to != voter.name() => HelloRefusal::OtherVoter { name: voter.name().into() },
             Err(refusal) if !came_while_away(voter, &hello.greeting, &refusal) => refusal,
             _ if self.is_duplicate(voter) => HelloRefusal::Duplicate { name: hello.from.clone() },
-            _ => match voter.halted() {
+            _ => match voter.directory.halt_refusal() {
                 Some(refusal) => self.introduction.as_ref().map(|_| refusal)?,
                 None => return Some(HelloAnswer::Welcome(voter.peers.greeting())),
             },
@@ -37,7 +37,7 @@ impl Caller {
 
     /// Whether another process answers this voter's pings as the same member. Both would use one
     /// vote.
-    pub(crate) fn is_duplicate(&self, voter: &Voter) -> bool {
+    pub(crate) fn is_duplicate(&self, voter: &VoterContext) -> bool {
         let Some(introduction) = &self.introduction else { return false };
         voter.contacts.get(&self.hello.from).is_some_and(|contact| {
             contact.answers(voter.config.timings.voter_silent)
@@ -50,12 +50,12 @@ impl Caller {
 }
 
 /// Whether a caller is the member of its name, as far as this voter knows the members.
-fn check_caller(voter: &Voter, hello: &Hello) -> Result<(), HelloRefusal> {
+fn check_caller(voter: &VoterContext, hello: &Hello) -> Result<(), HelloRefusal> {
     let members = voter.members();
     let known = members.by_name(&hello.from).map(|member| member.id);
     // A voter that waits to be added knows nobody yet; whoever comes from a cluster may add it.
     let is_waiting = members.all().next().is_none() && hello.greeting.cluster.is_some();
-    let view = voter.machine.view();
+    let view = voter.node.view();
     let Some(id) = known.or_else(|| is_waiting.then_some(hello.greeting.id)) else {
         // A newer lineage says more than that the name is unknown.
         let refusal = check_identity(&view, hello.greeting.id, &hello.from, &hello.greeting).err();
@@ -71,7 +71,7 @@ fn check_caller(voter: &Voter, hello: &Hello) -> Result<(), HelloRefusal> {
 /// Whether a caller that is kept out may have been added since this voter last heard of the
 /// members: it knows newer ones. It may be the leader, and the only one that can tell. Who was
 /// removed knows none that are newer, or is harmless: Raft counts no vote of its own.
-fn came_while_away(voter: &Voter, theirs: &Greeting, refusal: &HelloRefusal) -> bool {
+fn came_while_away(voter: &VoterContext, theirs: &Greeting, refusal: &HelloRefusal) -> bool {
     let ours = voter.peers.greeting();
     let is_about_members =
         matches!(refusal, HelloRefusal::UnknownVoter { .. } | HelloRefusal::OtherStorage { .. });
@@ -84,7 +84,7 @@ fn came_while_away(voter: &Voter, theirs: &Greeting, refusal: &HelloRefusal) -> 
 
 /// The lineage of a caller from the same cluster, if it is newer than this voter's: the cluster was
 /// recovered without it.
-fn newer_lineage(voter: &Voter, theirs: &Greeting) -> Option<u64> {
+fn newer_lineage(voter: &VoterContext, theirs: &Greeting) -> Option<u64> {
     let ours = voter.peers.greeting();
     let is_same_cluster = ours.cluster.is_some() && ours.cluster == theirs.cluster;
     (is_same_cluster && theirs.lineage > ours.lineage).then_some(theirs.lineage)

@@ -15,7 +15,7 @@ pub(crate) struct Members {
     sets: Vec<BTreeSet<RaftId>>,
     by_id: BTreeMap<RaftId, Member>,
     /// The entry that brought it; `None` for the first `--peers`.
-    pub(crate) log_id: Option<LogId<RaftId>>,
+    log_id: Option<LogId<RaftId>>,
 }
 
 /// Whether a majority is live.
@@ -77,6 +77,10 @@ impl Members {
             address: member.address.clone(),
         };
         self.by_id.iter().map(|(id, member)| (*id, node(member))).collect()
+    }
+
+    pub(crate) fn log_id(&self) -> Option<LogId<RaftId>> {
+        self.log_id
     }
 
     /// All members, learners included.

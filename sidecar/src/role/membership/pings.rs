@@ -1,0 +1,141 @@
+//! Pings the other members on dedicated connections, so that every voter knows which voters are
+//! live without asking a leader. The set of pinged members follows the membership.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::contacts::Pong;
+use crate::raft::{CallError, Connection, HelloRefusal, Member};
+use crate::role::context::VoterContext;
+use crate::role::diagnostics::host_info;
+
+/// Pings every other member for ever, following the membership.
+pub(crate) async fn run_contacts(voter: Arc<VoterContext>) {
+    let mut metrics = voter.node.metrics();
+    let mut pings = JoinSet::new();
+    let mut running: BTreeMap<String, (Member, AbortHandle)> = BTreeMap::new();
+    loop {
+        let members = voter.members();
+        voter.peers.retain(|id| members.by_id(id).is_some());
+        let wanted =
+            |name: &str| members.by_name(name).filter(|member| member.id != voter.node.id());
+        running.retain(|name, (member, task)| {
+            let is_wanted = wanted(name) == Some(&*member);
+            if !is_wanted {
+                task.abort();
+                voter.contacts.remove(name);
+            }
+            is_wanted
+        });
+        for member in members.all().filter(|member| member.id != voter.node.id()) {
+            // Of two members of one name, the one that votes.
+            let Some(member) = wanted(&member.name) else { continue };
+            if !running.contains_key(&member.name) {
+                voter.contacts.add(&member.name);
+                let task = pings.spawn(run_pings(Arc::clone(&voter), member.clone()));
+                running.insert(member.name.clone(), (member.clone(), task));
+            }
+        }
+        while pings.try_join_next().is_some() {}
+        let is_same = |voter: &VoterContext| *voter.members() == *members;
+        while is_same(&voter) {
+            if metrics.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+async fn run_pings(voter: Arc<VoterContext>, member: Member) {
+    let timings = voter.config.timings;
+    let (mut told, mut run) = (String::new(), None);
+    loop {
+        let error = match voter.peers.connect(&member).await {
+            Ok(connection) => {
+                told.clear();
+                // What was known of its metadata may not hold for a process that has started since.
+                if connection.run().is_none() || connection.run() != run {
+                    voter.contacts.note_difference(&member.name, None);
+                }
+                run = connection.run();
+                let has_answered = ping_until_lost(&voter, &member, connection).await;
+                voter.contacts.record_disconnect(&member.name);
+                if !has_answered {
+                    // It greets and says no more, as one does that has given way: it would be called again at once.
+                    sleep(timings.ping).await;
+                }
+                // Reached a moment ago: only a failed attempt to come back says that it is gone.
+                continue;
+            }
+            Err(error) => error,
+        };
+        tell_once(&error, &mut told);
+        let refused = match error {
+            CallError::Refused { source, .. } => Some(source),
+            _ => None,
+        };
+        if let Some(HelloRefusal::OlderLineage { lineage }) = refused {
+            voter.directory.supersede(lineage).await;
+        }
+        voter.contacts.record_failure(&member.name, refused);
+        sleep(timings.ping).await;
+    }
+}
+
+/// A voter that is away is worth one line, not one a ping.
+fn tell_once(error: &CallError, told: &mut String) {
+    let text = error.to_string();
+    if *told != text {
+        tracing::warn!(reason = %text, "a voter cannot be reached");
+        *told = text;
+    }
+}
+
+/// Returns whether it ever answered.
+async fn ping_until_lost(
+    voter: &VoterContext,
+    member: &Member,
+    mut connection: Connection,
+) -> bool {
+    let (timings, name) = (voter.config.timings, &member.name);
+    let mut has_answered = false;
+    loop {
+        let own = voter.report();
+        let asked = Instant::now();
+        let answered = timeout(timings.voter_silent, connection.ping(own)).await;
+        let Ok(Ok((report, account))) = answered else { return has_answered };
+        has_answered = true;
+        let round_trip = asked.elapsed();
+        let clock_ahead_ms = host_info::clock_ahead_ms(report.facts.clock_ms, round_trip);
+        let account = account.unwrap_or_default();
+        // Before it counts as live: a voter that differs must not make a majority for a moment.
+        voter.note_comparison(name, &account.history);
+        let lost_index = voter.node.lost_by(member.id, connection.run());
+        let own_lost_index = account.lost_index;
+        voter.note_report(&report);
+        let (greeting, run) = (connection.greeting, connection.run());
+        let pong = Pong { report, account, greeting, run, round_trip, clock_ahead_ms, lost_index };
+        voter.contacts.record_pong(name, pong);
+        match own_lost_index {
+            Some(index) => voter.halt_as_rolled_back(name, index).await,
+            None => voter.halt_if_outvoted().await,
+        }
+        join_drill(voter);
+        tokio::select! {
+            () = sleep(timings.ping) => {}
+            () = connection.closed() => return has_answered,
+        }
+    }
+}
+
+/// Joins the peers' drill, once every peer has been tried.
+fn join_drill(voter: &VoterContext) {
+    let contacts = voter.contacts.all();
+    if contacts.values().all(|contact| contact.is_tried()) {
+        let heard = contacts.values().filter(|contact| contact.heard.is_some());
+        voter.drill.join(heard.map(|contact| contact.report.drill_ms_left));
+    }
+}
