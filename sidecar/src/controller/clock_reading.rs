@@ -1,10 +1,11 @@
-//! One look at this machine's clocks, as one who waits for another's lease to end counts them.
+//! A reading of the two clocks by which a leader waits for a node's lease to expire.
 
 use std::time::Duration;
 
-/// A reading of CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW.
+/// A reading of `CLOCK_BOOTTIME` and `CLOCK_MONOTONIC_RAW`.
 ///
-/// The waiter trusts whichever says less has passed: the first is slewed, the second stops in suspension.
+/// Elapsed time is the smaller of the two differences, because the first clock is slewed and the
+/// second stops during suspend.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reading {
     boottime: Duration,
@@ -16,19 +17,19 @@ impl Reading {
         Reading { boottime, monotonic_raw }
     }
 
-    /// Makes a reading on which both clocks show the same.
+    /// Creates a reading in which both clocks have the same value.
     #[must_use]
     pub fn at(both: Duration) -> Reading {
         Reading { boottime: both, monotonic_raw: both }
     }
 
-    /// What the clocks show so much later.
+    /// Returns this reading advanced by `duration`.
     #[must_use]
     pub fn after(self, duration: Duration) -> Reading {
         Reading { boottime: self.boottime + duration, monotonic_raw: self.monotonic_raw + duration }
     }
 
-    /// The time since `earlier` that has passed for certain: the smaller of the two.
+    /// Returns the time that has certainly passed since `earlier`.
     #[must_use]
     pub fn since(self, earlier: Reading) -> Duration {
         let boottime = self.boottime.saturating_sub(earlier.boottime);

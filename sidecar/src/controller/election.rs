@@ -1,4 +1,4 @@
-//! One term that has no owner yet: whom to ask, what they answered, and who wins it. Pure.
+//! The election for one term: which replicas to ask, what they answered, and which one wins.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,22 +14,23 @@ use crate::state::{
     Won, name,
 };
 
-/// The answers to one term.
+/// The state of the election for one term.
 #[derive(Clone, Debug)]
 pub(crate) struct Gathering {
     pub(crate) term: u32,
     pub(crate) since: Reading,
     /// The epoch of the last owner.
     pub(crate) last_owned: Option<Epoch>,
-    /// Since when the last owner's lease is no longer renewed for the partition.
+    /// The time from which the last owner's lease no longer covers the partition.
     pub(crate) revoked: Reading,
     pub(crate) asked: Questions,
     pub(crate) answers: Vec<Answer>,
-    /// Nodes that cannot promise as things are; they are asked again.
+    /// The nodes that cannot promise at present. They are asked again.
     pub(crate) unable: BTreeSet<NodeId>,
-    /// A higher promise that was met: somebody elected itself, or an older history knew more terms.
+    /// When a replica first reported a higher promise. Either a successor elected itself, or an
+    /// older lineage had more terms.
     pub(crate) refused: Option<Reading>,
-    /// Too few can promise as things are.
+    /// Whether too few replicas can promise at present.
     pub(crate) is_stranded: bool,
 }
 
@@ -48,7 +49,8 @@ impl Gathering {
         }
     }
 
-    /// An owner that hands over first answers what it has admitted; a promise would cut that short.
+    /// Returns whether to wait for a planned handover. The old owner first completes the appends
+    /// that it has admitted, and a promise would abort them.
     pub(crate) fn waits_for_release(
         &self,
         partition: &Partition,
@@ -65,8 +67,9 @@ impl Gathering {
         is_planned && is_there && is_in_time
     }
 
-    /// A first term waits a moment for its preferred owner, which may have just registered and
-    /// still be opening its engine. Faster members would otherwise own the whole of a new stream.
+    /// Returns whether a first term should wait briefly for its preferred owner, which may have
+    /// just registered and still be opening its engine. Faster members would otherwise own the
+    /// whole of a new stream.
     pub(crate) fn waits_for_first_owner(
         &self,
         partition: &Partition,
@@ -81,22 +84,23 @@ impl Gathering {
             && partition.preferred_owner().is_some_and(is_awaited)
     }
 
-    /// Where the owner starts from, once enough have promised. Before the first term there is nothing to seal; it begins
-    /// with an empty log when as many copies exist as are to acknowledge.
+    /// Returns the new owner's starting point once enough replicas have promised. The first term
+    /// has nothing to seal, and starts with an empty log as soon as `ack_quorum` replicas exist.
     pub(crate) fn decide(&self, partition: &Partition) -> Option<LogPoint> {
         let descriptor = &partition.descriptor;
         if descriptor.seal_sets.is_empty() {
             let enough = usize::from(descriptor.ack_quorum);
             return (self.answers.len() >= enough).then(LogPoint::default);
         }
-        // A set that cannot be said in the engine's terms is never sealed.
+        // A replica set that cannot be converted to the engine's types is never sealed.
         let sets: Option<Vec<_>> = descriptor.seal_sets.iter().map(set_of).collect();
         let start = seal::decide(&sets.unwrap_or_default(), &self.answers)?;
         Some(LogPoint { epoch: Epoch(start.epoch.packed()), end: start.end.0 })
     }
 
-    /// The nodes whose promises are missing and that can be asked now. `cut_off` is an owner that the others do not reach: what
-    /// it alone has nobody could fetch, so it is left out as long as they can do without it.
+    /// Returns the nodes whose promises are missing and that can be asked now. `cut_off` is an
+    /// owner that the others cannot reach. No replica could fetch records that only it has, so it
+    /// is left out as long as the others suffice.
     pub(crate) fn whom_to_ask(
         &self,
         partition: &Partition,
@@ -117,7 +121,7 @@ impl Gathering {
                 && !self.has_promised(*node)
                 && self.asked.is_due(*node, sight)
         };
-        // A node that has another directory by now cannot answer for the one that a set names.
+        // A node with a new directory cannot answer for the storage that the replica set names.
         let present = storages(partition).filter(|member| sight.view.is_present(*member));
         let present: BTreeSet<NodeId> = present.map(|(node, _)| node).collect();
         present.into_iter().filter(is_to_ask).collect()
@@ -127,7 +131,8 @@ impl Gathering {
         self.answers.iter().any(|answer| answer.member.node.get() == node.0)
     }
 
-    /// Whether the last owner answers by no lease any more: it never did, its run is over, or the time is up.
+    /// Returns whether the last owner can no longer serve under a lease: it never relied on one,
+    /// its incarnation has ended, or the lease has expired.
     pub(crate) fn is_lease_over(&self, partition: &Partition, sight: Sight) -> bool {
         let Some(before) = partition.awaited_lease() else { return true };
         sight.view.node(before.node).is_none_or(|node| node.is_over(before.incarnation))
@@ -135,26 +140,29 @@ impl Gathering {
     }
 }
 
-/// The epoch of the last owner, if it is remembered.
+/// Returns the epoch of the last owner, if the history still has it.
 pub(crate) fn last_owned(partition: &Partition) -> Option<Epoch> {
     let mut epochs = partition.history.iter().rev().map(|election| election.epoch);
     epochs.find(|epoch| epoch.node().is_some())
 }
 
-/// The nodes whose promises the term needs, each once.
+/// Returns the distinct nodes whose promises the term needs.
 pub(crate) fn members(partition: &Partition) -> BTreeSet<NodeId> {
     storages(partition).map(|(node, _)| node).collect()
 }
 
-/// The members of the term's set and of the sets that it must seal.
+/// Returns the members of the term's replica set and of the sets that it must seal.
 fn storages(partition: &Partition) -> impl Iterator<Item = (NodeId, StorageId)> {
     let descriptor = &partition.descriptor;
     let sealed = descriptor.seal_sets.iter().flat_map(|(set, _)| set);
     sealed.chain(&descriptor.replica_set).copied()
 }
 
-/// Chooses the owner among the members of the term's set: who was named, who has not failed before, who has the records
-/// already, who is preferred, and who owns least. `able` says whether a node can own it at all, and whether it has failed.
+/// Chooses the owner from the term's replica set. It prefers, in this order, a node that was
+/// requested, has not failed before, is not drained, already has the records, is the preferred
+/// owner, and owns the fewest partitions.
+///
+/// `able` returns `None` if a node is not eligible, and otherwise whether it has failed before.
 pub(crate) fn choose(
     partition: &Partition,
     start: LogPoint,
@@ -200,7 +208,7 @@ pub(crate) fn won(
         epoch: Epoch::named(partition.descriptor.term, winner),
         incarnation: view.node(winner).map_or(0, |node| node.incarnation),
         start: (!partition.descriptor.seal_sets.is_empty()).then_some(start),
-        // As long as it is kept: hundreds of them share an entry.
+        // Shorten it to the stored length now, because hundreds of owners share one entry.
         evidence: name::shorten(&format!(
             "from {start}; promised: {}; set of {of}, quorum {quorum}",
             answers.join(", ")

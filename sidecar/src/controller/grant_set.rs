@@ -1,6 +1,7 @@
-//! What one node was pushed, and the pushes that bring it to a newer state. Pure.
+//! Tracks the grants that one node has received, and computes the pushes that bring it up to date.
 //!
-//! A session starts with the full set; then come only differences. Points rise strictly within a session.
+//! A session starts with the full set, and later pushes carry only differences. Metadata points
+//! strictly increase within a session.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use crate::wire::session::{
     GRANTS_PER_PUSH_MAX, GrantChange, GrantFrame, MetadataPoint, PartitionKey, Push, Revocation,
 };
 
-/// The grants one session holds, as pushed.
+/// The grants that have been pushed in one session.
 #[derive(Debug, Default)]
 pub struct GrantSet {
     held: BTreeMap<PartitionKey, GrantFrame>,
@@ -16,25 +17,26 @@ pub struct GrantSet {
 }
 
 impl GrantSet {
-    /// The state of the last push.
+    /// Returns the metadata point of the last push.
     #[must_use]
     pub fn pushed(&self) -> Option<MetadataPoint> {
         self.pushed
     }
 
-    /// How many grants are held.
+    /// Returns the number of grants.
     #[must_use]
     pub fn len(&self) -> usize {
         self.held.len()
     }
 
-    /// Tells whether no grant is held.
+    /// Returns whether there are no grants.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.held.is_empty()
     }
 
-    /// Brings the node to the state `at`, in which it holds exactly `grants`. No push if it is there already.
+    /// Returns the pushes that bring the node to the point `at`, where it holds exactly `grants`.
+    /// Returns none if the node is already at or past that point.
     #[must_use]
     pub fn bring_to(&mut self, at: MetadataPoint, grants: Vec<GrantFrame>) -> Vec<Push> {
         if self.pushed.is_some_and(|pushed| at <= pushed) {
@@ -51,7 +53,7 @@ impl GrantSet {
         pushes
     }
 
-    /// Brings the node to the state `at`, in which its grants are what they were.
+    /// Returns the push that advances the node to the point `at` with its grants unchanged.
     #[must_use]
     pub fn advance(&mut self, at: MetadataPoint) -> Option<Push> {
         let pushed = self.pushed?;
@@ -64,13 +66,14 @@ impl GrantSet {
     }
 }
 
-/// How many bytes the grants of one message have at most, by a generous count: a message has 8 MiB.
+/// The estimated size of the grants in one message. The estimate is generous, and a message may
+/// have 8 MiB.
 const GRANT_BYTES_MAX: usize = 4 << 20;
-/// What a grant has beside its name and its sets, and what each member of a set has.
+/// The estimated size of a grant without its name and replica sets, and of each member of a set.
 const GRANT_BYTES: usize = 128;
 const MEMBER_BYTES: usize = 32;
 
-/// Cuts grants into parts that fit into one message each.
+/// Splits grants into chunks that fit into one message each.
 pub(crate) fn parts_of(grants: Vec<GrantFrame>) -> Vec<Vec<GrantFrame>> {
     let bytes_of = |grant: &GrantFrame| {
         let sealed: usize = grant.seal_sets.iter().map(|set| set.replicas.len()).sum();
@@ -80,7 +83,8 @@ pub(crate) fn parts_of(grants: Vec<GrantFrame>) -> Vec<Vec<GrantFrame>> {
     cut(grants, GRANTS_PER_PUSH_MAX, GRANT_BYTES_MAX, bytes_of)
 }
 
-/// Cuts a list into parts of at most `count_max` items and `bytes_max` bytes; one item alone may have more.
+/// Splits a list into chunks of at most `count_max` items and `bytes_max` bytes. A single item may
+/// exceed `bytes_max`.
 pub(crate) fn cut<T>(
     items: Vec<T>,
     count_max: usize,

@@ -1,4 +1,4 @@
-//! What one look of the elector sees: the metadata, who is there, and the clock. Pure.
+//! The input of one pass of the elector: the metadata, the nodes' liveness and a clock reading.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,23 +6,23 @@ use std::time::Duration;
 use super::clock_reading::Reading;
 use crate::state::{NodeId, View};
 
-/// The durations the elector decides by.
+/// The timeouts of the elector.
 #[derive(Clone, Copy, Debug)]
 pub struct ElectorRules {
-    /// A node whose connection closed may come back for so long before its partitions get other owners.
+    /// The time that a disconnected node has to reconnect before its partitions get other owners.
     pub reconnect: Duration,
-    /// What was asked or proposed and had no effect is tried again after so long.
+    /// A request or proposal that had no effect is retried after this time.
     pub retry: Duration,
-    /// How long an owner that is to hand over may take to answer what it has admitted.
+    /// The time that an owner has, in a handover, to complete the appends that it has admitted.
     pub drain: Duration,
-    /// How long to wait for a lease to have run out for certain.
+    /// The time after which a lease has certainly expired.
     pub lease_over: Duration,
-    /// How long a new owner may take to serve before another one is tried; twice as long each time, since what it fetches
-    /// may be much.
+    /// The time that a new owner has to start serving before another is tried. It doubles with each
+    /// attempt, because the owner may have much to fetch.
     pub begin: Duration,
 }
 
-/// The session of a node.
+/// The state of a node's session.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seat {
     pub(crate) incarnation: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Seat {
     pub(crate) since: Reading,
 }
 
-/// What one look sees.
+/// The input of one pass.
 #[derive(Clone, Copy)]
 pub(crate) struct Sight<'s> {
     pub(crate) view: &'s View,
@@ -44,7 +44,7 @@ impl Sight<'_> {
         self.now.since(since) > self.rules.retry
     }
 
-    /// Whether a node can be asked something now.
+    /// Returns whether a node can be sent a request now.
     pub(crate) fn is_live(self, seats: &BTreeMap<NodeId, Seat>, id: NodeId) -> bool {
         let seat = seats.get(&id).filter(|seat| seat.is_connected);
         let known = self.view.node(id).filter(|node| !node.gone);
@@ -53,7 +53,7 @@ impl Sight<'_> {
         is_present && !self.silent.contains(&id)
     }
 
-    /// Whether what a node owns is to go to others.
+    /// Returns whether a node's partitions need other owners.
     pub(crate) fn is_lost(self, seats: &BTreeMap<NodeId, Seat>, id: NodeId) -> bool {
         let is_away =
             |seat: &Seat| !seat.is_connected && self.now.since(seat.since) > self.rules.reconnect;

@@ -1,6 +1,7 @@
-//! Decides when a node is suspected and when it is declared gone. Pure: readings come in, decisions go out.
+//! Decides from clock readings when a node is suspected and when it is declared gone.
 //!
-//! Must never declare a run gone while it could hold a usable lease, whoever granted that lease.
+//! It must never declare an incarnation gone while that could hold a valid lease, whichever leader
+//! granted it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,74 +9,77 @@ use std::time::Duration;
 use super::clock_reading::Reading;
 use crate::state::NodeId;
 
-/// How far the clocks of two machines may part, in thousandths of the time that passes.
+/// The maximum drift between the clocks of two machines, in thousandths of the elapsed time.
 ///
-/// Crystal oscillators are good to 0.1 in a thousand; ten leaves room for slewing and virtual machines.
+/// Crystal oscillators are accurate to 0.1 in a thousand. Ten leaves a margin for slewing and
+/// virtual machines.
 pub const DRIFT_PER_MILLE: u32 = 10;
 
-/// The durations the table decides by.
+/// The timeouts of the lease table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaseRules {
-    /// How long a lease lasts on its holder's clock.
+    /// The duration of a lease on its holder's clock.
     pub lease: Duration,
-    /// A node silent for so long is suspected.
+    /// A node that has not renewed for this long is suspected.
     pub node_silent: Duration,
-    /// Ticks further apart than this mean that this process itself stood still.
+    /// A longer gap between two ticks means that this process itself was stalled.
     pub tick_gap_max: Duration,
 }
 
 impl LeaseRules {
-    /// How long the waiter waits, on its own clock, for a lease to have ended on its holder's:
-    /// `lease * (1 + drift) / (1 - drift)`, rounded up.
+    /// Returns how long the leader must wait on its own clock until a lease has expired on its
+    /// holder's clock: `lease * (1 + drift) / (1 - drift)`, rounded up.
     #[must_use]
     pub fn wait(&self) -> Duration {
         self.lease * (1000 + DRIFT_PER_MILLE) / (1000 - DRIFT_PER_MILLE) + Duration::from_nanos(1)
     }
 }
 
-/// One run of one node.
+/// One incarnation of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Run {
     /// The node's id.
     pub node: u32,
-    /// The run.
+    /// The incarnation's number.
     pub incarnation: u64,
 }
 
-/// What one look at the table decided.
+/// The result of one tick of the lease table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decision {
-    /// Runs whose lease has ended for certain, to be declared gone. No renewal of them is answered again.
+    /// The incarnations whose lease has certainly expired, to be declared gone. Their leases are
+    /// never renewed again.
     pub gone: Vec<Run>,
-    /// Runs that have fallen silent since the last look; their lease may still be good.
+    /// The incarnations that have fallen silent since the last tick. Their leases may still be
+    /// valid.
     pub suspected: Vec<Run>,
-    /// Whether the table holds back because too many lapse at once.
+    /// Whether the table is delaying its decision because too many leases expired at once.
     pub is_doubting: bool,
 }
 
-/// Why a renewal is not answered with a lease.
+/// Why a lease was not renewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotRenewed {
     /// This voter is not known to lead.
     NotLeading,
-    /// The run has no session here.
+    /// The incarnation has no session with this voter.
     NotRegistered,
-    /// The run is being declared gone.
+    /// The incarnation is being declared gone.
     Condemned,
 }
 
-/// Whether the registered run of a node is still running, as far as the leader can tell.
+/// Whether a node's registered incarnation is still running, as far as the leader can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Presence {
     /// Its session is open, and it renews its lease.
     Connected,
-    /// This leader is new, and the run has not had the time to register with it.
+    /// This leader is new, and the node has not had time to register with it.
     Expected,
     /// Its session has closed, or it is silent.
     Absent,
 }
 
-/// What a leader knows of the leases in force.
+/// The leader's record of the leases that may be valid.
 #[derive(Debug)]
 pub struct LeaseTable {
     rules: LeaseRules,
@@ -88,7 +92,8 @@ pub struct LeaseTable {
 #[derive(Clone, Copy, Debug)]
 struct NodeLease {
     incarnation: u64,
-    /// From when on the waiter counts: not before the holder sent the last renewal that was answered.
+    /// The start of the leader's wait. It is never before the holder sent the last renewal that was
+    /// granted.
     counted_from: Reading,
     heard: Reading,
     is_registered: bool,
@@ -98,7 +103,7 @@ struct NodeLease {
 }
 
 impl LeaseTable {
-    /// Makes the table of a voter that does not lead.
+    /// Creates the table of a voter that does not lead.
     #[must_use]
     pub fn new(rules: LeaseRules) -> LeaseTable {
         LeaseTable {
@@ -110,10 +115,11 @@ impl LeaseTable {
         }
     }
 
-    /// Takes note that a majority confirmed this voter as the leader of `term`.
+    /// Records that a majority confirmed this voter as the leader of `term`.
     ///
-    /// On the first confirmation of a term every run in `members` is counted from `now`: the leader before
-    /// may have renewed its lease a moment ago. If that one's leases were longer, `now` is to be so much later.
+    /// At the first confirmation of a term, the lease of each of `members` is counted from `now`,
+    /// because the previous leader may have just renewed it. If that leader granted longer leases,
+    /// the caller must advance `now` by the difference.
     pub fn lead(&mut self, term: u64, now: Reading, members: impl Iterator<Item = Run>) {
         if self.leading_term.is_some_and(|leading| term <= leading) {
             return;
@@ -124,7 +130,8 @@ impl LeaseTable {
         self.nodes = members.map(|run| (run.node, NodeLease::unregistered(run, now))).collect();
     }
 
-    /// Takes note that this voter may lead no more; it decides nothing until it leads again.
+    /// Records that this voter may have lost the leadership. The table decides nothing until it
+    /// leads again.
     pub fn depose(&mut self) {
         self.leading_term = None;
         self.nodes.clear();
@@ -132,22 +139,24 @@ impl LeaseTable {
         self.last_tick = None;
     }
 
-    /// The term in which a majority last confirmed this voter, until it is deposed.
+    /// Returns the term in which a majority last confirmed this voter, unless it has been deposed
+    /// since.
     #[must_use]
     pub fn leading_term(&self) -> Option<u64> {
         self.leading_term
     }
 
-    /// Tells whether this voter leads, as far as it knows.
+    /// Returns whether this voter leads, as far as it knows.
     #[must_use]
     pub fn is_leading(&self) -> bool {
         self.leading_term.is_some()
     }
 
-    /// Takes note of an admitted registration of a run, the first of it or another.
+    /// Records an admitted registration, whether it is the incarnation's first or a repeat.
     pub fn register(&mut self, run: Run, now: Reading) {
         let lease = self.nodes.entry(run.node).or_insert(NodeLease::unregistered(run, now));
-        // A run that is being declared gone stays so: the command may be admitted any moment.
+        // A condemned incarnation stays condemned, because the command that declares it gone may
+        // commit at any moment.
         let is_condemned = lease.is_condemned && lease.incarnation == run.incarnation;
         *lease = NodeLease {
             is_registered: true,
@@ -157,8 +166,8 @@ impl LeaseTable {
         };
     }
 
-    /// Takes note that the metadata counts a run as a member. One that was not known, because it registered
-    /// with the leader before, is counted from `now`: silent or not, it gets a whole lease.
+    /// Records that the metadata lists an incarnation as live. If the table does not know it,
+    /// because it registered with the previous leader, it gets a full lease counted from `now`.
     pub fn adopt(&mut self, run: Run, now: Reading) {
         let known = self.nodes.get(&run.node);
         if self.is_leading() && known.is_none_or(|lease| lease.incarnation < run.incarnation) {
@@ -166,21 +175,21 @@ impl LeaseTable {
         }
     }
 
-    /// Takes note that the session of a run has ended; its lease goes on.
+    /// Records that the session of an incarnation has ended. Its lease stays valid.
     pub fn disconnect(&mut self, run: Run) {
         if let Some(lease) = self.lease_of(run) {
             lease.is_connected = false;
         }
     }
 
-    /// Decides whether a renewal may be answered with a lease, and counts from `now` on if so.
+    /// Decides whether a renewal is granted, and if so counts the lease from `now`.
     ///
-    /// `now` is read after the renewal came in, so it is not before the holder's own starting point. To be
-    /// called before the answer is sent.
+    /// Read `now` after the renewal has arrived, so that it is not before the holder's own starting
+    /// point. Call this before sending the answer.
     ///
     /// # Errors
     ///
-    /// [`NotRenewed`]: the old lease, if any, runs out as it would.
+    /// Returns [`NotRenewed`]. Any existing lease expires at its usual time.
     pub fn renew(&mut self, run: Run, now: Reading) -> Result<(), NotRenewed> {
         if !self.is_leading() {
             return Err(NotRenewed::NotLeading);
@@ -198,7 +207,7 @@ impl LeaseTable {
         Ok(())
     }
 
-    /// Looks at every lease. `confirmed` is when the latest majority round that confirmed this leader began.
+    /// Checks every lease. `confirmed` is the start of the latest successful leader check.
     pub fn tick(&mut self, now: Reading, confirmed: Reading) -> Decision {
         let mut decision = Decision::default();
         if !self.is_leading() {
@@ -224,34 +233,36 @@ impl LeaseTable {
         decision
     }
 
-    /// Takes note that the metadata no longer counts the run as a member: nothing is left to decide.
+    /// Forgets an incarnation that the metadata no longer lists as live.
     pub fn forget(&mut self, run: Run) {
         if self.lease_of(run).is_some() {
             self.nodes.remove(&run.node);
         }
     }
 
-    /// Runs that were condemned and are still members: the command that says so is to be repeated.
+    /// Returns the condemned incarnations that the metadata still lists as live. The caller must
+    /// propose their removal again.
     #[must_use]
     pub fn condemned(&self) -> Vec<Run> {
         let condemned = self.nodes.iter().filter(|(_, lease)| lease.is_condemned);
         condemned.map(|(node, lease)| Run { node: *node, incarnation: lease.incarnation }).collect()
     }
 
-    /// Tells how many runs have a session with this leader.
+    /// Returns the number of nodes that have a session with this leader.
     #[must_use]
     pub fn sessions(&self) -> usize {
         self.nodes.values().filter(|lease| lease.is_registered && lease.is_connected).count()
     }
 
-    /// The runs that are silent.
+    /// Returns the incarnations that are suspected.
     #[must_use]
     pub fn suspected(&self) -> Vec<Run> {
         let suspected = self.nodes.iter().filter(|(_, lease)| lease.is_suspected);
         suspected.map(|(node, lease)| Run { node: *node, incarnation: lease.incarnation }).collect()
     }
 
-    /// The nodes whose renewals stay out. None if there are so many that the fault may be here.
+    /// Returns the nodes whose renewals are overdue. Returns none if there are so many that the
+    /// fault may lie with this voter.
     #[must_use]
     pub fn silent(&self, now: Reading) -> BTreeSet<NodeId> {
         let is_silent = |lease: &NodeLease| now.since(lease.heard) > self.rules.node_silent;
@@ -261,7 +272,7 @@ impl LeaseTable {
         if is_mass { BTreeSet::new() } else { silent }
     }
 
-    /// Whether a node renews its lease, however many others do not.
+    /// Returns whether a node is renewing its lease, regardless of how many others are not.
     #[must_use]
     pub fn is_renewing(&self, node: NodeId, now: Reading) -> bool {
         let lease = self.nodes.get(&node.0);
@@ -280,8 +291,8 @@ impl LeaseTable {
         self.nodes.get_mut(&run.node).filter(|lease| lease.incarnation == run.incarnation)
     }
 
-    /// While this process stood still, renewals may have come in unread. Everybody gets the time a node may
-    /// be silent to be heard again.
+    /// Detects a stall of this process, during which renewals may have arrived unread. Every node
+    /// then gets at least `node_silent` to be heard again.
     fn forgive_own_stall(&mut self, now: Reading) {
         let gap = self.last_tick.map_or(Duration::ZERO, |last| now.since(last));
         self.last_tick = Some(now);
@@ -292,7 +303,8 @@ impl LeaseTable {
         for lease in self.nodes.values_mut() {
             lease.heard = now;
             if now.since(lease.counted_from) > grace {
-                // Counting from later than needed is always safe; `now` is simplest.
+                // Counting from a later time than necessary is always safe, and `now` is the
+                // simplest choice.
                 lease.counted_from = now;
             }
         }
@@ -311,14 +323,15 @@ impl LeaseTable {
         suspected
     }
 
-    /// More than one node, and more than a fifth, have lapsed or are about to: it may be us.
+    /// Returns whether more than one node, and more than a fifth of all, are suspected. The fault
+    /// may then lie with this voter.
     fn is_mass_lapse(&self) -> bool {
         let at_risk = self.nodes.values().filter(|lease| lease.is_suspected).count();
         at_risk > 1 && at_risk * 5 > self.nodes.len()
     }
 
-    /// A majority must have confirmed us in a round that began after the doubt, and everybody must have had
-    /// a whole further lease to be heard.
+    /// Returns whether the delay after a mass expiry is over. A leader check must have begun and
+    /// succeeded since, and every node must have had a further full lease to be heard.
     fn has_doubted_enough(&mut self, now: Reading, confirmed: Reading) -> bool {
         let since = *self.doubting_since.get_or_insert(now);
         let is_confirmed = confirmed.since(since) > Duration::ZERO;

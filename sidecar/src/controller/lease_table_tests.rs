@@ -1,4 +1,4 @@
-//! The lease table against scripted readings.
+//! Tests the lease table with scripted clock readings.
 
 use super::*;
 
@@ -16,7 +16,7 @@ fn run(node: u32) -> Run {
     Run { node, incarnation: 1 }
 }
 
-/// A leader since `start` with `nodes` registered runs.
+/// Builds the table of a leader since `start`, with `nodes` registered nodes.
 fn leader(nodes: u32, start: u64) -> LeaseTable {
     let mut table = LeaseTable::new(RULES);
     table.lead(1, at(start), (1..=nodes).map(run));
@@ -26,7 +26,8 @@ fn leader(nodes: u32, start: u64) -> LeaseTable {
     table
 }
 
-/// Ticks every 250 ms over the range with those runs renewing, and gathers who was declared gone when.
+/// Ticks every 250 ms over `range` while the nodes in `renewing` renew. Returns (time, node) for
+/// each node that was declared gone.
 fn tick_through(
     table: &mut LeaseTable,
     range: std::ops::Range<u64>,
@@ -153,7 +154,8 @@ fn when_many_lapse_at_once_the_leader_first_doubts_itself() {
     let gone = tick_through(&mut table, 0..8001, &others);
     assert!(gone.is_empty(), "{gone:?}");
 
-    // A whole lease after the doubt began at 4250, and confirmed since, it stops doubting.
+    // The delay began at 4250. It ends a full lease later, because the leader has been confirmed
+    // since.
     let gone = tick_through(&mut table, 8250..9000, &others);
     assert_eq!(gone, [(8500, 1), (8500, 2), (8500, 3)]);
 }
@@ -186,7 +188,7 @@ fn a_leader_that_stood_still_blames_itself() {
     let mut table = leader(3, 0);
     tick_through(&mut table, 0..1000, &[1, 2, 3]);
 
-    // Nothing ran for 15 s; the renewals of that time are still unread.
+    // The process was stalled for 15 s, and the renewals of that time are still unread.
     let decision = table.tick(at(16_000), at(16_000));
 
     assert!(decision.gone.is_empty());

@@ -1,4 +1,5 @@
-//! Gives partitions back to their preferred owners, a few at a time, once those have been there for a while. Pure.
+//! Preferred-owner election: returns partitions to their preferred owners, a few at a time, once
+//! those have been online for a while.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,22 +8,24 @@ use super::clock_reading::Reading;
 use super::input::{Seat, Sight};
 use crate::state::{Duty, ElectOwner, NodeId, PartitionId, Reason};
 
-/// How many partitions return at a time: each stands still for the moment of its hand-over.
+/// The number of partitions that are returned at once. Each one pauses briefly for its handover.
 const RETURNED_MAX: usize = 16;
-/// A partition that does not return is tried again at least so often.
+/// The longest wait before a failed return is retried.
 const AGAIN_MAX: Duration = Duration::from_secs(3600);
 
-/// What was tried.
+/// The backoff state of preferred-owner elections.
 #[derive(Debug, Default)]
 pub(crate) struct Returns {
-    /// Partitions that were to return, when, and how often in a row without effect: a preferred owner that lags gets nothing.
+    /// The time of each partition's last attempt, and the number of failed attempts in a row. An
+    /// attempt fails if the preferred owner lags.
     tried: BTreeMap<PartitionId, (Reading, u32)>,
-    /// When nothing was found that could return. There may be very many partitions to look at.
+    /// When a scan last found no candidate. Scans are rate-limited because there may be very many
+    /// partitions.
     idle: Option<Reading>,
 }
 
 impl Returns {
-    /// Leaves a partition for a while where it goes now: its preferred owner could not serve it.
+    /// Delays the return of a partition whose preferred owner could not serve it.
     pub(crate) fn postpone(&mut self, id: PartitionId, now: Reading) {
         let tries = self.tried.get(&id).map_or(0, |(_, tries)| tries + 1);
         self.tried.insert(id, (now, tries));

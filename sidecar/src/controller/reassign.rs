@@ -1,17 +1,19 @@
-//! Moves the copies of nodes that are being emptied or have a new directory, a few at a time. Pure.
+//! Reassigns the replicas of nodes that are being emptied or have a new directory, a few at a time.
 //!
-//! Keeps nothing: what is under way stands in the metadata as the set there is to be, so any leader goes on with it.
+//! This module has no state. The metadata holds the target set of each reassignment, so any leader
+//! can continue it.
 
 use std::collections::BTreeMap;
 
 use crate::state::{Duty, Moved, NodeId, ReplicaSet, View, replacement};
 
-/// How many partitions may have new copies on their way at a time.
+/// The number of partitions that may be reassigned at once.
 const MOVING_MAX: usize = 64;
-/// How many new copies one node is brought at a time.
+/// The number of new replicas that may catch up on one node at once.
 const MOVING_TO_ONE_MAX: usize = 4;
 
-/// Names the next copies to move, and where to. `is_live` tells who can take one.
+/// Returns the next replicas to move, with their destinations. `is_live` says which nodes can
+/// receive one.
 pub(crate) fn next_moves(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<Moved> {
     let is_emptied = |id: &NodeId| view.node(*id).is_some_and(|node| node.duty == Duty::Emptying);
     if !view.nodes().any(|node| node.duty == Duty::Emptying) {
@@ -22,16 +24,18 @@ pub(crate) fn next_moves(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<M
     let (mut moving, mut moves) = (0, Vec::new());
     for (id, _, partition) in view.partitions() {
         let Some((joining, _)) = &partition.joining else { continue };
-        // By storage id: a member that rejoins with a new directory is a newcomer too.
+        // Compare storage ids too, because a member that rejoins with a new directory is also a
+        // learner.
         let members = &partition.descriptor.replica_set;
         let newcomers = joining.iter().filter(|it| !members.contains(it)).map(|(node, _)| node);
         let joining: Vec<NodeId> = joining.iter().map(|(node, _)| *node).collect();
         let leaving = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
         let leaving = leaving.filter(|node| !joining.contains(node)).find(is_emptied);
-        // One that is gone and is to have no copies will never follow, whoever asked for it.
+        // A learner whose node is gone and is being emptied will never catch up, even if an
+        // operator requested it.
         let given_up = newcomers.clone().copied().find(|node| is_gone(node) && is_emptied(node));
         if let Some(from) = leaving.filter(|_| newcomers.clone().any(is_gone)).or(given_up) {
-            // It goes elsewhere once this is taken back, which is what naming the present set means.
+            // A move with `to == from` cancels the reassignment. A later pass picks another node.
             moves.push(Moved { partition: id, expected_epoch: partition.epoch, from, to: from });
             continue;
         }
@@ -58,8 +62,8 @@ pub(crate) fn next_moves(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<M
     moves
 }
 
-/// Names the next partitions in which a node's new directory is to take the place of its old one.
-/// It catches up as a learner first, like any new replica.
+/// Returns the next partitions in which a node's new directory replaces its old one. The new
+/// directory first catches up as a learner, like any new replica.
 pub(crate) fn next_rejoins(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<Moved> {
     if !view.has_replaced_directories() {
         return Vec::new();

@@ -1,14 +1,14 @@
-//! What nodes told the leader of copies that take no part, until the metadata says the same. Pure.
+//! Keeps the nodes' reports of failed replicas until the metadata agrees with them.
 
 use std::collections::BTreeMap;
 
 use super::lease_table::Run;
 use crate::state::{CopiesTold, CopyFault, NodeId, PartitionId, View};
 
-/// How many copies, and how many nodes, one command tells of: it has 256 KiB.
+/// The number of replicas plus nodes in one command, which is limited to 256 KiB.
 const TOLD_MAX: usize = 4096;
 
-/// The last word of each node.
+/// The latest report of each node.
 #[derive(Debug, Default)]
 pub(crate) struct CopyNews {
     told: BTreeMap<NodeId, Told>,
@@ -18,18 +18,18 @@ pub(crate) struct CopyNews {
 struct Told {
     incarnation: u64,
     failed: BTreeMap<PartitionId, CopyFault>,
-    /// Whether the metadata may say something else.
+    /// Whether the metadata may still differ from this report.
     is_news: bool,
 }
 
 impl CopyNews {
-    /// Takes in which copies of a run have failed: all of them.
+    /// Records the complete list of failed replicas of one node incarnation.
     pub(crate) fn tell(&mut self, run: Run, failed: BTreeMap<PartitionId, CopyFault>) {
         let told = Told { incarnation: run.incarnation, failed, is_news: true };
         self.told.insert(NodeId(run.node), told);
     }
 
-    /// What is to be noted now. Whatever of it has no effect comes again.
+    /// Returns the changes to propose now. A change that is not committed is returned again.
     pub(crate) fn look(&mut self, view: &View) -> Vec<CopiesTold> {
         let (mut changes, mut count) = (Vec::new(), 0);
         for (node, told) in self.told.iter_mut().filter(|(_, told)| told.is_news) {
@@ -39,7 +39,7 @@ impl CopyNews {
             }
             let known = view.node(*node).map_or(0, |known| known.incarnation);
             if known < told.incarnation {
-                // Its registration is applied in a moment.
+                // The node's registration will be applied shortly.
                 continue;
             }
             let change = change_of(view, *node, told, room).filter(|_| known == told.incarnation);
@@ -54,10 +54,10 @@ impl CopyNews {
     }
 }
 
-/// How the metadata differs from what the node told, `room` copies of it at most.
+/// Returns the difference between a node's report and the metadata, limited to `room` replicas.
 fn change_of(view: &View, node: NodeId, told: &Told, room: usize) -> Option<CopiesTold> {
     let known = view.node(node)?;
-    // Of deleted streams nobody asks.
+    // Ignore the replicas of deleted streams.
     let counts = |id: &PartitionId| view.partition(*id).is_some();
     let noted: BTreeMap<_, _> = view
         .failed_copies()

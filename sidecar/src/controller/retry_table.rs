@@ -1,7 +1,8 @@
-//! Which nodes were asked something, when, and how often without an answer. Pure.
+//! Tracks when each node was last sent a request, and backs off exponentially.
 //!
-//! A node that makes ten thousand partitions answers late. Asked again at each turn it would soon do nothing but look for what
-//! it is doing already, so each wait is twice as long as the one before.
+//! A node that is creating ten thousand partitions answers late. If every pass repeated the
+//! request, the node would soon spend all its time on duplicates, so each wait is twice the
+//! previous one.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +10,22 @@ use super::clock_reading::Reading;
 use super::input::Sight;
 use crate::state::NodeId;
 
-/// A wait is at most so many times the first one.
+/// The longest wait, as a multiple of the first.
 const PATIENCE_MAX: u32 = 16;
 
-/// One question, put to several nodes.
+/// The retry state of one request that is sent to several nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Questions(BTreeMap<NodeId, Asked>);
 
 #[derive(Clone, Copy, Debug)]
 struct Asked {
     at: Reading,
-    /// How many times the first wait the next one is.
+    /// The next wait, as a multiple of the first.
     patience: u32,
 }
 
 impl Questions {
-    /// Whether it is time to ask a node, for the first time or again.
+    /// Returns whether it is time to send the request to a node, for the first time or again.
     pub(crate) fn is_due(&self, node: NodeId, sight: Sight) -> bool {
         let is_over = |asked: &Asked| {
             sight.now.since(asked.at) > sight.rules.retry * asked.patience.clamp(1, PATIENCE_MAX)
@@ -37,14 +38,14 @@ impl Questions {
         self.0.insert(node, Asked { at: now, patience: patience.max(1) });
     }
 
-    /// A node answered, though not what is needed: it is asked again after the first wait.
+    /// Resets the backoff of a node that answered but could not comply yet.
     pub(crate) fn note_answer(&mut self, node: NodeId) {
         if let Some(asked) = self.0.get_mut(&node) {
             asked.patience = 0;
         }
     }
 
-    /// What a node was asked may never have reached it.
+    /// Makes the request due at once, because it may never have reached the node.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.0.remove(&node);
     }

@@ -1,9 +1,12 @@
-//! Copies on which no set counts any more. Pure.
+//! Decides when a stray replica, which no replica set needs any more, may be deleted.
 
 use crate::state::{NodeId, Partition, Reason};
 
-/// Tells whether the copy on `node` may go: only sets without it could still commit, nobody is to join, and every member
-/// is there. A set that an operator made of what was left leaves none behind: what was given up may lie there. Until then the copy may be the one that has what another lacks.
+/// Returns whether the replica on `node` may be deleted: no set that contains it can still commit,
+/// no learner is joining, and every member is online. Until then it may hold records that a member
+/// lacks.
+///
+/// After an unclean election the old replicas are kept, because they may hold the lost records.
 pub(crate) fn is_left(
     partition: &Partition,
     node: NodeId,
@@ -30,7 +33,7 @@ mod tests {
     use super::*;
     use crate::state::{Descriptor, Election, Epoch, Policy, StorageId};
 
-    /// Moved from node 1 to node 4, and settled.
+    /// Builds a partition whose replica has moved from node 1 to node 4, in a settled term.
     fn moved() -> Partition {
         let set = |nodes: [u32; 3]| {
             nodes.map(|node| (NodeId(node), StorageId(Uuid::from_u128(node.into())))).to_vec()
@@ -69,7 +72,7 @@ mod tests {
         assert!(!is_left(&moved(), NodeId(1), |node| node != NodeId(4)));
         let mut later = Partition { is_settled: false, ..moved() };
         assert!(!is_left(&later, NodeId(1), all));
-        // Nobody settles a term whose set is that of the one before.
+        // A term with the same replica set as the previous one is never marked as settled.
         later.descriptor.seal_sets = vec![(later.descriptor.replica_set.clone(), 2)];
         assert!(is_left(&later, NodeId(1), all));
         let (epoch, evidence) = (later.epoch, String::new());

@@ -1,7 +1,9 @@
-//! What the lost voters may have decided about a partition, as its replicas remember it (`PROTOCOL.md` 27). Pure.
+//! Recovers from a partition's replicas the terms that lost voters may have committed
+//! (`PROTOCOL.md` 27).
 //!
-//! After a recovery the metadata may lack the newest terms. A term mattered only if it sealed a set that is known here, so
-//! `len - ack_quorum + 1` of its members hold the term's descriptor, and any `ack_quorum` answers meet one of them.
+//! After a recovery the metadata may lack the newest terms. A term matters only if it sealed a
+//! known replica set. In that case `len - ack_quorum + 1` members of the set hold the term's
+//! descriptor, so any `ack_quorum` answers include one of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,34 +11,34 @@ use super::clock_reading::Reading;
 use super::retry_table::Questions;
 use crate::state::{Adopted, NodeId, Partition, PartitionId, ReplicaSet, StorageId};
 
-/// The most sets a term can seal; the engine's descriptors hold no more.
+/// The number of replica sets that a term can seal, which is the limit of the engine's descriptors.
 const SEAL_SETS_MAX: usize = 64;
 
-/// What a replica said of the terms it has promised.
+/// A replica's report of the terms that it has promised.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
-    /// The storage that speaks.
+    /// The storage that sent the report.
     pub storage: StorageId,
-    /// The highest term it has promised; 0 if none.
+    /// The highest term that it has promised, or 0 if none.
     pub promised: u32,
-    /// That term.
+    /// The descriptor of that term.
     pub newest: Option<ToldTerm>,
 }
 
 /// A term as a replica stored it with its promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ToldTerm {
-    /// Its number.
+    /// The term's number.
     pub term: u32,
-    /// Its set.
+    /// The term's replica set.
     pub replica_set: ReplicaSet,
-    /// The sets it had to seal.
+    /// The replica sets that the term had to seal.
     pub seal_sets: Vec<ReplicaSet>,
-    /// How often records had been given up.
+    /// The number of unclean elections before the term.
     pub loss_generation: u32,
 }
 
-/// The answers about one partition.
+/// The replicas' answers about one partition.
 #[derive(Clone, Debug)]
 pub(crate) struct Inquiry {
     pub(crate) since: Reading,
@@ -53,14 +55,14 @@ impl Inquiry {
         self.told.insert(node, told);
     }
 
-    /// The nodes that have not answered yet, of every set that is known by now.
+    /// Returns the members of all known replica sets that have not answered yet.
     pub(crate) fn silent(&self, partition: &Partition) -> BTreeSet<NodeId> {
         let sets = self.sets(partition);
         let members = sets.iter().flat_map(|(set, _)| set).map(|(node, _)| *node);
         members.filter(|node| !self.told.contains_key(node)).collect()
     }
 
-    /// What the next term is to begin with, once enough members of every set have answered.
+    /// Returns the basis of the next term, once `ack_quorum` members of every set have answered.
     pub(crate) fn decide(&self, id: PartitionId, partition: &Partition) -> Option<Adopted> {
         let seal_sets = self.sets(partition);
         let is_heard = |(set, ack_quorum): &ReplicaSet| {
@@ -87,14 +89,15 @@ impl Inquiry {
         })
     }
 
-    /// Terms that are as new as the one the metadata knew, or newer.
+    /// Returns the reported terms that are at least as new as the one in the metadata.
     fn newer(&self, partition: &Partition) -> impl Iterator<Item = &ToldTerm> {
         let known = partition.must_ask.unwrap_or(0);
         let told = self.told.values().filter_map(|told| told.newest.as_ref());
         told.filter(move |told| told.term >= known)
     }
 
-    /// Every set that could have committed: those that were known, and those of each such term.
+    /// Returns every replica set that could have committed records: the known ones and those of the
+    /// reported terms.
     fn sets(&self, partition: &Partition) -> Vec<ReplicaSet> {
         let mut sets = partition.descriptor.seal_sets.clone();
         for told in self.newer(partition) {

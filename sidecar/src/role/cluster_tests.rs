@@ -1,4 +1,5 @@
-//! M8 and M3 over real sockets, with what only the Raft core can be made to do: snapshots and purges at a chosen moment.
+//! Scenarios M8 and M3, and other tests over real sockets that need direct access to the Raft core,
+//! for example to take a snapshot or purge the log at a chosen moment.
 
 use std::collections::BTreeSet;
 use std::io::Cursor;
@@ -22,7 +23,7 @@ use crate::state::{Command, OperationId, Refusal};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Three voters on loopback addresses of their own, where no outgoing connection takes a port.
+/// Three voters on a dedicated loopback address, where no outgoing connection can take their ports.
 struct Group {
     _directory: tempfile::TempDir,
     configs: Vec<VoterConfig>,
@@ -82,7 +83,7 @@ impl Group {
         (0..3).find(leads).unwrap()
     }
 
-    /// Has changes admitted, each with its own setting, and returns the last index.
+    /// Commits `count` distinct changes and returns the index of the last one.
     async fn admit(&self, place: usize, count: u32) -> u64 {
         let mut last = 0;
         for number in 0..count {
@@ -97,7 +98,7 @@ impl Group {
         last
     }
 
-    /// Writes a snapshot on a voter and drops its log.
+    /// Takes a snapshot on a voter and purges its log.
     async fn compact(&self, place: usize, index: u64) {
         let raft = self.role(place).voter.node.raft();
         raft.trigger().snapshot().await.unwrap();
@@ -120,8 +121,9 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
-// A leader alone appends a removal of another voter that nobody admits. The rest goes on, and drops the log it would need;
-// it comes back to a snapshot, and its own idea of the membership must be gone.
+// An isolated leader appends the removal of another voter, which never commits. The others continue
+// and purge their logs. When the old leader returns, it receives a snapshot, which must replace its
+// uncommitted membership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_replaces_an_uncommitted_membership_on_a_lagging_voter() {
     let mut group = Group::start().await;
@@ -153,7 +155,7 @@ async fn a_snapshot_replaces_an_uncommitted_membership_on_a_lagging_voter() {
     let agreed = group.role(others[0]).voter.members();
     assert_eq!(agreed.voters().len(), 3);
     until("one membership everywhere", || *group.role(lagging).voter.members() == *agreed).await;
-    // Its vote counts again, and only with another one.
+    // Its vote counts again, and it needs a second voter for a majority.
     group.stop_one(others[1]).await;
     group.leader().await;
     group.admit(lagging, 1).await;
@@ -162,8 +164,9 @@ async fn a_snapshot_replaces_an_uncommitted_membership_on_a_lagging_voter() {
     until("alone it is no majority", || !alone.quorum_status().majority.held).await;
 }
 
-// Who has waited longest for a leader would stand first. Of two that stand in one term the higher id wins, so the one that lags
-// has that, too: without a question beforehand it would take the election from the other one.
+// The voter that has waited longest for a leader would stand first, and of two candidates in one
+// term the higher id wins. The lagging voter has both advantages, so without the pre-vote it would
+// disrupt the other voter's election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_with_the_shorter_log_leaves_the_election_to_the_other() {
     let timings = Timings::default();
@@ -189,7 +192,7 @@ async fn a_voter_with_the_shorter_log_leaves_the_election_to_the_other() {
     assert_eq!(group.role(ahead).voter.leading_term(), Some(term + 1), "nobody else stood");
 }
 
-// Both followers stand still for longer than a round may take, as their disks would make them.
+// Both followers stall for longer than a leader check may take, as they would on a slow disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_nobody_confirms_for_a_moment_keeps_its_sessions() {
     let timings = Timings {
@@ -229,7 +232,7 @@ async fn a_leader_that_nobody_confirms_for_a_moment_keeps_its_sessions() {
     stop.send_replace(true);
     let account = node.await.unwrap();
     assert_eq!((account.sessions, account.lapses, account.declared_gone), (1, 0, 0));
-    // What only a leader can know is taken from nobody else.
+    // A proposal that is bound to a term is refused by a follower, and for any other term.
     let term = group.role(leader).voter.leading_term().unwrap();
     for (place, term) in [(followers[0], term), (leader, term - 1)] {
         let answer = group.role(place).propose_in(term, Command::Noop, PATIENCE).await;
@@ -238,7 +241,7 @@ async fn a_leader_that_nobody_confirms_for_a_moment_keeps_its_sessions() {
     }
 }
 
-// The removal and its record are two entries, and the leader may go between them.
+// A removal and its record are two entries, and the leader may fail between them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removal_that_was_made_and_not_recorded_is_admitted_when_it_is_repeated() {
     let group = Group::start().await;
@@ -288,15 +291,15 @@ async fn a_voter_with_a_damaged_snapshot_does_not_take_part() {
     assert!(matches!(&refused, StartError::Damaged { path, .. } if *path == file), "{refused}");
     assert!(refused.to_string().contains("replace this voter"), "{refused}");
     assert_eq!(std::fs::read(&file).unwrap(), bytes, "kept as evidence");
-    // Nor does one without what its log has dropped.
+    // The voter also refuses to start without the snapshot, because its log has been purged.
     std::fs::remove_file(&file).unwrap();
     let refused = MetadataRole::start(group.configs[damaged].clone()).await.unwrap_err();
     assert!(matches!(refused, StartError::Damaged { .. }), "{refused}");
     group.admit(leader, 1).await;
 }
 
-// A leader is cut off with as many entries on their way as there are places for, and comes back to a snapshot that takes the
-// place of its log: openraft answers none of them.
+// A leader is isolated with the maximum number of entries in flight. A snapshot then replaces its
+// log, and openraft never completes those writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn entries_that_a_snapshot_replaced_keep_no_place_at_the_next_leader() {
     let mut group = Group::start().await;
@@ -319,7 +322,8 @@ async fn entries_that_a_snapshot_replaced_keep_no_place_at_the_next_leader() {
     let snapshot = Box::new(Cursor::new(encode_snapshot(&meta, &view)));
     let vote = Vote::new_committed(term, next);
     voter.node.raft().install_full_snapshot(vote, Snapshot { meta, snapshot }).await.unwrap();
-    // With one other voter only this one can win. That one still follows it in the old term.
+    // With only one other voter running, only this voter can win. The other voter still follows it
+    // in the old term.
     group.start_one(others[0]).await;
 
     let leads = async {
@@ -332,7 +336,7 @@ async fn entries_that_a_snapshot_replaced_keep_no_place_at_the_next_leader() {
     assert!(group.admit(cut_off, 1).await > last.index);
 }
 
-// A store that fails is never written to again as if it had worked: the voter leaves, and its process can be started again.
+// A failed store is never written again. The voter stops, so that its process can be restarted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_whose_log_fails_ends_and_says_why() {
     let group = Group::start().await;
@@ -347,7 +351,7 @@ async fn a_voter_whose_log_fails_ends_and_says_why() {
     assert_eq!(group.role((leader + 1) % 3).ended().await, None, "it was asked to");
 }
 
-// Its disk hangs: the core says nothing more, not even that it leads no longer.
+// With a hung disk the Raft core publishes no metrics, not even the loss of its leadership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_leader_whose_core_stands_still_does_not_go_on_claiming_to_lead() {
     let group = Group::start().await;
@@ -355,7 +359,7 @@ async fn a_leader_whose_core_stands_still_does_not_go_on_claiming_to_lead() {
     group.admit(leader, 1).await;
     let (release, held) = std::sync::mpsc::channel::<()>();
     group.role(leader).voter.node.raft().external_request(move |_| {
-        // Ends when the test lets go of the other side.
+        // This returns when the test drops the sender.
         let _ = held.recv();
     });
 
@@ -369,7 +373,8 @@ async fn a_leader_whose_core_stands_still_does_not_go_on_claiming_to_lead() {
     drop(release);
 }
 
-// As a directory does that was left behind by a recovery: it greets, and closes at the first question.
+// A superseded directory behaves like this: it accepts the handshake and closes the connection at
+// the first request.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_that_only_greets_is_not_called_without_a_pause() {
     let mut group = Group::start().await;
@@ -390,7 +395,7 @@ async fn a_voter_that_only_greets_is_not_called_without_a_pause() {
         calls += 1;
     }
 
-    // Two voters call, each for its pings and, if it leads, for its entries.
+    // Two voters connect, each for its pings and, if it leads, for replication.
     let heartbeats = began.elapsed().as_millis() / Timings::fast().heartbeat.as_millis();
     assert!(calls > 0 && calls <= 10 * heartbeats, "{calls} calls in {heartbeats} heartbeats");
 }

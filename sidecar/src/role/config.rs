@@ -1,68 +1,74 @@
-//! How a voter is started, and the clock values of the role.
+//! The configuration of a voter, the timeouts of the metadata role, and the errors of a start.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What one voter needs to run.
+/// The configuration of one voter.
 #[derive(Clone, Debug)]
 pub struct VoterConfig {
-    /// Its name, one of `peers` if there are any.
+    /// The voter's name. It must appear in `peers`, unless that list is empty.
     pub name: String,
-    /// Its own directory.
+    /// The directory for the voter's Raft log, snapshots and identity.
     pub data_directory: PathBuf,
-    /// Where voters and node sessions connect. Port 0 is resolved only through a listener bound beforehand.
+    /// The address that other voters and node sessions connect to. Port 0 works only with a
+    /// listener that was bound beforehand.
     pub listen: SocketAddr,
-    /// Where its admin API listens, told to others as a hint.
+    /// The address of the admin API, which the voter reports to others as a hint.
     pub admin_listen: SocketAddr,
-    /// The first voters, itself included, the same list on each: (name, `host:port` of `--listen`). Host names are
-    /// resolved anew for each connection. Empty: this voter waits to be added to a running cluster. Later the cluster
-    /// itself knows its voters.
+    /// The initial voters, including this one, as (name, `host:port` of `--listen`). The list must
+    /// be the same on each of them. Host names are resolved for every connection.
+    ///
+    /// With an empty list the voter waits to be added to a running cluster. Once the cluster is
+    /// formed, its Raft membership replaces this list.
     pub peers: Vec<(String, String)>,
-    /// What it fails together with, such as a rack or a host; may be empty.
+    /// The voter's failure domain, such as a rack or a host. It may be empty.
     pub failure_domain: String,
-    /// The clock values, the same on each voter.
+    /// The timeouts, which must be the same on every voter.
     pub timings: Timings,
 }
 
-/// What a voter may be given beside its [`VoterConfig`]. Begin with [`VoterOptions::default`].
+/// Optional settings in addition to [`VoterConfig`]. Start from [`VoterOptions::default`].
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct VoterOptions {
-    /// Where other voters and nodes reach it, as `host:port`. They try this address when the one
-    /// that they know fails.
+    /// The `host:port` at which other voters and nodes reach this voter. They try it when the
+    /// address that they know fails.
     pub advertise: Option<String>,
-    /// Where others reach its admin API, as `host:port`; [`VoterConfig::admin_listen`] by default.
+    /// The `host:port` at which others reach the admin API. The default is
+    /// [`VoterConfig::admin_listen`].
     pub advertise_admin: Option<String>,
 }
 
-/// Every duration of the metadata role and of leases. The same on all voters and nodes.
+/// The timeouts and intervals of the metadata role and of leases. They must be the same on all
+/// voters and nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
-    /// The leader's heartbeats.
+    /// The interval between the leader's heartbeats.
     pub heartbeat: Duration,
-    /// Shortest wait before a voter stands for election.
+    /// The minimum election timeout.
     pub election_min: Duration,
-    /// Longest wait.
+    /// The maximum election timeout.
     pub election_max: Duration,
-    /// How often voters ping each other.
+    /// The interval between pings from one voter to another.
     pub ping: Duration,
-    /// A voter silent for so long is not live.
+    /// A voter that has not answered for this long is not live.
     pub voter_silent: Duration,
-    /// How long a lease lasts from its sending.
+    /// The duration of a lease, counted from when the node sent its renewal.
     pub lease: Duration,
-    /// How often a node renews.
+    /// The interval between a node's lease renewals.
     pub renew: Duration,
-    /// A node silent for so long is suspected.
+    /// A node that has not renewed for this long is suspected.
     pub node_silent: Duration,
-    /// How often the leader proposes a no-op.
+    /// The interval at which an idle leader commits a no-op, the canary.
     pub canary: Duration,
-    /// What a refusal for want of a majority says.
+    /// The retry delay that a temporary refusal, such as a missing majority, suggests.
     pub retry_after: Duration,
 }
 
 impl Default for Timings {
-    /// A new leader within 2.1 s at worst (ADR-0022), and a lease of 4 s.
+    /// Elects a new leader within 2.1 s at worst and grants leases of 4 s. See
+    /// `docs/design/raft-and-leases.md`.
     fn default() -> Timings {
         Timings {
             heartbeat: Duration::from_millis(100),
@@ -80,7 +86,7 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// For quiet machines and tests: a lease of one second.
+    /// Returns short timeouts, with a lease of one second, for lightly loaded machines and tests.
     #[must_use]
     pub fn fast() -> Timings {
         Timings {
@@ -98,7 +104,7 @@ impl Timings {
     }
 }
 
-/// Why a voter did not start; nothing was changed unless said otherwise.
+/// Why a voter did not start. Nothing was changed unless the variant says otherwise.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -108,21 +114,21 @@ pub enum StartError {
         /// The name.
         name: String,
     },
-    /// A voter's name breaks the rule (that of streams).
+    /// A voter's name is invalid. Voter names follow the same rule as stream names.
     #[error("the voter name {name:?} is not allowed; use 1 to 63 of a-z A-Z 0-9 . _ -")]
     BadName {
         /// The name.
         name: String,
     },
-    /// A peer's address is no `host:port`.
+    /// A peer's address is not of the form `host:port`.
     #[error("the address {address:?} of peer {name:?} is not HOST:PORT")]
     BadAddress {
         /// The peer's name.
         name: String,
-        /// What was given.
+        /// The invalid address.
         address: String,
     },
-    /// The same name or address twice.
+    /// Two peers have the same name or the same address.
     #[error("the peer {name:?} is named twice")]
     DuplicatePeer {
         /// The name.
@@ -133,9 +139,9 @@ pub enum StartError {
     OtherVoter {
         /// The identity file.
         path: PathBuf,
-        /// Whose it is.
+        /// The voter that the directory belongs to.
         found: String,
-        /// Whose it was asked to be.
+        /// The name that this voter was started with.
         expected: String,
     },
     /// The directory was written by a newer version.
@@ -143,9 +149,9 @@ pub enum StartError {
     NewerVersion {
         /// The file.
         path: PathBuf,
-        /// Its version.
+        /// The file's version.
         found: u32,
-        /// What is known.
+        /// The newest version that this program reads.
         supported: u32,
     },
     /// A file of the directory is damaged.
@@ -156,10 +162,10 @@ pub enum StartError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What does not fit.
+        /// A description of the damage.
         what: String,
     },
-    /// The cluster was recovered without this directory, which is refused for good.
+    /// The cluster was recovered without this directory, which is now refused permanently.
     #[error(
         "{path} belongs to a history that ended: the cluster was recovered without it and is in lineage {lineage}; \
          move the directory away and add the voter again on an empty one"
@@ -167,7 +173,7 @@ pub enum StartError {
     Superseded {
         /// The identity file.
         path: PathBuf,
-        /// The lineage that goes on.
+        /// The cluster's current lineage.
         lineage: u64,
     },
     /// Another process uses the directory.
@@ -176,26 +182,26 @@ pub enum StartError {
         /// The directory.
         path: PathBuf,
     },
-    /// The path is no directory.
+    /// The path is not a directory.
     #[error("{path} is not a directory")]
     NotADirectory {
         /// The path.
         path: PathBuf,
     },
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error("{path}: {source}")]
     Io {
         /// The file or address.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// The address cannot be listened on.
+    /// The voter cannot listen on the address.
     #[error("cannot listen on {address}: {source}")]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// The Raft store could not be opened.
@@ -203,13 +209,13 @@ pub enum StartError {
     Store {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The Raft core did not start.
     #[error("raft does not start: {source}")]
     Raft {
-        /// Why.
+        /// The cause.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
 }

@@ -58,26 +58,26 @@ pub(crate) struct VoterContext {
     pub(super) stats: Figures,
 }
 
-/// Where a proposal goes now.
+/// Where a proposal is sent now, or why it cannot be sent.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Route {
     Here,
     To {
         name: String,
     },
-    /// A majority is live, nobody leads.
+    /// A majority is live, but there is no leader.
     NoLeader,
     /// Fewer voters are live than a majority needs.
     NoMajority,
-    /// The others do not let this voter in.
+    /// The other voters reject this one.
     KeptOut(HelloRefusal),
-    /// This voter is no more.
+    /// This voter is stopping or has stopped.
     Stopped,
 }
 
 impl std::fmt::Debug for VoterContext {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // The Raft core has no Debug; its metrics are what one wants to see.
+        // The Raft core does not implement `Debug`, so show its state from the metrics.
         let metrics = self.node.metrics();
         let state = metrics.borrow().state;
         f.debug_struct("VoterContext")
@@ -92,8 +92,8 @@ impl VoterContext {
         &self.config.name
     }
 
-    /// Who is in the group, by the newest membership in this voter's log: what Raft counts by. Before there is one, the
-    /// first `--peers`.
+    /// Returns the members of the newest membership entry in this voter's log, which is the one
+    /// that Raft uses. Before the first entry, returns the initial `--peers`.
     pub(crate) fn members(&self) -> Arc<Members> {
         let stored = Arc::clone(&self.node.metrics().borrow().membership_config);
         self.roster.members(&stored)
@@ -114,8 +114,7 @@ impl VoterContext {
         liveness.quorum()
     }
 
-    /// Live voters (this one included), those a majority needs, and the names of those not live. During a drill the
-    /// others count as lost.
+    /// Counts the live voters, including this one. During a drill the other voters count as lost.
     pub(crate) fn quorum(&self) -> Quorum {
         if self.drill.is_active() {
             let members = self.members();
@@ -130,16 +129,16 @@ impl VoterContext {
         contact.counts_as_live(self.config.timings.voter_silent, self.directory.is_halted())
     }
 
-    /// The newest metadata layout that every voter and learner reads.
+    /// Returns the newest metadata layout that every voter and learner can read.
     pub(crate) fn layout_read_by_all(&self) -> u8 {
         let members = self.members();
         let layouts = members.all().map(|member| self.peers.layout_of(member.id));
         layouts.fold(self.peers.layout_of(self.node.id()), u8::min)
     }
 
-    /// The Raft term in which this voter leads, if it does and a majority acknowledged it lately.
+    /// Returns the Raft term in which this voter leads, if a majority has acknowledged it recently.
     ///
-    /// Good for routing and for status. Proves nothing: only a round of its own does.
+    /// The result is good enough for routing and status. Only a leader check proves leadership.
     pub(crate) fn leading_term(&self) -> Option<u64> {
         let term = self.elected_term()?;
         let Timings { voter_silent, lease, .. } = self.config.timings;
@@ -150,7 +149,8 @@ impl VoterContext {
         is_acknowledged.then_some(term)
     }
 
-    /// The Raft term whose leader this voter is as far as it has heard, however long ago anybody said so.
+    /// Returns the Raft term in which this voter believes that it leads, however long ago a
+    /// majority last acknowledged it.
     pub(crate) fn elected_term(&self) -> Option<u64> {
         if self.leadership.is_transferring() || self.directory.is_excluded() {
             return None;
@@ -158,14 +158,14 @@ impl VoterContext {
         self.node.leader_term()
     }
 
-    /// When a majority last acknowledged this voter as the leader of its present term, by openraft's own messages or by a
-    /// round of the confirmer.
+    /// Returns when a majority last acknowledged this voter as the leader of its current term,
+    /// through openraft's own messages or through a leader check.
     pub(crate) fn acknowledged(&self) -> Option<Instant> {
         let (term, by_raft) = self.node.last_quorum_ack();
         by_raft.max(self.leadership.last_confirmed(term))
     }
 
-    /// The leader's name as far as this voter can tell and reach it.
+    /// Returns the name of the leader, if this voter knows one and can reach it.
     pub(crate) fn leader(&self) -> Option<String> {
         if self.leading_term().is_some() {
             return Some(self.name().to_owned());
@@ -173,20 +173,21 @@ impl VoterContext {
         let contacts = self.contacts.all();
         let mut leading =
             contacts.into_iter().filter(|(_, c)| self.counts(c) && c.report.leads).peekable();
-        // Of two that say so, the one this voter follows.
+        // If two voters claim to lead, prefer the one that this voter follows.
         let followed = self.followed();
         let first = leading.peek().map(|(name, _)| name.clone());
         leading.map(|(name, _)| name).find(|name| Some(name) == followed.as_ref()).or(first)
     }
 
-    /// The leader, or whom this voter follows and reaches: it may have been elected a moment ago.
+    /// Returns the leader, or else the live voter that this one follows, which may just have been
+    /// elected.
     pub(crate) fn likely_leader(&self) -> Option<String> {
         let silent = self.config.timings.voter_silent;
         let is_live = |name: &String| self.contacts.get(name).is_some_and(|c| c.is_live(silent));
         self.leader().or_else(|| self.followed().filter(is_live))
     }
 
-    /// Whom the Raft core follows, live or not.
+    /// Returns the voter that the Raft core follows, whether it is live or not.
     fn followed(&self) -> Option<String> {
         let id = self.node.metrics().borrow().current_leader?;
         Some(self.members().by_id(id)?.name.clone())
@@ -207,14 +208,15 @@ impl VoterContext {
         if self.leading_term().is_some() {
             return Route::Here;
         }
-        // openraft knows a new leader before the next ping tells; a ping knows one this voter has no log from.
+        // openraft learns of a new leader before the next ping does. Pings reveal a leader from
+        // which this voter has received no entries.
         match self.likely_leader() {
             Some(name) if name != self.name() => Route::To { name },
             _ => Route::NoLeader,
         }
     }
 
-    /// Where to reach a voter.
+    /// Returns the addresses of a voter.
     pub(crate) fn hint(&self, name: &str) -> Option<VoterHint> {
         let address = self.peers.address_of(self.members().by_name(name)?);
         let admin_address = if name == self.name() {
@@ -226,11 +228,11 @@ impl VoterContext {
         Some(VoterHint { name: name.to_owned(), address, admin_address })
     }
 
-    /// A refusal with the counts of now.
+    /// Builds a refusal with the current counts of voters.
     pub(crate) fn refuse(&self, reason: Refusal) -> Answer {
         let Quorum { live, needed, missing } = self.quorum();
         let retry_after = match reason {
-            // Another voter may be let in.
+            // These are temporary. Even if this voter is rejected, another may be accepted.
             Refusal::NoMajority
             | Refusal::NoLeader
             | Refusal::Busy
@@ -241,18 +243,19 @@ impl VoterContext {
         Answer::Refused { reason, live, needed, missing, retry_after }
     }
 
-    /// The nodes that are there as far as this voter can tell by itself. `None`: as the metadata says, because a leader has
-    /// looked after it lately.
+    /// Returns the nodes that have contacted this voter recently, with their incarnations. Returns
+    /// `None` if the metadata is the better source, because a leader has maintained it recently.
     pub(crate) fn nodes_heard(&self) -> Option<BTreeMap<NodeId, u64>> {
-        // Nodes go round all voters in it, whoever does not answer.
+        // Within this time a node tries every voter, even if some do not answer.
         let round = self.config.timings.lease * 2;
         let led = self.leadership.last_led();
-        // Where others still have a leader nodes ask those. What they are to this voter it cannot tell.
+        // If other voters still have a leader, the nodes talk to them, and their silence here means
+        // nothing.
         let is_asked = self.last_seen.is_any_after(led + round / 2);
         (led.elapsed() > round && is_asked).then(|| self.last_seen.within(round))
     }
 
-    /// What this voter tells the others.
+    /// Builds the report that this voter sends with pings.
     pub(crate) fn report(&self) -> PeerReport {
         let leads = self.leading_term().is_some();
         let admitted = self.leadership.last_admitted().filter(|_| leads);
@@ -267,7 +270,7 @@ impl VoterContext {
         }
     }
 
-    /// What this voter knows of its process and machine.
+    /// Describes this voter's process and machine.
     pub(crate) fn facts(&self) -> VoterFacts {
         VoterFacts {
             version: concat!(env!("CARGO_PKG_VERSION"), "+", env!("PALISADE_BUILD")).to_owned(),
@@ -279,19 +282,21 @@ impl VoterContext {
         }
     }
 
-    /// The longest lease that any voter is known to grant, or to have granted before it was lost.
+    /// Returns the longest lease that any voter is known to grant, including voters that have since
+    /// failed.
     pub(crate) fn longest_lease(&self) -> Duration {
         let contacts = self.contacts.all();
         let told = contacts.values().map(|contact| contact.report.facts.lease_ms).max();
         self.config.timings.lease.max(Duration::from_millis(told.unwrap_or_default()))
     }
 
-    /// A member by name, this voter excepted.
+    /// Returns the member with this name, unless it is this voter.
     pub(crate) fn other(&self, name: &str) -> Option<Member> {
         self.members().by_name(name).filter(|member| member.id != self.node.id()).cloned()
     }
 
-    /// Takes over what a leader tells. One in a drill grants no lease and looks after no node: it is as good as none.
+    /// Adopts the load and the timestamps in a leader's report. A leader in a drill is ignored,
+    /// because it grants no leases and monitors no nodes.
     pub(crate) fn note_report(&self, report: &PeerReport) {
         if !report.leads || report.drill_ms_left.is_some() {
             return;
@@ -311,7 +316,7 @@ impl VoterContext {
     }
 }
 
-/// Whole milliseconds.
+/// Converts a duration to whole milliseconds, saturating.
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,4 +1,5 @@
-//! The voter's `--listen` socket: tells voters from nodes by their first bytes, greets voters, answers their questions.
+//! The voter's `--listen` socket. It tells voters from nodes by their first bytes, performs the
+//! handshake with voters and answers their requests.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,18 +25,18 @@ use crate::wire::port::{Port, http_refusal, say_goodbye};
 use crate::wire::strangers::{Strangers, Unknown};
 use crate::wire::{WIRE_VERSION, data, frame, hello};
 
-/// How many connections of voters are served at once.
+/// The number of connections from voters that are served at once.
 const CONNECTIONS_MAX: usize = 512;
-/// How many callers may not have said yet who they are.
+/// The number of connections that may be waiting for their handshake.
 const STRANGERS_MAX: usize = 512;
-/// How long a hello may be.
+/// The maximum size of a hello message.
 const HELLO_BYTES_MAX: u32 = 4096;
-/// How long a caller may take to say who it is.
+/// The time that a caller has for each step of its handshake.
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
-/// How long to wait when the system has no more descriptors.
+/// The delay after a failed `accept`, which usually means that no file descriptor is free.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
 
-/// Accepts for ever.
+/// Accepts connections until the task is aborted.
 pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut strangers = Strangers::new(Descriptors::of_process().for_strangers(STRANGERS_MAX));
@@ -58,8 +59,8 @@ pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener
                 tracing::debug!(%from, %error, "a connection ended");
             }
         });
-        // Lets the caller speak, and a stranger that gave way close, before the next one is
-        // accepted.
+        // Before the next accept, let this connection read its first bytes and let an evicted
+        // connection close.
         tokio::task::yield_now().await;
     }
 }
@@ -78,7 +79,7 @@ async fn serve(
     };
     read?;
     match magic {
-        // The node asks another voter.
+        // Closing the connection makes the node try another voter.
         SESSION_MAGIC if voter.directory.is_halted() => Ok(()),
         SESSION_MAGIC => {
             voter.sessions.push(SessionConnection { stream, from });
@@ -89,7 +90,7 @@ async fn serve(
     }
 }
 
-/// Tells who wanted another port what this one is.
+/// Tells a client that meant to reach another port which port it has reached.
 async fn turn_away(
     voter: &VoterContext,
     stream: TcpStream,
@@ -101,7 +102,7 @@ async fn turn_away(
         Some(Port::Admin) => {
             say_goodbye(stream, http_refusal(reached, &voter.admin_address).as_bytes()).await?;
         }
-        // The length of a hello, and the version behind it: a client with records.
+        // A frame length followed by the wire version identifies a data client.
         None if version == WIRE_VERSION && u32::from_le_bytes([a, b, c, d]) < HELLO_BYTES_MAX => {
             let refusal = hello::HelloRefusal::OtherPort { reached, wanted: Port::Data };
             let answer = data::Response::Hello(hello::HelloAnswer::Refused(refusal));
@@ -146,7 +147,8 @@ async fn serve_voter(
     }
 }
 
-/// Whether a request is answered. What was true at the handshake may have changed since.
+/// Returns whether a request is answered. The facts that the handshake checked may have changed
+/// since.
 fn is_served(voter: &VoterContext, caller: &Caller, request: &Request) -> bool {
     if voter.directory.is_excluded() || caller.is_duplicate(voter) {
         return false;
@@ -176,7 +178,8 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
         Request::Inquire(report) => {
             let (id, introduction) = (caller.hello.greeting.id, caller.introduction.as_ref());
             voter.note_report(&report);
-            // With each ping, since a voter that is catching up forgets the members that it does not know yet.
+            // Record this with every ping, because a voter that is catching up discards the
+            // introductions of members that it does not know yet.
             voter.peers.note_introduction(id, introduction);
             let account = Account {
                 history: voter.history(),

@@ -1,4 +1,4 @@
-//! `MetadataRole`: one voter of the metadata role, as the rest of the process uses it.
+//! [`MetadataRole`], the handle through which the rest of the process uses a voter.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,14 +20,15 @@ use crate::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
 };
 
-/// One running voter. Cheap to clone; every clone is the same voter, and dropping the last one stops it.
+/// A handle to one running voter. Clones are cheap and refer to the same voter. Dropping the last
+/// clone stops the voter.
 #[derive(Clone, Debug)]
 pub struct MetadataRole {
     pub(super) voter: Arc<VoterContext>,
     _last: Arc<StopOnDrop>,
 }
 
-/// Tells the voter's tasks to end when the last handle goes.
+/// Stops the voter when the last handle is dropped.
 #[derive(Debug)]
 struct StopOnDrop(Arc<VoterContext>);
 
@@ -38,22 +39,23 @@ impl Drop for StopOnDrop {
 }
 
 impl MetadataRole {
-    /// Starts the voter inside the current tokio runtime: locks its directory, listens, and joins or forms the group.
-    /// It serves as soon as a majority of `peers` has been met; until then answers say what is missing.
+    /// Starts the voter in the current tokio runtime. The voter locks its directory, listens, and
+    /// joins or forms the Raft group. It serves as soon as it has reached a majority of `peers`.
+    /// Until then its refusals name the missing voters.
     ///
     /// # Errors
     ///
-    /// [`StartError`] names the file or address and what to do.
+    /// [`StartError`] names the file or address and says what to do.
     pub async fn start(config: VoterConfig) -> Result<MetadataRole, StartError> {
         MetadataRole::start_with(config, VoterOptions::default()).await
     }
 
-    /// Like [`start`](MetadataRole::start), for a voter that others reach at other addresses than
-    /// it binds.
+    /// Like [`start`](MetadataRole::start), for a voter that advertises other addresses than it
+    /// binds.
     ///
     /// # Errors
     ///
-    /// As [`start`](MetadataRole::start).
+    /// As for [`start`](MetadataRole::start).
     pub async fn start_with(
         config: VoterConfig,
         options: VoterOptions,
@@ -64,11 +66,12 @@ impl MetadataRole {
         Ok(MetadataRole::of(start::start(config, options, listener).await?))
     }
 
-    /// Like [`start`](MetadataRole::start), on a socket bound beforehand (`config.listen` is not looked at).
+    /// Like [`start`](MetadataRole::start), but uses a socket that is already bound instead of
+    /// `config.listen`.
     ///
     /// # Errors
     ///
-    /// As [`start`](MetadataRole::start).
+    /// As for [`start`](MetadataRole::start).
     pub async fn start_on(
         config: VoterConfig,
         listener: TcpListener,
@@ -81,15 +84,18 @@ impl MetadataRole {
         MetadataRole { voter, _last: last }
     }
 
-    /// Proposes a change under a fresh operation id, from any voter. Takes no longer than `deadline`.
+    /// Proposes a change under a new operation id, and returns within `deadline`. A voter that does
+    /// not lead forwards the proposal to the leader.
     pub async fn propose(&self, command: Command, deadline: Duration) -> Answer {
         self.propose_as(OperationId::random(), command, deadline).await
     }
 
-    /// Proposes a change under an id of the caller's; repeating it gives the first answer.
+    /// Proposes a change under the caller's operation id. A retry with the same id returns the
+    /// first answer.
     ///
-    /// Refused means that it took no effect and never will. Unknown means that it may: ask
-    /// [`View::operation`], or repeat it under the same id.
+    /// [`Answer::Refused`] means that the change did not take effect and never will.
+    /// [`Answer::Unknown`] means that it may take effect: check [`View::operation`], or retry with
+    /// the same id.
     pub async fn propose_as(
         &self,
         operation: OperationId,
@@ -99,22 +105,23 @@ impl MetadataRole {
         self.voter.propose(Proposal { operation, command }, deadline).await
     }
 
-    /// Proposes many changes, each with its own answer; those that wait together share an entry of the log.
+    /// Proposes several changes and returns an answer for each. Changes that are queued together
+    /// share a log entry.
     pub async fn propose_many(&self, commands: Vec<Command>, deadline: Duration) -> Vec<Answer> {
         let proposed = commands.into_iter().map(|command| self.propose(command, deadline));
         futures_util::future::join_all(proposed).await
     }
 
-    /// Changes the voters, from any of them; see [`VoterChange`](super::VoterChange). A learner is admitted at once and
-    /// votes later.
+    /// Changes the set of voters, and works on any voter. See [`VoterChange`](super::VoterChange).
+    /// A new member is admitted at once as a learner and gets its vote later.
     ///
-    /// Refused and unknown mean what they mean for [`propose_as`](MetadataRole::propose_as).
+    /// The answers mean the same as for [`propose_as`](MetadataRole::propose_as).
     pub async fn change_voters(&self, request: VoterRequest, deadline: Duration) -> Answer {
         self.voter.ask(Asked::Voters(request), deadline).await
     }
 
-    /// If this voter leads, hands the leadership to another one that is live and up to date. To be called before an
-    /// orderly stop. Tells whether another one leads, or had led before.
+    /// Transfers the leadership, if this voter has it, to a live and up-to-date voter. Call it
+    /// before a graceful stop. Returns true if this voter does not lead afterwards.
     pub async fn hand_over(&self) -> bool {
         if self.voter.leading_term().is_none() {
             return true;
@@ -126,33 +133,36 @@ impl MetadataRole {
         }
     }
 
-    /// Tells what a command would do now, as this voter has applied the metadata; changes nothing.
+    /// Returns the outcome that a command would have on this voter's applied metadata, without
+    /// changing anything.
     #[must_use]
     pub fn dry_run(&self, command: &Command) -> Outcome {
         self.view().dry_run(command)
     }
 
-    /// Proves by a majority round that begins after this call that this voter leads. One round serves all that wait.
+    /// Proves that this voter leads, with a round trip to a majority that begins after this call.
+    /// Concurrent callers share one round.
     ///
     /// # Errors
     ///
-    /// [`NotLeading`] within `deadline`: ask the voter it hints at.
+    /// Returns [`NotLeading`] within `deadline`. Retry at the voter that it names.
     pub async fn confirm_leadership(&self, deadline: Duration) -> Result<Confirmed, NotLeading> {
         self.voter.confirm_leadership(deadline).await
     }
 
-    /// The longest lease that this or any other leader may have granted, as far as known here.
+    /// Returns the longest lease that any leader may have granted, as far as this voter knows.
     pub(crate) fn longest_lease(&self) -> Duration {
         self.voter.longest_lease()
     }
 
-    /// Whether this voter is the leader of `term` as far as it has heard. Proves nothing: only that nobody has told it
-    /// otherwise, so that what it knows need not be thrown away.
+    /// Returns whether this voter still believes that it leads in `term`. This is no proof of
+    /// leadership. It only means that the state of that term need not be discarded yet.
     pub(crate) fn is_elected(&self, term: u64) -> bool {
         self.voter.elected_term() == Some(term) && !self.voter.drill.is_active()
     }
 
-    /// Proposes what only the leader of `term` can know; refused by any other voter, and not forwarded.
+    /// Proposes a decision that only the leader of `term` may make. Any other voter refuses it and
+    /// does not forward it.
     pub(crate) async fn propose_in(
         &self,
         term: u64,
@@ -163,7 +173,7 @@ impl MetadataRole {
         self.voter.propose_in(term, proposal.into(), deadline).await
     }
 
-    /// Proposes a command of layout 3 as the leader of `term`, once the role
+    /// Proposes a command of metadata layout 3 as the leader of `term`. Call it only once the role
     /// [tracks directories](Self::tracks_directories).
     pub(crate) async fn propose_directory_in(
         &self,
@@ -174,19 +184,20 @@ impl MetadataRole {
         self.voter.propose_in(term, AnyProposal::Directory(command), deadline).await
     }
 
-    /// Tells whether the metadata may remember data directories: every member reads layout 3.
+    /// Returns whether the metadata may track data directories, which requires that every member
+    /// can read layout 3.
     pub(crate) fn tracks_directories(&self) -> bool {
         self.view().has_directories() || self.layout_read_by_all() >= NEWEST_LAYOUT
     }
 
-    /// The newest metadata layout that every voter and learner reads. A member that is away counts
-    /// with what it said last, and with the oldest layout if it has said nothing since this process
-    /// started.
+    /// Returns the newest metadata layout that every voter and learner can read. An unreachable
+    /// member counts with the layout that it last reported, or with the oldest layout if it has not
+    /// reported since this process started.
     pub(crate) fn layout_read_by_all(&self) -> u8 {
         self.voter.layout_read_by_all()
     }
 
-    /// Waits until this voter leads or knows who does, for as long as `within`.
+    /// Waits up to `within` until this voter leads or knows the leader.
     pub(crate) async fn leader_known(&self, within: Duration) {
         let until = Instant::now() + within;
         let (mut contacts, mut metrics) =
@@ -200,24 +211,25 @@ impl MetadataRole {
         }
     }
 
-    /// The metadata as this voter has applied it.
+    /// Returns the metadata that this voter has applied.
     #[must_use]
     pub fn view(&self) -> Arc<View> {
         self.voter.node.view()
     }
 
-    /// The applied index, as it rises.
+    /// Subscribes to the applied index.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.voter.node.machine().applied()
     }
 
-    /// Takes note that a node has asked this voter something.
+    /// Records that a node has contacted this voter.
     pub(crate) fn hear_node(&self, node: NodeId, incarnation: u64) {
         self.voter.last_seen.note(node, incarnation);
     }
 
-    /// Live nodes, by the metadata, that this voter has not heard lately although nobody leads who would look after them.
+    /// Returns the nodes that are live according to the metadata but have not contacted this voter
+    /// recently. The list is empty while a leader monitors the nodes.
     #[must_use]
     pub fn silent_nodes(&self) -> Vec<NodeId> {
         let Some(heard) = self.voter.nodes_heard() else { return Vec::new() };
@@ -226,52 +238,55 @@ impl MetadataRole {
         live.filter(|node| !heard.contains_key(node)).collect()
     }
 
-    /// What this voter sees of the quorum, without asking anybody.
+    /// Returns this voter's view of the quorum, without any network request.
     #[must_use]
     pub fn quorum_status(&self) -> QuorumStatus {
         self.voter.quorum_status()
     }
 
-    /// The state machine itself, to stall it.
+    /// Returns the state machine, so that a test can stall it.
     #[cfg(test)]
     pub(crate) fn machine(&self) -> &crate::raft::StateMachine {
         self.voter.node.machine()
     }
 
-    /// How many proposals this voter has refused because too many waited.
+    /// Returns the number of proposals that this voter has refused because its queue was full.
     #[must_use]
     pub fn throttled(&self) -> u64 {
         self.voter.proposals.throttled()
     }
 
-    /// Begins a snapshot now instead of after the next thousands of entries. It is written beside everything else.
+    /// Starts a snapshot now instead of after the usual number of entries. The snapshot is written
+    /// in the background.
     ///
     /// # Errors
     ///
-    /// [`StartError::Raft`]: this voter has stopped.
+    /// Returns [`StartError::Raft`] if this voter has stopped.
     pub async fn begin_snapshot(&self) -> Result<(), StartError> {
         let begun = self.voter.node.raft().trigger().snapshot().await;
         begun.map_err(|source| StartError::Raft { source: Box::new(source) })
     }
 
-    /// Changes this process has seen admitted while it led; canaries do not count.
+    /// Returns the number of changes that this process has committed as the leader, without
+    /// canaries.
     #[must_use]
     pub fn changes_admitted(&self) -> u64 {
         self.voter.stats.changes()
     }
 
-    /// Takes what the nodes told the leader's session server, for the status of every voter.
+    /// Stores the load that the nodes reported to the leader's session server. Pings carry it to
+    /// the other voters.
     pub(crate) fn set_data_load(&self, data: Option<DataLoad>) {
         self.voter.stats.set_data(data);
     }
 
-    /// Where the leader is, as far as known; `None` also when it is this voter's guess that nobody leads.
+    /// Returns the leader's addresses, or `None` if this voter knows no leader.
     #[must_use]
     pub fn leader_hint(&self) -> Option<VoterHint> {
         self.voter.hint(&self.voter.likely_leader()?)
     }
 
-    /// The connections of nodes; to be taken once, by the session server.
+    /// Takes the receiver of node connections for the session server. Later calls return `None`.
     #[must_use]
     pub fn session_connections(&self) -> Option<mpsc::Receiver<SessionConnection>> {
         self.voter.sessions.take_receiver()
@@ -283,24 +298,25 @@ impl MetadataRole {
         self.voter.name()
     }
 
-    /// Where others are told that its admin API is.
+    /// Returns the advertised address of the admin API.
     pub(crate) fn admin_address(&self) -> &str {
         &self.voter.admin_address
     }
 
-    /// The clock values it was started with.
+    /// Returns the timeouts that the voter was started with.
     #[must_use]
     pub fn timings(&self) -> Timings {
         self.voter.config.timings
     }
 
-    /// Waits until the voter has stopped. Returns why, if nobody asked it to: its disk has failed, most likely. Started again on
-    /// its directory, it looks at what is there.
+    /// Waits until the voter has stopped. Returns the error if it stopped by itself, most likely
+    /// because its disk failed. A restart checks the directory again.
     pub async fn ended(&self) -> Option<String> {
         self.voter.lifecycle.stopped().await
     }
 
-    /// Stops the voter in order: afterwards nothing is in flight, and its directory and address are free.
+    /// Stops the voter gracefully. When this returns, nothing is in flight and the directory and
+    /// the address are free.
     pub async fn stop(&self) {
         self.voter.lifecycle.request_stop();
         self.ended().await;

@@ -1,6 +1,9 @@
-//! The handle of the metadata role in this process: propose, confirm, look, ask for the quorum.
+//! One member of the metadata Raft group, and [`MetadataRole`], the handle to it.
 //!
-//! Owns the voter's tasks and what they know of each other. What the metadata is, `state` decides.
+//! `context` lists the components that hold a voter's state, and `start` builds them and spawns the
+//! tasks that use them. `proposer` commits changes, `listener` serves the other voters, and
+//! `leadership`, `membership`, `health` and `diagnostics` hold the rest. The contents of the
+//! metadata are decided in `state`, not here.
 
 #[cfg(test)]
 mod cluster_tests;

@@ -1,4 +1,5 @@
-//! Takes proposals to a majority: many waiting ones become one entry, several entries are in flight.
+//! Routes proposals to the leader and commits them. Queued proposals share a log entry, and several
+//! entries are in flight at once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,24 +14,24 @@ use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
 use crate::state::{AnyProposal, Command, OperationId, Outcome, Proposal, Refusal, encode};
 use crate::status::{Answer, VoterRequest};
 
-/// How large one command may be.
+/// The maximum encoded size of one command.
 const COMMAND_BYTES_MAX: usize = 256 << 10;
-/// How many entries are in flight; while they are, proposals gather.
+/// The number of entries that may be in flight. At this limit, proposals accumulate in the queue.
 pub(crate) const ENTRIES_IN_FLIGHT_MAX: usize = 4;
-/// The longest deadline a caller gets.
+/// A caller's deadline is capped at this value.
 pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(60);
-/// How long to wait before looking again where nothing told of a change.
+/// The polling interval for changes that send no notification.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// What became of a proposal on this voter.
+/// The result of one attempt to have the leader commit a request.
 pub(crate) enum Local {
     Answered(Answer),
     NotLeading,
-    /// It may be in the log.
+    /// The outcome is unknown: the change may be in the log.
     Lost,
 }
 
-/// What only the leader can do.
+/// A request that only the leader can carry out.
 #[derive(Debug)]
 pub(crate) enum Asked {
     Proposal { proposal: Proposal, bytes: usize },
@@ -45,17 +46,17 @@ impl Asked {
         }
     }
 
-    /// Whether repeating it under the same id can only give the first answer again.
+    /// Returns whether a retry with the same operation id is idempotent.
     fn repeats_safely(&self) -> bool {
         match self {
             Asked::Proposal { proposal, .. } => proposal.repeats_safely(),
-            // What is so already is not done twice.
+            // A membership change that is already in effect is not applied again.
             Asked::Voters(_) => true,
         }
     }
 
-    /// Whether the answer to a repetition is the one to what may be in the log. What was refused on its way there, or because
-    /// of what the voters are by now, says nothing of that.
+    /// Returns whether the answer to a retry also covers an earlier attempt that may be in the log.
+    /// A refusal does not if it came from before the log, or from the current membership.
     fn settles(&self, answer: &Answer) -> bool {
         match (self, answer) {
             (Asked::Proposal { .. }, Answer::Refused { retry_after, .. }) => retry_after.is_zero(),
@@ -77,7 +78,7 @@ impl Asked {
 }
 
 impl VoterContext {
-    /// Proposes from any voter; see [`MetadataRole::propose_as`](super::MetadataRole::propose_as).
+    /// Proposes from any voter. See [`propose_as`](super::MetadataRole::propose_as).
     pub(crate) async fn propose(&self, proposal: Proposal, deadline: Duration) -> Answer {
         match self.sized(&proposal) {
             Ok(bytes) => self.ask(Asked::Proposal { proposal, bytes }, deadline).await,
@@ -85,7 +86,7 @@ impl VoterContext {
         }
     }
 
-    /// Takes something to the leader, wherever it is, for as long as the deadline allows.
+    /// Sends a request to the leader, and retries across leader changes until the deadline.
     pub(crate) async fn ask(&self, asked: Asked, deadline: Duration) -> Answer {
         let until = Instant::now() + deadline.min(DEADLINE_MAX);
         let unknown = Answer::Unknown { operation_id: asked.operation() };
@@ -113,7 +114,7 @@ impl VoterContext {
             };
             let is_final = match route {
                 Route::Stopped | Route::KeptOut(_) => true,
-                // A voter that has just started has not met the others yet.
+                // A voter that has just started has not reached the others yet.
                 Route::NoMajority => self.lifecycle.uptime() > self.config.timings.voter_silent,
                 _ => false,
             };
@@ -138,7 +139,7 @@ impl VoterContext {
         }
     }
 
-    /// Proposes on this voter only; for proposals that other voters forward.
+    /// Handles a proposal that another voter has forwarded. It is not forwarded again.
     pub(crate) async fn propose_forwarded(
         &self,
         proposal: Proposal,
@@ -165,7 +166,7 @@ impl VoterContext {
         }
     }
 
-    /// Proposes a no-op through this voter's own log; whether it was admitted there.
+    /// Proposes a no-op through this voter's own log, and returns whether it committed.
     pub(crate) async fn commits_barrier(&self, deadline: Duration) -> bool {
         let proposal = Proposal { operation: OperationId::random(), command: Command::Noop };
         let bytes = encode(&proposal).len();
@@ -173,7 +174,8 @@ impl VoterContext {
         matches!(local, Local::Answered(Answer::Admitted { .. }))
     }
 
-    /// Proposes what only the leader of `term` can know, such as whose lease has run out; nobody else is asked.
+    /// Proposes a decision that only the leader of `term` may make, such as the expiry of a lease.
+    /// It is never forwarded.
     pub(crate) async fn propose_in(
         &self,
         term: u64,
@@ -195,7 +197,7 @@ impl VoterContext {
         }
     }
 
-    /// The bytes of a proposal, if they fit into an entry.
+    /// Returns the encoded size of a proposal, or a refusal if it is too large.
     fn sized(&self, proposal: &impl serde::Serialize) -> Result<usize, Answer> {
         let bytes = encode(proposal).len();
         if bytes <= COMMAND_BYTES_MAX {
@@ -205,7 +207,7 @@ impl VoterContext {
         Err(self.refuse(Refusal::TooLarge { bytes, bytes_max }))
     }
 
-    /// Puts a proposal into this voter's queue and waits for its outcome.
+    /// Queues a proposal on this voter and waits for its outcome.
     pub(crate) async fn propose_here(
         &self,
         proposal: impl Into<AnyProposal>,
@@ -235,11 +237,11 @@ impl VoterContext {
         let request = asked.forwarded(millis(remaining));
         let called = tokio::select! {
             called = self.peers.call(&leader, request, remaining) => called,
-            // A leader that went silent gives no answer; the next one may.
+            // A silent leader will not answer, but its successor may.
             () = self.lost(name) => return Local::Lost,
         };
         match called {
-            // A leader that fails or is deposed does not know; the next one may.
+            // A failing or deposed leader does not know the outcome, but its successor may.
             Ok(Response::Propose(ProposeAnswer::Answered(Answer::Unknown { .. }))) => Local::Lost,
             Ok(Response::Propose(ProposeAnswer::Answered(answer))) => Local::Answered(answer),
             Ok(Response::Propose(ProposeAnswer::NotLeading)) => Local::NotLeading,
@@ -250,7 +252,8 @@ impl VoterContext {
     }
 }
 
-/// The id that an answer names. A command without one is never asked about again.
+/// Returns the operation id for an answer. Directory commands have none, because they are never
+/// retried.
 fn operation_of(proposal: &AnyProposal) -> OperationId {
     match proposal {
         AnyProposal::Public(proposal) => proposal.operation,
@@ -280,7 +283,8 @@ async fn commit(voter: &VoterContext, proposals: Vec<AnyProposal>, replies: Vec<
     let written = tokio::select! {
         biased;
         written = voter.node.raft().client_write(Change { proposals }) => written,
-        // A snapshot that takes the place of the log answers nobody, and this entry would hold its place for good.
+        // If a snapshot replaces the log, openraft never completes the write, and this entry would
+        // hold its in-flight permit forever.
         () = deposed(voter) => return,
     };
     match written {
@@ -288,7 +292,7 @@ async fn commit(voter: &VoterContext, proposals: Vec<AnyProposal>, replies: Vec<
             voter.stats.note_changes(changes);
             voter.leadership.record_admitted(Instant::now());
             for (reply, outcome) in replies.into_iter().zip(written.data.outcomes) {
-                // A caller that has given up was told that the outcome is unknown.
+                // A caller that has timed out was already told that the outcome is unknown.
                 let _ = reply.send((written.log_id.index, outcome));
             }
         }
@@ -296,14 +300,14 @@ async fn commit(voter: &VoterContext, proposals: Vec<AnyProposal>, replies: Vec<
     }
 }
 
-/// Resolves a lease after this voter has ceased to be the leader it is now.
+/// Completes one lease duration after this voter has lost its current leadership.
 async fn deposed(voter: &VoterContext) {
     let mut metrics = voter.node.metrics();
     let term = metrics.borrow_and_update().current_term;
     let is_over = |metrics: &openraft::RaftMetrics<RaftId, VoterNode>| {
         metrics.state != ServerState::Leader || metrics.current_term != term
     };
-    // An error means that the core has ended: then nobody answers either.
+    // An error means that the Raft core has ended, so the write will not complete either.
     drop(metrics.wait_for(is_over).await);
     sleep(voter.config.timings.lease).await;
 }

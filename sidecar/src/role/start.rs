@@ -1,4 +1,5 @@
-//! Starts a voter: checks its configuration, opens its directory, starts the Raft core and the tasks around it.
+//! Starts and stops a voter. It validates the configuration, opens the directory, and runs the Raft
+//! core and the tasks around it.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -38,20 +39,20 @@ use crate::raft::{
 };
 use crate::state::name::{check_address, check_node_name};
 
-/// How many entries after the last snapshot the next one is written.
+/// The number of entries between two snapshots.
 const SNAPSHOT_ENTRIES: u64 = 10_000;
-/// How many entries in a snapshot stay in the log for voters that lag a little.
+/// The number of entries that stay in the log behind a snapshot, for voters that lag slightly.
 const KEPT_ENTRIES: u64 = 2_000;
-/// A voter that lags so far gets a snapshot.
+/// A voter that lags by this many entries receives a snapshot.
 const LAG_ENTRIES: u64 = 20_000;
-/// How much of a snapshot goes into one frame.
+/// The number of snapshot bytes in one frame.
 const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
-/// How long a voter may take to store a chunk or a whole snapshot, in milliseconds.
+/// The time that a voter has to store a chunk or a whole snapshot, in milliseconds.
 const SNAPSHOT_WITHIN_MS: u64 = 10_000;
-/// How many entries go into one append; bytes are bounded by the log store.
+/// The number of entries in one append. The log store limits the bytes.
 const APPEND_ENTRIES_MAX: u64 = 256;
 
-/// After so long without a byte the system asks whether the other side is still there, and again at each interval.
+/// TCP keepalive probes start after this idle time and repeat at the interval below.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -105,13 +106,14 @@ pub(super) async fn start(
         stats: Figures::default(),
         config,
     });
-    // The lowest-named voter forms the cluster; a directory that has been in one never does.
+    // The voter with the lowest name forms the cluster, unless its directory has been in one
+    // before.
     let forms = founder == Some(1) && id == 1 && !was_in_cluster && !is_member;
     spawn_tasks(&voter, listener, batches, rounds, forms);
     Ok(voter)
 }
 
-/// Where this voter tells the others that it is.
+/// Returns the address that this voter advertises to the others.
 fn own_address(
     config: &VoterConfig,
     options: &VoterOptions,
@@ -124,10 +126,10 @@ fn own_address(
     Some(OwnAddress { address, is_advertised: options.advertise.is_some() })
 }
 
-/// Ends connections whose other machine has lost its power: they would keep their places for ever, for nothing is said
-/// on them from here.
+/// Enables TCP keepalive. This side never writes first, so a connection from a machine that lost
+/// power would otherwise hold its slot forever.
 fn notice_the_vanished(listener: &TcpListener) -> std::io::Result<()> {
-    // Accepted sockets inherit it. Source: tcp(7).
+    // Accepted sockets inherit the option. Source: tcp(7).
     let keepalive =
         TcpKeepalive::new().with_time(KEEPALIVE_AFTER).with_interval(KEEPALIVE_INTERVAL);
     SockRef::from(listener).set_tcp_keepalive(&keepalive)
@@ -193,7 +195,7 @@ async fn supervise(voter: Arc<VoterContext>, mut tasks: JoinSet<()>) {
     voter.lifecycle.mark_stopped();
 }
 
-/// Checks names and peers; returns the voter's Raft id if it is among the first ones.
+/// Validates the names and addresses. Returns the voter's Raft id if it is an initial voter.
 fn check(config: &VoterConfig, options: &VoterOptions) -> Result<Option<RaftId>, StartError> {
     let mut advertised = options.advertise.iter().chain(&options.advertise_admin);
     if let Some(address) = advertised.find(|address| check_address(address).is_err()) {
@@ -246,12 +248,12 @@ fn raft_config(config: &VoterConfig) -> Config {
     let timings = config.timings;
     Config {
         cluster_name: "palisade".into(),
-        // `candidacy` says when.
+        // `leadership::pre_vote` triggers the elections.
         enable_elect: false,
         heartbeat_interval: millis(timings.heartbeat),
-        // How long a vote may take.
+        // openraft uses this as the timeout of a vote request.
         election_timeout_min: millis(timings.election_min),
-        // For so long after its last word a leader keeps the votes of its followers.
+        // Followers reject other candidates for this long after the leader's last message.
         election_timeout_max: millis(timings.election_max),
         install_snapshot_timeout: SNAPSHOT_WITHIN_MS,
         max_payload_entries: APPEND_ENTRIES_MAX,

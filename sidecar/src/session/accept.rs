@@ -1,4 +1,5 @@
-//! Where the connections of nodes come in: who says hello gets to its lane, as long as that has room.
+//! Accepts the connections of nodes, checks their hello, and passes each to the handler for its
+//! kind, within that kind's connection limit.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,15 +21,16 @@ use crate::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane, Welcome};
 use crate::wire::strangers::{Strangers, Unknown};
 use crate::wire::version::NEWEST_VERSION;
 
-/// The connections of each lane that one voter serves at a time: of a thousand nodes, and as many that are about to end. None
-/// takes a place of another lane's. There are fewer where the limit on open files is low.
+/// The number of connections of each kind that one voter serves: enough for a thousand nodes, and
+/// as many that are about to close. Each kind has its own slots. A low limit on open files reduces
+/// the number.
 pub const LANES_MAX: usize = 2_048;
-/// How many callers may not have said hello yet.
+/// The number of connections that may be waiting for their hello.
 const STRANGERS_MAX: usize = 1_024;
-/// How long a stranger may take to say hello.
+/// The time that a new connection has to send its hello.
 const HELLO_WAIT: Duration = Duration::from_secs(5);
 
-/// Room for the connections of each lane.
+/// The connection slots for each kind of connection.
 #[derive(Debug)]
 pub(super) struct Places {
     lease: Semaphore,
@@ -43,7 +45,7 @@ impl Default for Places {
     fn default() -> Places {
         let descriptors = Descriptors::of_process();
         let per_lane = descriptors.for_lane(LANES_MAX);
-        // Each node has one more look-up lane to every voter, for its health reports.
+        // Each node has an extra look-up connection to every voter for its health reports.
         let lookups = descriptors.for_lane(2 * LANES_MAX);
         let [lease, control, lookup] = [per_lane, per_lane, lookups].map(Semaphore::new);
         Places { lease, control, lookup, per_lane, lookups, full: RareWarning::default() }
@@ -51,7 +53,7 @@ impl Default for Places {
 }
 
 impl Places {
-    /// How many connections of a lane there is room for.
+    /// Returns the connection limit for one kind.
     fn count(&self, lane: Lane) -> usize {
         if lane == Lane::Lookup { self.lookups } else { self.per_lane }
     }
@@ -65,7 +67,7 @@ impl Places {
     }
 }
 
-/// Serves every connection until told to stop.
+/// Serves connections until the server stops.
 pub(super) async fn run(
     shared: Arc<Shared>,
     mut connections: mpsc::Receiver<SessionConnection>,
@@ -87,7 +89,7 @@ pub(super) async fn run(
                 tracing::debug!(%from, %error, "a session connection ended");
             }
         });
-        // Lets the caller speak before later ones can make it give way.
+        // Let this connection read its hello before later ones can evict it.
         tokio::task::yield_now().await;
     }
     lanes.shutdown().await;
@@ -100,7 +102,8 @@ async fn serve(
 ) -> Result<(), WireError> {
     stream.set_nodelay(true)?;
     let hello: Hello = match within(HELLO_WAIT, receive(&mut stream, HELLO_BYTES_MAX)).await {
-        // Of another release: it reads from the first byte of the answer which one this is.
+        // The node runs another release. The first byte of the answer tells it this voter's
+        // version.
         Err(WireError::Version { found, supported }) => {
             let refusal = HelloRefusal::Version { yours: found, mine: supported };
             return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
@@ -115,7 +118,8 @@ async fn serve(
         tracing::warn!(name = ?hello.name, %refusal, "refused a session");
         return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
     }
-    // Anybody may open a look-up lane and leave it idle. Unless it is a node's, it still gives way.
+    // Any client may open a look-up connection and leave it idle, so it stays evictable unless it
+    // belongs to a node.
     let _unknown = (hello.lane == Lane::Lookup && hello.node.is_none()).then_some(unknown);
     let Ok(_place) = shared.places.of(hello.lane).try_acquire() else {
         if shared.places.full.is_due() {
@@ -138,7 +142,8 @@ async fn serve(
     }
 }
 
-/// Serves a lane where it delays no lease; ends it when the caller ends.
+/// Serves a connection on the side runtime, where it cannot delay a lease. Dropping the future
+/// aborts it.
 async fn apart(
     shared: &Shared,
     lane: impl Future<Output = Result<(), WireError>> + Send + 'static,
@@ -155,7 +160,7 @@ async fn apart(
 fn check(hello: &Hello, cluster: u128, view: &View) -> Result<(), HelloRefusal> {
     hello.check(cluster, &[Lane::Control, Lane::Lease, Lane::Lookup])?;
     let known = hello.node.and_then(|node| view.node(NodeId(node)));
-    // A restored directory has an old incarnation; its registration decides what becomes of it.
+    // A restored directory has an old incarnation. Its registration decides whether it is accepted.
     let is_old = |node: &Node| hello.lane != Lane::Control && node.incarnation > hello.incarnation;
     match known {
         Some(node) if node.name != hello.name || is_old(node) => {

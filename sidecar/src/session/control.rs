@@ -1,6 +1,7 @@
-//! The control lane: a node registers, then takes the pushes of what it may serve, in order.
+//! The control connection. A node registers on it, and then receives its grants as ordered pushes.
 //!
-//! Pushes carry applied metadata only; their point orders them, whichever voter sent them (I8).
+//! Pushes carry only applied metadata. Their metadata point orders them, whichever voter sent them
+//! (I8).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,10 +25,10 @@ use crate::wire::session::{
 };
 use crate::wire::version::Versioned::{V9, V10};
 
-/// Messages of the node that may wait to be looked at.
+/// The number of messages from the node that may wait to be handled.
 const MESSAGES_MAX: usize = 64;
 
-/// Serves one control lane until it ends.
+/// Serves one control connection until it ends.
 pub(super) async fn serve(
     shared: Arc<Shared>,
     mut stream: TcpStream,
@@ -69,7 +70,7 @@ pub(super) async fn serve(
     shared.stirred.notify_one();
     tracing::info!(node = hello.name, incarnation = run.incarnation, "session");
     let outcome = converse(&shared, stream, run, since, told.clone(), questions).await;
-    // A lane that another has replaced says nothing about the node.
+    // If a newer connection has replaced this one, its end says nothing about the node.
     if shared.drop_control(run.node, &told) {
         shared.leases().disconnect(run);
         shared.elector().disconnect(run, Reading::now());
@@ -88,7 +89,8 @@ async fn converse(
 ) -> Result<(), WireError> {
     let (reader, writer) = stream.into_split();
     let (sender, mut messages) = mpsc::channel(MESSAGES_MAX);
-    // Receiving is not cancel safe, so it has a task of its own; it ends with the connection or with us.
+    // Receiving is not cancel safe, so it runs in its own task. The task ends with the connection
+    // or when this function returns.
     let mut listening = tokio::task::JoinSet::new();
     listening.spawn(listen(reader, sender));
     let reports = async {
@@ -108,7 +110,7 @@ async fn converse(
     }
 }
 
-/// Waits until another lane of the node counts.
+/// Waits until a newer control connection of the node has replaced this one.
 async fn superseded(mut told: watch::Receiver<()>) {
     while told.changed().await.is_ok() {}
 }
@@ -155,7 +157,8 @@ fn note(shared: &Shared, run: Run, since: MetadataPoint, message: FromNode) {
                 shared.tell(run.node, FromVoter::Deleted(deleted));
             }
         }
-        // A state before the registration could lack that the node was named again.
+        // Metadata from before the registration might not show that the node has rejoined a replica
+        // set.
         FromNode::HasCopies(copies) if point_of(&shared.role.view()) >= since => {
             for part in parts_of(shared.left_copies(NodeId(run.node), copies)) {
                 shared.tell(run.node, FromVoter::Remove(part));
@@ -222,7 +225,7 @@ fn note_promises(shared: &Shared, run: Run, answers: Vec<PromiseReport>) {
     shared.stirred.notify_one();
 }
 
-/// Pushes the full set, then every change, for as long as this voter leads.
+/// Pushes the full set of grants and then every change, for as long as this voter leads.
 async fn push<W: AsyncWrite + Unpin>(
     shared: &Arc<Shared>,
     mut writer: W,
@@ -231,7 +234,7 @@ async fn push<W: AsyncWrite + Unpin>(
     mut told: watch::Receiver<()>,
     mut questions: mpsc::Receiver<FromVoter>,
 ) -> Result<(), WireError> {
-    // A state before the registration could lack what the node holds by right.
+    // Metadata from before the registration might lack grants that the node rightly holds.
     if shared.role.applied().wait_for(|applied| *applied >= since.index).await.is_err() {
         return Ok(());
     }
@@ -257,7 +260,8 @@ async fn push<W: AsyncWrite + Unpin>(
                     if changed.is_err() { return Ok(()) }
                     break true
                 }
-                // What a node has taken up is shown to people: now and then it is brought up to date without a change.
+                // Operators see the node's applied index, so advance it periodically even if its
+                // grants have not changed.
                 () = tokio::time::sleep(shared.timings.lease) => break true,
                 deposed = leading.wait_for(|leading| !leading) => { drop(deposed); break false }
             };
@@ -270,7 +274,8 @@ async fn push<W: AsyncWrite + Unpin>(
     }
 }
 
-/// Where other nodes are reached that have changed since; nobody needs it while there is one replica of everything.
+/// Returns the addresses of the other nodes that have changed since `peers_index`. Nodes need none
+/// while no stream is replicated.
 fn next_peers(view: &View, run: Run, peers_index: &mut u64) -> Option<Vec<Peer>> {
     if !view.is_replicated() || view.nodes_index() <= *peers_index {
         return None;
@@ -302,7 +307,7 @@ fn next_pushes(
     }
     *grants_index = changed;
     let held = view.grants_for(NodeId(run.node)).into_iter();
-    // An epoch belongs to one run (`PROTOCOL.md` 3): a grant of another is not this session's.
+    // An epoch belongs to one incarnation (`PROTOCOL.md` 3), so skip the grants of any other.
     let held = held.filter(|grant| grant.incarnation == run.incarnation).map(frame_of);
     grants.bring_to(at, held.collect())
 }

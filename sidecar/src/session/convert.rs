@@ -9,7 +9,7 @@ use crate::wire::session::{
     GrantFrame, LogPlace, PartitionKey, Policy, Replica, Retention, SealSet, TermReport,
 };
 
-/// Puts a grant of the metadata into a frame.
+/// Converts a grant from the metadata to its wire format.
 pub(super) fn frame_of(grant: GrantView) -> GrantFrame {
     let descriptor = grant.descriptor;
     let replicas_of = |set: &[(crate::state::NodeId, crate::state::StorageId)]| -> Vec<Replica> {
@@ -40,7 +40,7 @@ pub(super) fn frame_of(grant: GrantView) -> GrantFrame {
     }
 }
 
-/// The present terms of partitions, as replicas are asked to promise them.
+/// Returns the current terms of `partitions`, in the form that replicas are asked to promise.
 pub(super) fn terms_of(view: &View, partitions: &[PartitionId]) -> Vec<GrantFrame> {
     let terms = partitions.iter().filter_map(|id| view.term(*id));
     let terms = terms.map(|term| {
@@ -50,7 +50,7 @@ pub(super) fn terms_of(view: &View, partitions: &[PartitionId]) -> Vec<GrantFram
     terms.collect()
 }
 
-/// Reads what a node said of the terms it has promised.
+/// Converts a node's report of the terms that it has promised.
 pub(super) fn told_of(report: TermReport) -> Told {
     let storage_of = |id| StorageId(uuid::Uuid::from_u128(id));
     let set_of = |set: SealSet| -> ReplicaSet {
@@ -70,12 +70,12 @@ pub(super) fn told_of(report: TermReport) -> Told {
     }
 }
 
-/// The partition's name on the wire.
+/// Converts a partition's id to its key on the wire.
 pub(super) fn key_of(id: PartitionId) -> PartitionKey {
     PartitionKey { stream: id.stream.as_u128(), index: id.index }
 }
 
-/// The partition's name in the metadata.
+/// Converts a partition's key on the wire to its id.
 pub(super) fn id_of(key: PartitionKey) -> PartitionId {
     PartitionId { stream: uuid::Uuid::from_u128(key.stream), index: key.index }
 }

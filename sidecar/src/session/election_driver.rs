@@ -1,4 +1,5 @@
-//! Does what the elector decides: asks nodes for promises, takes new terms, records owners.
+//! Carries out the elector's decisions: requests promises from nodes, starts new terms and records
+//! owners.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,16 +15,17 @@ use crate::state::{Adopted, Command, CopiesTold, View, encode};
 use crate::stop_flag::raised;
 use crate::wire::session::{FromVoter, GRANTS_PER_PUSH_MAX};
 
-/// Terms one command takes at most; a command has 256 KiB.
+/// The number of terms in one command, which is limited to 256 KiB.
 const TERMS_MAX: usize = 4096;
-/// Owners one command records at most, each with its evidence.
+/// The number of owners that one command records, each with its evidence.
 const OWNERS_MAX: usize = 512;
-/// How many bytes one command adopts of terms that were lost.
+/// The bytes of recovered terms that one command adopts.
 const ADOPTED_BYTES_MAX: usize = 128 << 10;
-/// What happens within so long is looked at together.
+/// The minimum pause between two passes of the elector. Events within it are handled together.
 const LOOK_PAUSE: Duration = Duration::from_millis(2);
 
-/// Looks whenever the metadata or a node has something new, and now and then, for as long as this voter leads.
+/// Runs the elector while this voter leads: after each change of the metadata, after each report
+/// from a node, and periodically.
 pub(super) async fn run(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
     let mut applied = shared.role.applied();
     loop {
@@ -44,7 +46,8 @@ pub(super) async fn run(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>)
             elector.expect_leases(shared.longest_wait());
             elector.look(&view, &silent, now)
         };
-        // With ten thousand partitions a look takes a while, and each of them has something to tell.
+        // With ten thousand partitions a pass is slow and reports arrive constantly, so pause for
+        // at least as long as the pass took.
         let pause = LOOK_PAUSE.max(Reading::now().since(now));
         note_stranded(&shared, decisions.stranded);
         let told = shared.copy_news().look(&view);
@@ -99,12 +102,13 @@ async fn act(shared: &Shared, view: &View, decisions: Decisions, told: Vec<Copie
     if commands.is_empty() {
         return;
     }
-    // What this voter decided from what nodes told it; another leader is told by them itself.
+    // These decisions rest on reports to this leader and must not outlive its term. The next leader
+    // receives its own reports.
     let Some(term) = shared.leases().leading_term() else { return };
     let deadline = shared.timings.lease / 4;
     let proposed = commands.into_iter().map(|it| shared.role.propose_in(term, it, deadline));
     for answer in futures_util::future::join_all(proposed).await {
-        // Whatever had no effect is decided again.
+        // The next pass repeats any decision that had no effect.
         if !matches!(answer, Answer::Admitted { .. }) {
             tracing::debug!(?answer, "a command of an election was not admitted");
         }

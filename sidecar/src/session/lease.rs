@@ -1,6 +1,7 @@
-//! The lease lane: renewals, each answered only after a majority round that began after it came in.
+//! The lease connection. Each renewal is answered only after a leader check that began after the
+//! renewal arrived.
 //!
-//! Apart from everything else, so that neither pushes nor admin load can delay a lease.
+//! Renewals have their own connection so that neither pushes nor admin requests can delay them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +15,7 @@ use crate::wire::frame::{RENEWAL_BYTES_MAX, receive, send};
 use crate::wire::hello::Hello;
 use crate::wire::session::{MetadataPoint, NotLeading, Renewal, RenewalAnswer, RenewalOutcome};
 
-/// Answers the renewals of one run until it closes or falls silent.
+/// Answers the renewals of one node incarnation until it disconnects or falls silent.
 pub(super) async fn serve(
     shared: &Arc<Shared>,
     mut stream: TcpStream,
@@ -48,14 +49,15 @@ async fn decide(shared: &Arc<Shared>, run: Run) -> RenewalOutcome {
     renew(shared, run)
 }
 
-/// Renews the lease of a run. To be called after a majority round that began after the run asked.
+/// Renews the lease of a node incarnation. Call it only after a leader check that began after the
+/// request arrived.
 pub(super) fn renew(shared: &Shared, run: Run) -> RenewalOutcome {
-    // The table and the metadata must both know the run: the table forgets nothing it still owes a wait,
-    // and a newer run of the node may have been admitted through another voter.
+    // Both the lease table and the metadata must know the incarnation. The table keeps an old one
+    // until its lease has expired, and another voter may have admitted a newer one.
     let view = shared.role.view();
     let grants_index = match view.node(crate::state::NodeId(run.node)) {
-        // A later run has its place. It must not take the next incarnation and throw that one out: when it registers
-        // again it learns why it is refused.
+        // A later incarnation has replaced this one, which must not take the next number and evict
+        // it in turn. When it registers again, it learns why it is refused.
         Some(node) if node.incarnation > run.incarnation => return RenewalOutcome::NotRegistered,
         Some(node) if node.gone => return RenewalOutcome::DeclaredGone,
         None => return RenewalOutcome::NotRegistered,
@@ -63,7 +65,8 @@ pub(super) fn renew(shared: &Shared, run: Run) -> RenewalOutcome {
     };
     match shared.leases().renew(run, Reading::now()) {
         Ok(()) => RenewalOutcome::Renewed {
-            // Every state from there to now grants this node the same: others' changes delay no lease (ADR-0018).
+            // The node's grants are the same at every index from this one to the present, so
+            // changes to other nodes delay no lease. See `docs/design/raft-and-leases.md`.
             at: MetadataPoint { lineage: view.lineage, index: grants_index },
             lease_us: micros(shared.timings.lease),
         },

@@ -1,5 +1,5 @@
-//! The look-up lane: any voter, leader or not, answers from the state it has applied and says which.
-//! Nodes also report their health on it, and are told the cluster's time.
+//! The look-up connection. Any voter answers from the metadata that it has applied, and includes
+//! its metadata point. Nodes also report their health here and receive the cluster's time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use crate::wire::session::health::{
 use crate::wire::session::{Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners};
 use crate::wire::version::Versioned;
 
-/// A lane nobody asks on is closed after so long; the next question opens another.
+/// An idle connection is closed after this time. The node opens another for its next request.
 const IDLE_WAIT: Duration = Duration::from_secs(60);
 
-/// Answers questions until the lane ends.
+/// Answers requests until the connection ends.
 pub(super) async fn serve(
     shared: Arc<Shared>,
     mut stream: TcpStream,
@@ -31,7 +31,8 @@ pub(super) async fn serve(
         let Err(error) = answer(&shared, &mut stream, &hello, &mut last_report).await else {
             continue;
         };
-        // Silence may be the network's. A connection that was closed is the node's own word.
+        // A timeout may be the network's fault, but a closed connection is evidence about the node
+        // itself.
         if let (Some(node), Some(report)) = (hello.node, &last_report)
             && !matches!(error, WireError::TimedOut { .. })
         {
@@ -49,7 +50,7 @@ async fn answer(
 ) -> Result<(), WireError> {
     let question = Versioned::<Lookup, LookupV10>::receive(stream, REPORT_BYTES_MAX);
     let question = within(IDLE_WAIT, question).await?;
-    // The metadata of a voter that has halted is not the cluster's.
+    // A halted voter's metadata may differ from the cluster's.
     if shared.role.halted().is_some() {
         return Err(WireError::Closed);
     }

@@ -1,6 +1,6 @@
-//! Decides whether a node that asks to register gets a session.
+//! Decides whether a node that registers gets a session.
 //!
-//! It must never let a second process take the place of a node whose session is alive.
+//! It must never let a second process replace a node whose session is alive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,20 +20,20 @@ use crate::wire::session::{
 };
 use crate::wire::version::Versioned;
 
-/// Why a registration gave no session, as the node is told.
+/// The message that tells a node why it got no session.
 pub(super) type NoSession = crate::wire::directory::VoterMessage;
 
 /// A node that asks for a session.
 #[derive(Debug)]
 pub(super) struct Applicant {
     pub(super) registration: Registration,
-    /// The id that the node remembers, which a recovery of the metadata may have lost.
+    /// The id that the node remembers. A recovery of the metadata may have lost it.
     pub(super) known_as: Option<NodeId>,
     /// `None` from a node that speaks wire version 9 only.
     pub(super) history: Option<DirectoryHistory>,
 }
 
-/// Admits the applicant's run, and returns it with the terms of its session.
+/// Admits the node's incarnation, and returns it with the parameters of its session.
 pub(super) async fn register(
     shared: &Arc<Shared>,
     applicant: &Applicant,
@@ -67,7 +67,7 @@ pub(super) async fn register(
     Ok((run, begin_session(shared, run, cluster.as_u128(), at)))
 }
 
-/// Proves that this voter leads, or says who does. During an election the question waits here, so
+/// Proves that this voter leads, or names the leader. During an election the request waits here, so
 /// that a thousand nodes do not retry at voters that are busy with it.
 async fn confirm(shared: &Shared) -> Result<Confirmed, NotLeading> {
     shared.role.leader_known(shared.timings.lease / 5).await;
@@ -93,7 +93,8 @@ fn check_name_is_free(
     }
 }
 
-/// A run that has only changed voters needs no change of the metadata.
+/// Returns whether the metadata already has this registration, as when a node has only switched
+/// voters.
 fn is_unchanged(view: &View, registration: &Registration) -> bool {
     view.node_by_name(&registration.name).is_some_and(|node| {
         !node.gone
@@ -147,7 +148,8 @@ async fn propose(
 
 fn begin_session(shared: &Shared, run: Run, cluster: u128, at: MetadataPoint) -> Registered {
     shared.leases().register(run, Reading::now());
-    // A majority has confirmed this leader since the node spoke: that is all a renewal needs.
+    // A majority has confirmed this leader since the request arrived, which is all that a renewal
+    // needs.
     let lease_at = match lease::renew(shared, run) {
         RenewalOutcome::Renewed { at, .. } => Some(at),
         _ => None,

@@ -1,6 +1,8 @@
-//! The session server of a voter: accepts nodes, confirms leadership, and declares gone who must be.
+//! A voter's session server. It accepts nodes, confirms the leadership, and declares nodes gone
+//! when their leases expire.
 //!
-//! Leadership is never taken from metrics: only a majority round makes this voter renew or declare anything.
+//! It never takes leadership from Raft metrics. Only a leader check allows it to renew a lease or
+//! to declare a node gone.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -30,14 +32,15 @@ use crate::wire::session::{
     FromVoter, GrantFrame, Leader, MetadataPoint, NotLeading, PartitionKey,
 };
 
-/// Changes admitted within so long of a push go together into the next.
+/// Changes that commit within this time after a push are batched into the next push.
 const PUSH_PAUSE: Duration = Duration::from_millis(2);
-/// And this much longer for each node with a session.
+/// The pause grows by this much for each node with a session.
 const PUSH_PAUSE_PER_LANE: Duration = Duration::from_micros(50);
-/// Questions that may wait on one control lane; what finds no room is asked again.
+/// The number of requests that may wait on one control connection. Further ones are dropped and
+/// retried later.
 const QUESTIONS_MAX: usize = 64;
 
-/// Serves sessions until it is stopped. Dropping it stops it at once.
+/// Serves node sessions until it is stopped. Dropping it stops it at once.
 #[derive(Debug)]
 pub struct SessionServer {
     shared: Arc<Shared>,
@@ -46,72 +49,72 @@ pub struct SessionServer {
     side: SideRuntime,
 }
 
-/// Looks at a session server, for as long as it is wanted.
+/// A handle for reading a session server's status. It may outlive the server.
 #[derive(Clone, Debug)]
 pub struct SessionObserver {
     shared: Arc<Shared>,
 }
 
-/// What a session server has seen.
+/// The state and the counters of a session server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionStatus {
-    /// Whether this voter leads, as of its last majority round.
+    /// Whether this voter leads, as of its last leader check.
     pub is_leading: bool,
-    /// Nodes with a session here.
+    /// The number of nodes that have a session with this voter.
     pub sessions: usize,
-    /// Ids of the nodes that are silent.
+    /// The ids of the nodes that are silent.
     pub suspected: Vec<u32>,
-    /// Whether so many nodes lapsed at once that the voter doubts itself.
+    /// Whether so many leases expired at once that the voter suspects its own connectivity.
     pub is_doubting: bool,
-    /// Renewals answered with a lease since the start.
+    /// The number of renewals granted since the start.
     pub renewals: u64,
-    /// Renewals refused since the start.
+    /// The number of renewals refused since the start.
     pub renewals_refused: u64,
-    /// Pushes sent since the start.
+    /// The number of pushes sent since the start.
     pub pushes: u64,
-    /// Runs declared gone since the start.
+    /// The number of node incarnations declared gone since the start.
     pub declared_gone: u64,
-    /// Partitions without an owner because too few of their replicas answer.
+    /// The number of partitions that have no owner because too few of their replicas answer.
     #[serde(default)]
     pub stranded: usize,
-    /// Streams that nodes have copies of and the metadata does not know.
+    /// The number of streams that have replicas on nodes but are unknown to the metadata.
     #[serde(default)]
     pub unclaimed_streams: usize,
     /// Each node's health as of its last renewal.
     pub nodes: Vec<NodeHealth>,
 }
 
-/// A node as its last renewal told.
+/// A node's state as of its last renewal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeHealth {
     /// The node's id.
     pub node: u32,
-    /// Its run.
+    /// The node's incarnation.
     pub incarnation: u64,
-    /// The last state it has taken up.
+    /// The last metadata point that the node has applied.
     pub applied: MetadataPoint,
-    /// The age of its oldest unfinished I/O, over all shards.
+    /// The age of the node's oldest unfinished I/O, over all shards.
     pub oldest_io_us: u64,
-    /// Grants it reported ready and has not released.
+    /// The number of grants that the node has reported ready and has not released.
     pub ready: usize,
-    /// What it carries.
+    /// The node's load.
     pub load: NodeLoad,
 }
 
-/// What the lanes of one voter share.
+/// The state that the connections and tasks of one session server share.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) role: MetadataRole,
     pub(super) timings: Timings,
-    /// Where everything runs that is no lease.
+    /// The runtime for all work other than leases.
     pub(super) side: Handle,
     pub(super) places: Places,
     leases: Mutex<LeaseTable>,
-    /// The control lane of each node. A later one ends the one before.
+    /// The control connection of each node. A newer one closes its predecessor.
     control: Mutex<HashMap<u32, Control>>,
     elector: Mutex<Elector>,
     copy_news: Mutex<CopyNews>,
-    /// Something was told that may decide an election.
+    /// Wakes the election driver when a node reports something that may decide an election.
     pub(super) stirred: Notify,
     pub(super) stranded: AtomicUsize,
     health: Mutex<HashMap<u32, NodeHealth>>,
@@ -122,10 +125,11 @@ pub(super) struct Shared {
     is_doubting: std::sync::atomic::AtomicBool,
 }
 
-/// The way to a node while its control lane lasts.
+/// The handle to a node's control connection.
 #[derive(Debug)]
 struct Control {
-    /// Wakes it when there is something new to push. Dropped when a later lane takes its place.
+    /// Wakes the connection when there is something to push. It is dropped when a newer connection
+    /// replaces this one.
     changed: watch::Sender<()>,
     questions: mpsc::Sender<FromVoter>,
 }
@@ -139,11 +143,11 @@ pub(super) struct Counters {
 }
 
 impl SessionServer {
-    /// Starts serving the nodes that connect to `role`'s listener, inside the current tokio runtime.
+    /// Starts serving the nodes that connect to `role`'s listener, in the current tokio runtime.
     ///
     /// # Panics
     ///
-    /// If another session server has taken the role's connections already.
+    /// Panics if another session server has already taken the role's connections.
     #[must_use]
     pub fn start(role: MetadataRole) -> SessionServer {
         let connections =
@@ -179,24 +183,24 @@ impl SessionServer {
         SessionServer { shared, stop, tasks, side }
     }
 
-    /// Where work runs that must not delay a lease.
+    /// Returns the runtime for work that must not delay a lease.
     pub(crate) fn side(&self) -> &Handle {
         self.side.handle()
     }
 
-    /// What looks at it from elsewhere.
+    /// Returns a handle for reading the status from elsewhere.
     #[must_use]
     pub fn observer(&self) -> SessionObserver {
         SessionObserver { shared: Arc::clone(&self.shared) }
     }
 
-    /// What it has seen so far.
+    /// Returns the current status.
     #[must_use]
     pub fn status(&self) -> SessionStatus {
         self.observer().status()
     }
 
-    /// Closes every session. Leases that were granted run out as they would.
+    /// Closes every session. Granted leases stay valid until they expire.
     pub async fn stop(mut self) {
         self.stop.send_replace(true);
         while self.tasks.join_next().await.is_some() {}
@@ -204,7 +208,7 @@ impl SessionServer {
 }
 
 impl SessionObserver {
-    /// What the server has seen so far.
+    /// Returns the server's current status.
     #[must_use]
     pub fn status(&self) -> SessionStatus {
         let (is_leading, sessions, suspected) = {
@@ -236,19 +240,19 @@ impl Shared {
         lock(&self.leases)
     }
 
-    /// What people call the node of a run.
+    /// Returns the name of an incarnation's node.
     pub(super) fn name_of(&self, run: Run) -> String {
         self.role.view().node_name(NodeId(run.node))
     }
 
-    /// Proves by a majority round that begins after this call that this voter leads.
+    /// Proves that this voter leads, with a leader check that begins after this call.
     pub(super) async fn confirm(&self) -> Result<Confirmed, NotLeading> {
-        // Before a node gives up waiting, which it does after a quarter of a lease.
+        // Answer before the node times out, which it does after a quarter of a lease.
         let confirmed = self.role.confirm_leadership(self.timings.lease / 5).await;
         match confirmed {
             Ok(confirmed) => {
                 let view = self.role.view();
-                // A leader before may have been started with other clock values.
+                // A previous leader may have been configured with longer leases.
                 let longer = self.longest_wait().saturating_sub(lease_rules(&self.timings).wait());
                 let counted_from = Reading::now().after(longer);
                 self.leases().lead(confirmed.term, counted_from, members(&view));
@@ -259,13 +263,13 @@ impl Shared {
         }
     }
 
-    /// How long the longest lease that any leader may have granted takes to end for certain.
+    /// Returns the time after which the longest lease of any leader has certainly expired.
     pub(super) fn longest_wait(&self) -> Duration {
         let rules = lease_rules(&self.timings);
         LeaseRules { lease: self.role.longest_lease(), ..rules }.wait()
     }
 
-    /// Whether this voter is still the leader that a majority last confirmed, as far as it has heard.
+    /// Returns whether this voter believes that it still leads in the term that was last confirmed.
     pub(super) fn is_elected(&self) -> bool {
         let term = self.leases().leading_term();
         term.is_some_and(|term| self.role.is_elected(term))
@@ -279,8 +283,9 @@ impl Shared {
         self.leading.send_if_modified(|leading| std::mem::replace(leading, false));
     }
 
-    /// How long a lane gathers changes after a push: the more nodes there are, the longer, so that a change of all of
-    /// them is not a thousand pushes for each of its parts.
+    /// Returns how long a connection batches changes after a push. The pause grows with the number
+    /// of nodes, so that a cluster-wide change does not cause a thousand pushes for each of its
+    /// steps.
     pub(super) fn push_pause(&self) -> Duration {
         let lanes = u32::try_from(lock(&self.control).len()).unwrap_or(u32::MAX);
         PUSH_PAUSE + PUSH_PAUSE_PER_LANE * lanes
@@ -294,8 +299,8 @@ impl Shared {
         lock(&self.copy_news)
     }
 
-    /// Makes `node`'s new control lane the one that counts. Returns what wakes it for changes and closes when it no
-    /// longer counts, and the questions to put to the node.
+    /// Makes a new control connection the current one of `node`. Returns a receiver that signals
+    /// changes and closes when the connection is replaced, and the queue of requests for the node.
     pub(super) fn take_control(
         &self,
         node: u32,
@@ -306,7 +311,8 @@ impl Shared {
         (told, asked)
     }
 
-    /// Forgets a control lane that has ended. `false` if a later one of the node has taken its place.
+    /// Forgets a control connection that has ended. Returns false if a newer one has already
+    /// replaced it.
     pub(super) fn drop_control(&self, node: u32, told: &watch::Receiver<()>) -> bool {
         let mut control = lock(&self.control);
         let is_current = told.has_changed().is_ok();
@@ -316,11 +322,13 @@ impl Shared {
         is_current
     }
 
-    /// Tells which of these copies of a node no set counts on any more, each by the term that does without it.
+    /// Returns which of a node's replicas are strays that it may delete, each as the term that
+    /// excludes it.
     pub(super) fn left_copies(&self, node: NodeId, copies: Vec<PartitionKey>) -> Vec<GrantFrame> {
         let view = self.role.view();
         let control = lock(&self.control);
-        // A machine without power keeps its connection for minutes.
+        // The connection of a machine that lost power stays open for minutes, so check its lease
+        // too.
         let now = Reading::now();
         let is_there = |member: NodeId| {
             control.contains_key(&member.0) && self.leases().is_renewing(member, now)
@@ -332,7 +340,7 @@ impl Shared {
         terms_of(&view, &left)
     }
 
-    /// Puts a question to a node, if it has a session and room for it.
+    /// Sends a request to a node, if it has a session and its queue is not full.
     pub(super) fn tell(&self, node: u32, question: FromVoter) {
         let control = lock(&self.control);
         let told = control.get(&node).map(|control| control.questions.try_send(question));
@@ -341,7 +349,7 @@ impl Shared {
         }
     }
 
-    /// What the nodes with a session here carry together.
+    /// Sums the load of the nodes that have reported to this voter.
     fn data_load(&self) -> Option<DataLoad> {
         let view = self.role.view();
         let health = lock(&self.health);
@@ -352,7 +360,7 @@ impl Shared {
         DataLoad::of(told)
     }
 
-    /// Forgets what runs told that are over.
+    /// Forgets the reports of nodes that are gone.
     fn forget_health(&self) {
         let view = self.role.view();
         lock(&self.health).retain(|node, _| view.node(NodeId(*node)).is_some_and(|n| !n.gone));
@@ -395,7 +403,7 @@ fn elector_rules(timings: &Timings, leases: &LeaseRules) -> ElectorRules {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each critical section leaves its value whole at every step, so a panic elsewhere harms nothing.
+    // Every critical section keeps its value consistent, so a poisoned lock is safe to use.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -404,14 +412,14 @@ fn members(view: &View) -> impl Iterator<Item = Run> {
     members.map(|node| Run { node: node.id.0, incarnation: node.incarnation })
 }
 
-/// Puts the role's hint into a frame.
+/// Converts the role's leader hint to its wire format.
 fn hint_of(not_leading: RoleNotLeading) -> NotLeading {
     let leader = not_leading.leader;
     NotLeading { leader: leader.map(|hint| Leader { name: hint.name, address: hint.address }) }
 }
 
-/// Wakes the control lanes of nodes whose grants have changed. Each lane looking at each change itself would be all that
-/// a voter with a thousand nodes does.
+/// Wakes the control connections of the nodes whose grants have changed. If every connection
+/// examined every change itself, a voter with a thousand nodes would do nothing else.
 async fn tell_changes(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
     let mut applied = shared.role.applied();
     let mut told = MetadataPoint::default();
@@ -424,7 +432,7 @@ async fn tell_changes(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
         let view = shared.role.view();
         let is_other_history = view.lineage != told.lineage;
         let control = lock(&shared.control);
-        // Replicas must know where each other is.
+        // Replicas need each other's addresses.
         let is_replicated = view.is_replicated();
         let is_moved = is_replicated && (!was_replicated || view.nodes_index() > told.index);
         let is_for_all = is_other_history || is_moved;
@@ -438,7 +446,7 @@ async fn tell_changes(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
     }
 }
 
-/// Confirms leadership at every tick, looks at the leases, and proposes who is gone.
+/// At every tick, confirms the leadership, checks the leases, and proposes the nodes that are gone.
 async fn watch_leases(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(shared.timings.renew);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -450,8 +458,9 @@ async fn watch_leases(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
         }
         let began = Reading::now();
         if shared.confirm().await.is_err() {
-            // A round with too few answers renews nothing, and says nothing of another leader either. Sessions and what
-            // is known of leases stay: a thousand nodes that register anew are what the next round would fail of.
+            // A round with too few answers renews nothing, but does not show that there is another
+            // leader. Keep the sessions and the lease table, because a thousand nodes registering
+            // again would make the next round fail too.
             if !shared.is_elected() || began.since(confirmed) > shared.timings.lease {
                 shared.depose();
             }
@@ -489,9 +498,11 @@ fn forget_the_gone(leases: &mut LeaseTable, view: &View) {
     }
 }
 
-/// Proposes every condemned run, again at each tick until the metadata says so: a lost answer costs nothing.
+/// Proposes that each condemned incarnation is gone. It is repeated at every tick until the
+/// metadata shows it, so a lost answer is harmless.
 ///
-/// In the term that condemned it and no other: the next leader may have renewed that very lease.
+/// The proposal is bound to the term that condemned it, because the next leader may have renewed
+/// that same lease.
 async fn declare_gone(shared: &Arc<Shared>) {
     let (term, condemned) = {
         let leases = shared.leases();

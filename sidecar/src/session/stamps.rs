@@ -1,4 +1,4 @@
-//! Gathers the stamps that nodes report of their directories, and commits them in batches.
+//! Collects the stamps that nodes report for their directories, and commits them in batches.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,10 +11,10 @@ use crate::role::Answer;
 use crate::state::{DirectoryCommand, NodeId, Stamp};
 use crate::stop_flag::raised;
 
-/// How many stamps one command takes; a command has 256 KiB.
+/// The number of stamps in one command, which is limited to 256 KiB.
 const STAMPS_MAX: usize = 4096;
 
-/// The newest stamp of each run that has not been proposed yet.
+/// The newest stamp of each incarnation that has not been proposed yet.
 #[derive(Debug, Default)]
 pub(super) struct ReportedStamps {
     stamps: Mutex<BTreeMap<Run, Stamp>>,
@@ -27,7 +27,7 @@ impl ReportedStamps {
         self.reported.notify_one();
     }
 
-    /// Waits for a report, and takes all of them.
+    /// Waits for a report, and then takes all pending stamps.
     async fn take(&self) -> Vec<(NodeId, u64, Stamp)> {
         self.reported.notified().await;
         let taken =
@@ -36,7 +36,7 @@ impl ReportedStamps {
     }
 }
 
-/// Commits what nodes report, at most once per renewal interval, until the server stops.
+/// Commits the reported stamps, at most once per renewal interval, until the server stops.
 pub(super) async fn commit(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
     let committing = async {
         loop {

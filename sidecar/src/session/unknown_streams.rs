@@ -1,5 +1,8 @@
-//! Streams that nodes have copies of and that the metadata knows neither as live nor as deleted. One is an alarm: the metadata may
-//! be older than the data, or another cluster's. Nothing of them is deleted.
+//! Tracks streams that have replicas on nodes but that the metadata knows neither as live nor as
+//! deleted.
+//!
+//! Such a stream raises an alarm, because the metadata may be older than the data or belong to
+//! another cluster. Its replicas are never deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,12 +11,13 @@ use uuid::Uuid;
 
 use crate::state::{NodeId, View};
 
-/// Such streams by node, as the nodes told.
+/// The unknown streams that each node has reported.
 #[derive(Debug, Default)]
 pub(super) struct Unclaimed(Mutex<BTreeMap<NodeId, BTreeSet<Uuid>>>);
 
 impl Unclaimed {
-    /// Takes in the streams a node has copies of and owns nothing of. Returns those that a majority has deleted.
+    /// Records the streams of which a node has replicas but owns no partition. Returns those whose
+    /// deletion has been committed.
     pub(super) fn sort(&self, node: NodeId, streams: Vec<u128>, view: &View) -> Vec<u128> {
         let (deleted, others): (Vec<_>, Vec<_>) = streams
             .into_iter()
@@ -34,7 +38,7 @@ impl Unclaimed {
         deleted.iter().map(Uuid::as_u128).collect()
     }
 
-    /// How many there are, each counted once. Forgets what nodes told that are gone.
+    /// Counts the distinct unknown streams, and forgets the reports of nodes that are gone.
     pub(super) fn count(&self, view: &View) -> usize {
         let mut known = self.lock();
         known.retain(|node, _| view.node(*node).is_some_and(|node| !node.gone));
@@ -43,7 +47,7 @@ impl Unclaimed {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, BTreeSet<Uuid>>> {
-        // Each critical section leaves the map whole at every step, so a panic elsewhere harms nothing.
+        // Every critical section keeps the map consistent, so a poisoned lock is safe to use.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

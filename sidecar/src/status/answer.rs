@@ -1,4 +1,4 @@
-//! What the role answers, always inside the caller's deadline.
+//! The results of proposals and leader checks. They always arrive within the caller's deadline.
 
 use std::time::Duration;
 
@@ -6,52 +6,55 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::{Done, OperationId, Refusal};
 
-/// The answer to every change.
+/// The result of a proposed change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// A majority admitted it and it took effect.
+    /// A majority committed the change, and it took effect.
     Admitted {
-        /// Metadata index of the entry.
+        /// The index of the change in the metadata log.
         index: u64,
         /// The id of the operation.
         operation_id: OperationId,
-        /// What it made.
+        /// The result of the command.
         response: Done,
     },
-    /// It took no effect and never will. Asked again after an unknown answer, only a refusal without `retry_after` says so of
-    /// the first try, too.
+    /// The change did not take effect and never will. On a retry after [`Answer::Unknown`], this
+    /// covers the first attempt only if `retry_after` is zero.
     Refused {
-        /// Why.
+        /// The cause.
         reason: Refusal,
-        /// Voters this process can reach, itself included.
+        /// The number of voters that this process can reach, including itself.
         live: usize,
-        /// Voters a majority needs.
+        /// The number of voters that make a majority.
         needed: usize,
-        /// Names of the voters that cannot be reached.
+        /// The names of the voters that cannot be reached.
         missing: Vec<String>,
-        /// When trying again can make sense; zero: not without changing the request.
+        /// The time after which a retry may succeed. Zero means that the same request will fail
+        /// again.
         retry_after: Duration,
     },
-    /// It was sent and the answer was lost: it may take effect, or may have. Ask again by id, or repeat it under
-    /// the same id.
+    /// The change was sent, but its outcome is unknown: it may have taken effect, or may still do
+    /// so. Look the operation up by its id, or retry with the same id.
     Unknown {
-        /// The id to ask with.
+        /// The id for the look-up or the retry.
         operation_id: OperationId,
     },
 }
 
-/// Proof that this voter led, confirmed by a majority in a round that began after the request.
+/// Proof that this voter was the leader, from a round trip to a majority that began after the
+/// request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Confirmed {
     /// The lineage of the log.
     pub lineage: u64,
-    /// What this voter had applied right after that round: at least all that was admitted before it led.
+    /// This voter's applied index right after the round. It covers at least every change that was
+    /// committed before this voter became the leader.
     pub index: u64,
-    /// The Raft term; never a fencing token.
+    /// The Raft term. It must not be used as a fencing token.
     pub term: u64,
 }
 
-/// Where to ask instead.
+/// The addresses of the voter to ask instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoterHint {
     /// The voter's name.
@@ -66,10 +69,10 @@ pub struct VoterHint {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this voter does not lead (live {live}, needed {needed})")]
 pub struct NotLeading {
-    /// The leader as far as known.
+    /// The leader, if one is known.
     pub leader: Option<VoterHint>,
-    /// Voters this process can reach, itself included.
+    /// The number of voters that this process can reach, including itself.
     pub live: usize,
-    /// Voters a majority needs.
+    /// The number of voters that make a majority.
     pub needed: usize,
 }

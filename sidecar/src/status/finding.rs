@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Something to put right.
+/// A problem that an operator should fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// The word for scripts.
+    /// A stable identifier for scripts.
     pub code: String,
-    /// What is the case.
+    /// A description of the problem.
     pub what: String,
-    /// What to do.
+    /// The recommended action.
     pub advice: String,
 }
 
@@ -18,7 +18,7 @@ impl Finding {
         Finding { code: code.to_owned(), what, advice: advice.to_owned() }
     }
 
-    /// `18000 s ahead of the cluster's time`.
+    /// Formats a clock offset, such as `18000 s ahead of the cluster's time`.
     pub(crate) fn clock_offset(ahead_ms: i64) -> String {
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
         format!(

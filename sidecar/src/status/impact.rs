@@ -1,4 +1,5 @@
-//! What goes on and what stops right now, from what exists: the table of docs/FENCING.md for this cluster. Pure.
+//! Describes which operations continue and which are stopped right now. This applies the table in
+//! `docs/FENCING.md` to one cluster, and does no I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,35 +8,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::{NodeId, Partition, PartitionId, Policy, View};
 
-/// How many streams of a policy are named; the rest is counted.
+/// The number of streams per policy that are listed by name. The rest are only counted.
 const NAMES_MAX: usize = 3;
 
-/// The streams of one policy, as much of them as it takes to say what a lost majority means for them. Small, so that
-/// nodes can keep it for the time when no voter answers.
+/// A summary of the streams with one policy, enough to say how a lost majority affects them. It is
+/// small so that nodes can cache it for when no voter answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyShape {
     /// The policy.
     pub policy: Policy,
-    /// How many streams have it.
+    /// The number of streams with this policy.
     pub streams: u64,
-    /// The names of the first of them.
+    /// The names of the first few streams.
     pub names: Vec<String>,
-    /// Their partitions with a live owner, and enough live replicas to acknowledge.
+    /// The number of partitions with a live owner and enough live replicas to acknowledge appends.
     pub partitions: u64,
-    /// Their partitions with a live owner, and too few.
+    /// The number of partitions with a live owner but too few live replicas.
     #[serde(default)]
     pub without_quorum: u64,
-    /// Their partitions without a live owner.
+    /// The number of partitions without a live owner.
     pub without_owner: u64,
-    /// How many of `partitions` would get another owner if theirs failed now. Voters count it for themselves: without
-    /// them nobody is replaced.
+    /// How many of `partitions` could fail over if their owner failed now. It is not serialized:
+    /// only voters need it, because without voters no owner is replaced.
     #[serde(skip)]
     pub replaceable: u64,
 }
 
 impl PolicyShape {
-    /// The policies in use, in the order of their strictness. `heard`: the nodes that are there and their incarnations, where no
-    /// leader has kept the metadata up with that.
+    /// Summarizes each policy in use, strictest first. When no leader has kept the metadata
+    /// current, `heard` gives the live nodes and their incarnations.
     #[must_use]
     pub fn all(view: &View, heard: Option<&BTreeMap<NodeId, u64>>) -> Vec<PolicyShape> {
         PolicyShape::count(view, heard, |id, _, node| view.serves(node, id), |_| false)
@@ -81,7 +82,7 @@ impl PolicyShape {
             for (index, partition) in (0u32..).zip(&stream.partitions) {
                 let id = PartitionId { stream: stream.uuid, index };
                 let is_live = |node| is_there(node) && serves(id, partition, node);
-                // An owner that has started again has its copy, and owns nothing.
+                // A restarted owner still has its replica, but no longer owns the partition.
                 let is_same = |node| {
                     !has_restarted(node)
                         && heard.is_none_or(|it| it.get(&node) == Some(&partition.incarnation))
@@ -99,7 +100,7 @@ impl PolicyShape {
         shape
     }
 
-    /// `6 partitions of orders, payments (serve-settled)`.
+    /// Formats a count, such as `6 partitions of orders, payments (serve-settled)`.
     fn named(&self, partitions: u64) -> String {
         let policy = match self.policy {
             Policy::FailClosed => "fail-closed",
@@ -110,14 +111,15 @@ impl PolicyShape {
     }
 }
 
-/// Whether enough other replicas are live to elect one of them.
+/// Returns whether enough other replicas are live to elect a new owner.
 fn is_replaceable(partition: &Partition, is_live: impl Fn(NodeId) -> bool) -> bool {
     let set = partition.descriptor.replica_set.iter();
     let others = set.filter(|(node, _)| Some(*node) != partition.owner() && is_live(*node));
     others.count() >= partition.replicas_to_elect()
 }
 
-/// `6 partitions of orders, payments, refunds and 2 more`; of `streams`, `names` are the first.
+/// Formats a count, such as `6 partitions of orders, payments, refunds and 2 more`. `names` are the
+/// first of `streams` streams.
 pub(crate) fn partitions_of(partitions: u64, names: &[String], streams: u64) -> String {
     let word = if partitions == 1 { "partition" } else { "partitions" };
     let names = &names[..names.len().min(NAMES_MAX)];
@@ -128,19 +130,19 @@ pub(crate) fn partitions_of(partitions: u64, names: &[String], streams: u64) -> 
     format!("{partitions} {word} of {}{more}", names.join(", "))
 }
 
-/// What an observer sees of the majority.
+/// One observer's view of the majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Seen {
     pub(crate) held: bool,
     pub(crate) live: usize,
     pub(crate) needed: usize,
-    /// Since a leader with a majority behind it was last heard of: no lease was granted later.
+    /// The time since a leader with a majority was last seen. No lease was granted after that.
     pub(crate) age: Duration,
-    /// How long leases last.
+    /// The duration of a lease.
     pub(crate) lease: Duration,
 }
 
-/// The two lists of the status, as sentences for people.
+/// Returns the `continues` and `stops` lists of the status, as text for operators.
 pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String>, Vec<String>) {
     let (mut continues, mut stops) = (Vec::new(), Vec::new());
     if seen.held {
@@ -190,7 +192,7 @@ pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String
     (continues, stops)
 }
 
-/// What becomes of the partitions of one policy that have an owner.
+/// Describes the partitions of one policy that have an owner.
 fn serving(seen: &Seen, shape: &PolicyShape, continues: &mut Vec<String>, stops: &mut Vec<String>) {
     let partitions = shape.named(shape.partitions);
     if seen.held {

@@ -1,22 +1,22 @@
-//! How much the two jobs of a cluster carry, how much room each has left, and which one is under strain. Pure.
+//! The load and the remaining capacity of a cluster's two jobs, serving data and changing metadata.
 //!
-//! Records load the nodes; changes load the metadata role. Neither figure says anything about the other.
+//! Records load the nodes, and changes load the metadata role. The two figures are independent.
 
 use serde::{Deserialize, Serialize};
 
 use crate::state::{NODES_MAX, PARTITIONS_MAX, STREAMS_MAX, View};
 
-/// A job that uses so much of something that cannot grow is under strain.
+/// A job is under strain once it uses this percentage of a fixed resource.
 pub const STRAIN_PERCENT: u8 = 80;
 
 /// The load of both jobs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Load {
-    /// Serving records; `None`: no node has told yet, or its word has not reached this process.
+    /// The load on the nodes, or `None` if no node's report has reached this process yet.
     pub data: Option<DataLoad>,
-    /// The metadata role.
+    /// The load on the metadata role.
     pub metadata: MetadataLoad,
-    /// `data` or `metadata`: the job with the least room, once that is little.
+    /// The job with the least spare capacity, if it has reached [`STRAIN_PERCENT`].
     pub under_strain: Option<Job>,
 }
 
@@ -30,46 +30,46 @@ pub enum Job {
     Metadata,
 }
 
-/// What one node carries, as it tells with every renewal.
+/// The load of one node, which it reports with every lease renewal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeLoad {
-    /// Bytes of batches appended a second, lately.
+    /// The recent append rate, in bytes of batches per second.
     pub append_bytes_per_s: u64,
-    /// Bytes of batches read a second, lately.
+    /// The recent read rate, in bytes of batches per second.
     pub read_bytes_per_s: u64,
-    /// Connections of clients.
+    /// The number of client connections.
     pub connections: u32,
-    /// How many it takes.
+    /// The limit on client connections.
     pub connections_max: u32,
-    /// Bytes of segments on its disk.
+    /// The size of the node's segments on disk.
     pub stored_bytes: u64,
-    /// What the file system below its data directory holds and can still take.
+    /// The capacity of the file system that holds the data directory.
     pub disk_bytes: u64,
-    /// What it can still take.
+    /// The free space on that file system.
     pub disk_free_bytes: u64,
 }
 
-/// What all nodes carry.
+/// The combined load of all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataLoad {
-    /// How many nodes told.
+    /// The number of nodes that have reported.
     pub nodes: u64,
-    /// Bytes of batches appended a second.
+    /// The append rate, in bytes of batches per second.
     pub append_bytes_per_s: u64,
-    /// Bytes of batches read a second.
+    /// The read rate, in bytes of batches per second.
     pub read_bytes_per_s: u64,
-    /// Connections of clients.
+    /// The number of client connections.
     pub connections: u64,
-    /// Bytes of segments on disk.
+    /// The size of all segments on disk.
     pub stored_bytes: u64,
-    /// How much is used of what there is least of.
+    /// The utilization of the most heavily used resource.
     pub used_percent: u8,
-    /// What that is: `disk of n1`.
+    /// The name of that resource, such as `disk of n1`.
     pub tightest: String,
 }
 
 impl DataLoad {
-    /// Adds up the nodes' words; `None` without any.
+    /// Sums the reports of the nodes. Returns `None` if there are none.
     pub fn of<'a>(nodes: impl Iterator<Item = (String, &'a NodeLoad)>) -> Option<DataLoad> {
         let mut sum = DataLoad::default();
         for (name, node) in nodes {
@@ -93,36 +93,36 @@ impl DataLoad {
     }
 }
 
-/// What the metadata role carries.
+/// The load on the metadata role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetadataLoad {
-    /// Live streams.
+    /// The number of streams that are not deleted.
     pub streams: u64,
-    /// Their partitions.
+    /// The number of partitions in those streams.
     pub partitions: u64,
-    /// Nodes that are not gone.
+    /// The number of nodes that are not gone.
     pub nodes: u64,
-    /// Changes admitted a second, lately; canaries do not count.
+    /// The recent rate of admitted changes per second, without canaries.
     pub changes_per_s: u64,
-    /// How much is used of what there is least of.
+    /// The utilization of the most heavily used resource.
     pub used_percent: u8,
-    /// What that is.
+    /// The name of that resource.
     pub tightest: String,
 }
 
-/// What only the leader knows, told to the other voters.
+/// The load figures that only the leader knows. It sends them to the other voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LeaderLoad {
-    /// Changes admitted a second, lately.
+    /// The recent rate of admitted changes per second.
     pub(crate) changes_per_s: u64,
-    /// How full the queue of proposals is.
+    /// The fill level of the proposal queue.
     pub(crate) queue_percent: u8,
-    /// What the nodes told it.
+    /// The load that the nodes reported.
     pub(crate) data: Option<DataLoad>,
 }
 
 impl MetadataLoad {
-    /// What there is in a view; the rest is the leader's to tell.
+    /// Fills in the counts that the metadata contains. The other fields come from the leader.
     pub(crate) fn counted(view: &View) -> MetadataLoad {
         MetadataLoad {
             streams: view.streams().count() as u64,
@@ -134,7 +134,7 @@ impl MetadataLoad {
 }
 
 impl Load {
-    /// Puts what the metadata holds and what the leader told together.
+    /// Combines the counts from the metadata with the leader's figures.
     pub(crate) fn new(counted: MetadataLoad, leader: LeaderLoad) -> Load {
         let of_limits = [
             ("streams", percent(counted.streams, STREAMS_MAX)),
@@ -142,7 +142,7 @@ impl Load {
             ("nodes", percent(counted.nodes, NODES_MAX)),
             ("waiting changes", leader.queue_percent),
         ];
-        // `max_by_key` takes the last of equals, and the first is to be named.
+        // `max_by_key` returns the last of equal elements, and the first one should be named.
         let (tightest, used_percent) =
             of_limits.into_iter().rev().max_by_key(|(_, used)| *used).unwrap_or_default();
         let metadata = MetadataLoad {
@@ -161,7 +161,7 @@ impl Load {
     }
 }
 
-/// How much of `of` is `used`, in whole percent, at most 100. Of nothing, nothing is used.
+/// Returns `used` as a whole percentage of `of`, at most 100. Returns 0 if `of` is 0.
 #[must_use]
 pub(crate) fn percent(used: u64, of: u64) -> u8 {
     let percent = u128::from(used) * 100 / u128::from(of.max(1));

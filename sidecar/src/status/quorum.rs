@@ -6,33 +6,33 @@ use super::impact::PolicyShape;
 use super::load::Load;
 use crate::state::FailedCopies;
 
-/// What any voter answers at once, with or without a leader, from what it has seen itself.
+/// One voter's view of the quorum. Any voter returns it at once, with or without a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumStatus {
-    /// The majority.
+    /// The state of the majority.
     pub majority: Majority,
-    /// What goes on right now.
+    /// The operations that continue right now.
     pub continues: Vec<String>,
-    /// What is refused right now.
+    /// The operations that are refused right now.
     pub stops: Vec<String>,
-    /// Each voter as seen from here.
+    /// Each voter, as this one sees it.
     pub voters: Vec<VoterStatus>,
-    /// Age of what this voter has applied: time since it last heard the leader's confirmation.
+    /// The staleness of this voter's metadata: the time since it last heard from a leader.
     pub age_ms: u64,
-    /// Who has a vote, as last committed; what is seen from here wins over it.
+    /// The last committed set of voters. The live view in `voters` takes precedence over it.
     pub membership: Membership,
-    /// The streams by policy, which the two lists come from.
+    /// The streams by policy, from which `continues` and `stops` are derived.
     pub policies: Vec<PolicyShape>,
     /// The load of both jobs.
     pub load: Load,
-    /// Copies that take no part in their partition.
+    /// The replicas that are offline because of a fault.
     pub failed_copies: FailedCopies,
 }
 
 /// The last committed membership of the metadata role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// The entry of the log that holds it; `None` before the cluster is formed.
+    /// The index of the membership entry, or `None` before the cluster is formed.
     pub index: Option<u64>,
     /// The names of the voters.
     pub voters: Vec<String>,
@@ -44,59 +44,62 @@ pub struct Majority {
     /// Whether enough voters are live, one of them leads, and a change or the canary was admitted
     /// lately.
     pub held: bool,
-    /// Voters seen live from here, this one included.
+    /// The number of voters that this one sees as live, including itself.
     pub live: usize,
-    /// Voters a majority needs.
+    /// The number of voters that make a majority.
     pub needed: usize,
-    /// How many more failures the role survives; negative: how many are missing.
+    /// The number of further voter failures that the role tolerates. A negative value is the number
+    /// of voters that a majority lacks.
     pub margin: i64,
     /// The leader's name, if one is known and live.
     pub leader: Option<String>,
-    /// Milliseconds since that leader (or none) has been so.
+    /// The milliseconds since `leader` last changed.
     #[serde(default)]
     pub leader_since_ms: u64,
-    /// Voters not seen live.
+    /// The voters that are not seen as live.
     pub missing: Vec<String>,
-    /// Milliseconds since the last canary or change was admitted, as known here.
+    /// The milliseconds since a change or the canary was last admitted, as far as this voter knows.
     pub last_admitted_age_ms: Option<u64>,
-    /// This is a drill, which ends by itself after so many milliseconds; nothing is lost.
+    /// The milliseconds until the current drill ends. While this is set, the loss of the majority
+    /// is only simulated.
     #[serde(default)]
     pub drill_ms_left: Option<u64>,
 }
 
-/// One voter or learner as seen from here.
+/// One voter or learner, as the reporting voter sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoterStatus {
-    /// Its name.
+    /// The voter's name.
     pub name: String,
     /// Its `--listen` address.
     pub address: String,
     /// Its `--admin-listen` address, if known.
     #[serde(default)]
     pub admin_address: Option<String>,
-    /// Whether it answered lately.
+    /// Whether the member has answered recently.
     pub live: bool,
-    /// Milliseconds since its last answer; `None`: never since this process started.
+    /// The milliseconds since its last answer, or `None` if it has not answered since this process
+    /// started.
     pub last_contact_ms: Option<u64>,
-    /// The last index it told it has applied.
+    /// The applied index that it last reported.
     #[serde(default)]
     pub applied_index: u64,
     /// Whether it leads, as far as this voter knows.
     #[serde(default)]
     pub leads: bool,
-    /// It has no vote yet: it is catching up.
+    /// Whether it is a learner, which is catching up and has no vote yet.
     #[serde(default)]
     pub learner: bool,
-    /// An operator has said that it is about to stop for a while.
+    /// Whether an operator has put it into maintenance.
     #[serde(default)]
     pub in_maintenance: bool,
-    /// What it fails together with; empty: not told.
+    /// Its failure domain, or empty if it has reported none.
     #[serde(default)]
     pub failure_domain: String,
-    /// The program's version there; empty: not heard yet.
+    /// Its program version, or empty if it has not answered yet.
     #[serde(default)]
     pub version: String,
-    /// Why the two do not talk, if they do not.
+    /// Why the two voters refuse to work together, if they do.
     #[serde(default)]
     pub refused: Option<String>,
 }

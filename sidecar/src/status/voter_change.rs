@@ -4,36 +4,37 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::OperationId;
 
-/// A change of the voters.
+/// A change to the set of voters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VoterChange {
-    /// Takes in a voter that waits on an empty directory. It learns first and votes once it has
-    /// caught up. If a member of that name answers there on its own directory, this records its new
-    /// address.
+    /// Adds a voter that is waiting on an empty directory. It joins as a learner and gets its vote
+    /// once it has caught up. If an existing member of that name answers at the address with its
+    /// own directory, this records the member's new address.
     Add {
-        /// Its name.
+        /// The voter's name.
         name: String,
         /// Its `--listen` address, as the others reach it.
         address: String,
     },
-    /// Removes a voter, or a learner that never caught up, for good.
+    /// Permanently removes a voter, or a learner that never caught up.
     Remove {
-        /// Its name.
+        /// The voter's name.
         name: String,
-        /// Accept that no further failure is survived afterwards.
+        /// Removes the voter even if the rest then tolerate no further failure.
         force: bool,
     },
     /// Makes another voter the leader.
     Transfer {
-        /// Its name.
+        /// The voter's name.
         name: String,
     },
-    /// Says that a voter is about to stop for a while, or is back. Refused if the rest would not be a majority.
+    /// Starts or ends a voter's maintenance. Starting it is refused if the remaining voters would
+    /// not be a majority.
     Maintain {
-        /// Its name.
+        /// The voter's name.
         name: String,
-        /// Whether it begins.
+        /// True to start the maintenance, false to end it.
         on: bool,
     },
 }
@@ -50,13 +51,13 @@ impl std::fmt::Display for VoterChange {
     }
 }
 
-/// A change of the voters under its operation id.
+/// A [`VoterChange`] with its operation id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoterRequest {
-    /// The id a retry repeats.
+    /// The operation id. A retry must use the same one.
     pub operation: OperationId,
-    /// What to change.
+    /// The change.
     pub change: VoterChange,
-    /// Only tell what would be answered.
+    /// Returns the answer without making the change.
     pub dry_run: bool,
 }

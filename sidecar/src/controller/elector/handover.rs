@@ -1,12 +1,13 @@
-//! Owners whose node is to own nothing more: it stops in order and has given back its epochs, or it is drained.
+//! Replaces owners whose node should own nothing more, because it is stopping gracefully or is
+//! drained.
 
 use super::{Decisions, Elector, Sight, propose};
 use crate::controller::lease_table::Run;
 use crate::state::{Duty, ElectOwner, Node, NodeId, Partition, PartitionId, Reason, View};
 
 impl Elector {
-    /// Takes new terms from owners that have given back their epoch by themselves: their node is stopping, and nobody has
-    /// to wait until it is missed.
+    /// Replaces owners that have released their epoch without being asked. Their node is stopping,
+    /// so there is no need to wait for a timeout.
     pub(super) fn replace_leavers(&mut self, sight: Sight, decisions: &mut Decisions) {
         let Elector { released, seats, proposed, failed_copies, .. } = self;
         for (id, epoch) in released {
@@ -22,7 +23,7 @@ impl Elector {
             {
                 continue;
             }
-            // It may still be connected, and is to win only if nobody else can.
+            // The node may still be connected, and should win only if no other can.
             failed_copies.insert((*id, Run { node: owner.0, incarnation: partition.incarnation }));
             let (partition, expected_epoch) = (*id, *epoch);
             let reason = Reason::OwnerGone;
@@ -30,8 +31,9 @@ impl Elector {
         }
     }
 
-    /// Gives copies that were once too slow as owners another try when a member is drained: their node may have been busy, and the
-    /// drain would wait for as long as it runs. One that is too slow again gets no third one.
+    /// Gives a replica that was once too slow as owner another chance when a member is drained. Its
+    /// node may only have been busy, and the drain would otherwise wait until that node restarts. A
+    /// replica that is too slow again gets no third chance.
     pub(super) fn try_late_copies_again(&mut self, view: &View) {
         self.late_copies.retain(|copy| {
             let served = view.partition(copy.0).filter(|_| !self.awaited.contains_key(&copy.0));
@@ -42,8 +44,8 @@ impl Elector {
         });
     }
 
-    /// Whether a live copy would win against the owner, whose node is drained. Otherwise the owner would win the next term,
-    /// and the one after that, without end.
+    /// Returns whether a live replica would win against the drained owner. If not, the owner would
+    /// win every further term, without end.
     pub(super) fn has_better(
         &self,
         id: PartitionId,
@@ -55,7 +57,7 @@ impl Elector {
         let is_serving =
             |node| sight.view.node(node).is_some_and(|node| node.duty == Duty::Serving);
         let mut others = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
-        // As `choose` ranks them.
+        // This must match the ranking in `choose`.
         others.any(|node| {
             sight.is_live(&self.seats, node)
                 && is_serving(node)
@@ -63,8 +65,8 @@ impl Elector {
         })
     }
 
-    /// After a drained node has won because others could not promise: they count as failed, or the next term would be taken
-    /// for them at once, and end in the same way.
+    /// If a drained node won because other replicas could not promise, marks those as failed.
+    /// Otherwise the next term would start at once and end the same way.
     pub(super) fn pass_over_unable(&mut self, id: PartitionId, winner: NodeId, view: &View) {
         let Some(election) = self.elections.get(&id) else { return };
         if view.node(winner).is_some_and(|node| node.duty == Duty::Serving) {
@@ -75,7 +77,8 @@ impl Elector {
         self.failed_copies.extend(unable.map(|node| (id, run(node))));
     }
 
-    /// Whether a copy has failed in the present run of its node, as owner or at all.
+    /// Returns whether a replica has failed in its node's current incarnation, as owner or
+    /// otherwise.
     pub(super) fn has_failed(&self, id: PartitionId, node: NodeId, view: &View) -> bool {
         let incarnation = view.node(node).map_or(0, |node| node.incarnation);
         view.copy_fault(node, id).is_some()
@@ -83,7 +86,7 @@ impl Elector {
     }
 }
 
-/// Whether a member is on a node that is to own nothing.
+/// Returns whether a member is on a node that should own nothing.
 pub(super) fn has_drained(partition: &Partition, view: &View) -> bool {
     let mut members = partition.descriptor.replica_set.iter();
     members.any(|(node, _)| view.node(*node).is_some_and(|node| node.duty != Duty::Serving))

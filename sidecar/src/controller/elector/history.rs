@@ -1,15 +1,17 @@
-//! Brings successors into the history that elected themselves and were replaced before any leader heard of them.
+//! Adds to the history the successors that elected themselves and were replaced before any leader
+//! heard of them.
 //!
-//! Each that served has its marker in the log of every later owner, which tells of it. No election waits for that.
+//! Each one that served has its marker in the log of every later owner, which reports it. No
+//! election waits for this.
 
 use super::Elector;
 use crate::state::{Epoch, HISTORY_MAX, PartitionId, View};
 
-/// How many epochs one command records at most; a command has 256 KiB.
+/// The number of epochs in one command, which is limited to 256 KiB.
 const UNSEEN_MAX: usize = 4096;
 
 impl Elector {
-    /// Takes in the self-elected epochs in the log of an owner that serves.
+    /// Records the self-elected epochs in the log of an owner that serves.
     pub fn tell_self_elected(&mut self, id: PartitionId, epochs: impl IntoIterator<Item = Epoch>) {
         let told = self.unseen.entry(id).or_default();
         for epoch in epochs {
@@ -20,7 +22,8 @@ impl Elector {
         }
     }
 
-    /// Forgets what the histories have or would not keep, and returns what can be added now.
+    /// Forgets the epochs that the histories already have or would not keep, and returns those that
+    /// can be added now.
     pub(super) fn find_unseen(&mut self, view: &View) -> Vec<(PartitionId, Epoch)> {
         let mut found = Vec::new();
         self.unseen.retain(|id, told| {

@@ -1,7 +1,9 @@
-//! Decides elections at the leader: which owners cannot go on, whom to ask for promises, and who wins. Pure: what nodes
-//! say and the metadata go in with a reading of the clock, decisions come out.
+//! Decides the elections of partition owners: which owners to replace, which replicas to ask for
+//! promises, and which one wins. The inputs are the metadata, the nodes' reports and a clock
+//! reading.
 //!
-//! Keeps nothing that matters: a new leader finds every term without an owner in the metadata and goes on from there.
+//! The elector has no durable state. A new leader finds every term without an owner in the metadata
+//! and continues from there.
 
 mod handover;
 mod history;
@@ -24,120 +26,124 @@ use crate::state::{
     Policy, Reason, StorageId, View, Won,
 };
 
-/// How many partitions change hands at a time because their node is drained.
+/// The number of partitions that are handed over at once because their node is drained.
 pub const HANDED_OVER_MAX: usize = 256;
-/// How many nodes that have come are told of their copies at a time.
+/// The number of newly connected nodes that are told about their replicas in one pass.
 const INVITED_MAX: usize = 32;
 
-/// An owner may always take so long to serve.
+/// The upper bound of the time that a new owner gets to start serving.
 const BEGIN_MAX: Duration = Duration::from_secs(600);
 
-/// What a replica said to the request for its promise.
+/// A replica's answer to a request for its promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Promise {
-    /// It is durable; the replica's durable log ended there.
+    /// The promise is durable.
     Given {
-        /// The storage that promised.
+        /// The storage that made the promise.
         storage: StorageId,
-        /// The end of its log.
+        /// The end of the replica's durable log.
         last: LogPoint,
     },
-    /// It had promised a higher epoch.
+    /// The replica has already promised a higher epoch.
     Refused {
-        /// That one.
+        /// The higher epoch.
         promised: Epoch,
     },
-    /// It cannot say what it has.
+    /// The replica cannot report the end of its log.
     Unable,
 }
 
-/// What a node told of an epoch by itself.
+/// An event that a node reports about an epoch without being asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum News {
-    /// It serves in the epoch: the marker is durable on `ack_quorum` members.
+    /// The node serves in the epoch: its marker is durable on `ack_quorum` members.
     Ready,
-    /// It acknowledges nothing more in the epoch.
+    /// The node acknowledges no further appends in the epoch.
     Released,
-    /// It met a higher promise and has ended.
+    /// The node has seen a higher promise and has ended the epoch.
     Fenced,
-    /// Its copy cannot begin or go on.
+    /// The node's replica cannot start or continue.
     Failed,
-    /// It goes on, but reaches too few copies to acknowledge anything.
+    /// The node still owns the partition, but reaches too few replicas to acknowledge appends.
     CutOff,
 }
 
-/// What is to be done now. Whatever of it has no effect comes again.
+/// The actions to take now. A later pass repeats any action that had no effect.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Decisions {
-    /// New terms to take.
+    /// The new terms to start.
     pub elect: Vec<ElectOwner>,
-    /// Promises to ask for, by node.
+    /// The promises to request, by node.
     pub ask: BTreeMap<NodeId, Vec<PartitionId>>,
-    /// Owners to record.
+    /// The owners to record.
     pub record: Vec<Won>,
-    /// Self-elected epochs that are over, to be added to their histories; as many as one command takes.
+    /// The finished self-elected epochs to add to their partitions' histories, as many as fit into
+    /// one command.
     pub unseen: Vec<(PartitionId, Epoch)>,
-    /// Terms whose set is settled.
+    /// The terms whose replica set is settled.
     pub settle: Vec<(PartitionId, u32)>,
-    /// Copies to move away from nodes that are being emptied.
+    /// The replicas to reassign, from nodes that are being emptied or that have a new directory.
     pub moved: Vec<Moved>,
-    /// Partitions whose new members are ready to be that, each with its epoch.
+    /// The partitions whose learners are ready to become members, each with its epoch.
     pub join: Vec<(PartitionId, Epoch)>,
-    /// Terms to ask for that a recovery may have lost, by node.
+    /// The partitions to ask each node about, because a recovery of the metadata may have lost
+    /// their terms.
     pub describe: BTreeMap<NodeId, Vec<PartitionId>>,
-    /// What was found of them.
+    /// The terms that were recovered from those answers.
     pub adopt: Vec<Adopted>,
-    /// Partitions without an owner whose replicas cannot be sealed as things are.
+    /// The number of partitions without an owner whose replicas cannot be sealed at present.
     pub stranded: usize,
 }
 
-/// What the leader knows of nodes and of elections under way.
+/// The leader's state for electing owners: the nodes' sessions and reports, and the elections in
+/// progress.
 #[derive(Debug)]
 pub struct Elector {
     rules: ElectorRules,
-    /// When it looked first.
+    /// The time of the first pass.
     began: Option<Reading>,
     seats: BTreeMap<NodeId, Seat>,
     elections: BTreeMap<PartitionId, Gathering>,
-    /// Partitions whose replicas may know more than the metadata.
+    /// The partitions whose replicas may know newer terms than the metadata.
     inquiries: BTreeMap<PartitionId, Inquiry>,
-    /// What was proposed about a partition in an epoch, and when.
+    /// The epoch and the time of the latest proposal about each partition.
     proposed: BTreeMap<PartitionId, (Epoch, Reading)>,
     ready: BTreeMap<PartitionId, (Epoch, u64)>,
-    /// Self-elected epochs that owners have in their logs, for as long as the history may lack them.
+    /// The self-elected epochs in the owners' logs that the history may still lack.
     unseen: BTreeMap<PartitionId, BTreeSet<Epoch>>,
     failed: BTreeMap<PartitionId, Epoch>,
-    /// Epochs whose owner reaches too few copies, and since when that has been looked at.
+    /// The epochs whose owner reaches too few replicas, and the first pass that saw it.
     cut_off: BTreeMap<PartitionId, (Epoch, Option<Reading>)>,
-    /// Epochs in which nothing more is acknowledged: the last of a partition without an owner, or the one of an owner
-    /// whose node is stopping.
+    /// The epochs in which no further appends are acknowledged: the last epoch of a partition
+    /// without an owner, or the epoch of an owner whose node is stopping.
     released: BTreeMap<PartitionId, Epoch>,
-    /// Who follows the owners of partitions whose set is to change.
+    /// The replicas that follow the owner, for partitions whose replica set is changing.
     following: BTreeMap<PartitionId, (Epoch, BTreeSet<NodeId>)>,
     returns: Returns,
-    /// When copies were last moved away from nodes that are being emptied.
+    /// When reassignments were last computed.
     moved: Option<Reading>,
-    /// Owners that have not said yet that they serve.
+    /// The owners that have not yet reported that they serve.
     awaited: BTreeMap<PartitionId, Awaited>,
-    /// Nodes whose session has just begun: they may not know of copies they are to have.
+    /// The nodes whose session has just begun. They may not know all the replicas assigned to them.
     newcomers: BTreeSet<NodeId>,
-    /// Copies that failed as owner in this run of their node: they come last, and only once they have promised again.
+    /// The replicas that failed as owner in their node's current incarnation. They rank last in an
+    /// election, and are eligible only after a new promise.
     failed_copies: BTreeSet<(PartitionId, Run)>,
-    /// Those of them that only took too long to serve, while no member was drained.
+    /// The failed replicas that only took too long to start serving, while no member was drained.
     late_copies: BTreeSet<(PartitionId, Run)>,
 }
 
-/// An owner that was recorded and has not said yet that it serves.
+/// An owner that was recorded and has not yet reported that it serves.
 #[derive(Clone, Copy, Debug)]
 struct Awaited {
     epoch: Epoch,
     since: Reading,
-    /// How many before it did not come to serve.
+    /// The number of earlier owners in a row that did not start serving.
     tries: u32,
 }
 
 impl Elector {
-    /// Starts with no sessions, as a voter that has just begun to lead.
+    /// Creates an elector without sessions, for a voter that has just become the leader.
     #[must_use]
     pub fn new(rules: ElectorRules) -> Elector {
         Elector {
@@ -162,22 +168,22 @@ impl Elector {
         }
     }
 
-    /// Forgets everything: this voter may lead no more.
+    /// Discards all state, because this voter may have lost the leadership.
     pub fn reset(&mut self) {
         *self = Elector::new(self.rules);
     }
 
-    /// Takes note how long a lease may last that another leader granted, clock drift included.
+    /// Sets how long a lease from another leader may last, including clock drift.
     pub fn expect_leases(&mut self, over_after: Duration) {
         self.rules.lease_over = over_after;
     }
 
-    /// Takes note that a run has a session.
+    /// Records that a node incarnation has opened a session.
     pub fn connect(&mut self, run: Run, now: Reading) {
         let seat = Seat { incarnation: run.incarnation, is_connected: true, since: now };
         self.seats.insert(NodeId(run.node), seat);
         self.newcomers.insert(NodeId(run.node));
-        // What it was asked before may never have reached it.
+        // Earlier requests may never have reached the node.
         for election in self.elections.values_mut() {
             election.asked.forget(NodeId(run.node));
         }
@@ -186,7 +192,7 @@ impl Elector {
         }
     }
 
-    /// Takes note that the session of a run ended.
+    /// Records that the session of a node incarnation has ended.
     pub fn disconnect(&mut self, run: Run, now: Reading) {
         let seat = self.seats.get_mut(&NodeId(run.node));
         if let Some(seat) = seat.filter(|seat| seat.incarnation == run.incarnation) {
@@ -194,7 +200,7 @@ impl Elector {
         }
     }
 
-    /// Takes in the answer of a node about one partition and term.
+    /// Records a node's answer to the request for its promise in one partition and term.
     pub fn answer(&mut self, run: Run, id: PartitionId, term: u32, promise: Promise, now: Reading) {
         let Some(election) = self.elections.get_mut(&id).filter(|found| found.term == term) else {
             return;
@@ -216,27 +222,29 @@ impl Elector {
         }
     }
 
-    /// Takes in what the owner of an epoch says of the copies that follow it.
+    /// Records which replicas follow the owner of an epoch, according to that owner.
     pub fn follow(&mut self, id: PartitionId, epoch: Epoch, following: BTreeSet<NodeId>) {
         if self.following.get(&id).is_none_or(|(known, _)| *known <= epoch) {
             self.following.insert(id, (epoch, following));
         }
     }
 
-    /// Takes in what a replica remembers of the terms of a partition.
+    /// Records the terms that a replica remembers for a partition.
     pub fn describe(&mut self, run: Run, id: PartitionId, told: Told) {
         if let Some(inquiry) = self.inquiries.get_mut(&id) {
             inquiry.tell(NodeId(run.node), told);
         }
     }
 
-    /// Takes in what a node told of an epoch it was granted or took. Nodes tell again what stands whenever a session
-    /// begins, so what is said of an older epoch must not take the place of what another node said of a newer one.
+    /// Records an event about an epoch that a node was granted or elected itself in. Nodes repeat
+    /// their current state in every new session, so an event about an older epoch must not replace
+    /// another node's event about a newer one.
     pub fn tell(&mut self, run: Run, id: PartitionId, epoch: Epoch, news: News) {
         let newest = |told: &mut BTreeMap<PartitionId, Epoch>| {
             told.entry(id).and_modify(|known| *known = epoch.max(*known)).or_insert(epoch);
         };
-        // A copy that follows tells of its owner's epoch when its own device fails: that is no reason to depose the owner.
+        // A follower reports its own disk failure under the owner's epoch. That is no reason to
+        // depose the owner.
         let is_owner = epoch.node() == Some(NodeId(run.node));
         match news {
             News::Ready | News::CutOff => {
@@ -260,7 +268,8 @@ impl Elector {
         }
     }
 
-    /// Looks at everything and says what is to be done. `silent` are the nodes whose renewals stay out.
+    /// Runs one pass over all partitions and returns the actions to take. `silent` lists the nodes
+    /// whose lease renewals are overdue.
     pub fn look(&mut self, view: &View, silent: &BTreeSet<NodeId>, now: Reading) -> Decisions {
         let mut decisions = Decisions::default();
         if self.began.is_none() {
@@ -290,9 +299,11 @@ impl Elector {
         self.replace_who_never_began(sight, &mut decisions);
         self.try_late_copies_again(view);
         self.replace_owners(sight, &mut decisions);
-        // Behind what has to be: one thing is proposed about a partition at a time, and this may be refused for long.
+        // This follows the necessary elections, because a partition has one proposal at a time and
+        // this one may be refused for a long time.
         self.admit_who_follows(sight, &mut decisions);
-        // What is only better than now waits for everything that has to be, and can.
+        // Preferred-owner elections are optional, so they wait for every necessary election that
+        // can make progress.
         if self.under_way() == 0 && decisions.elect.is_empty() {
             decisions.elect = self.returns.look(sight, &self.seats);
             self.forgive(&decisions.elect, view);
@@ -306,13 +317,13 @@ impl Elector {
         decisions
     }
 
-    /// Counts the elections that may end soon: others may wait for a node that is away for days.
+    /// Counts the elections that may finish soon. A stranded one may wait for days for a node.
     fn under_way(&self) -> usize {
         self.elections.values().filter(|election| !election.is_stranded).count()
     }
 
-    /// Forgets that preferred owners have failed before, for as often as they get their partitions back: they would lose the
-    /// elections that are held for them.
+    /// Forgets earlier failures of the preferred owners that are getting their partitions back.
+    /// Otherwise they would lose the elections that are held for them.
     fn forgive(&mut self, returning: &[ElectOwner], view: &View) {
         for ElectOwner { partition: id, .. } in returning {
             let preferred = view.partition(*id).and_then(Partition::preferred_owner);
@@ -336,7 +347,8 @@ impl Elector {
         }
     }
 
-    /// Finds out what a recovery may have lost. Asked before any promise: that would overwrite what is asked for.
+    /// Asks the replicas for terms that a recovery may have lost. This must precede any request for
+    /// a promise, which would overwrite those terms.
     fn inquire(
         &mut self,
         id: PartitionId,
@@ -372,7 +384,7 @@ impl Elector {
         let new = Gathering::new(term, last_owned(partition), sight.now);
         let election = self.elections.entry(id).or_insert_with(|| new.clone());
         if election.term != term {
-            // Between two looks the partition may have had an owner, whose lease is another one.
+            // Between two passes the partition may have had another owner, with a newer lease.
             let is_same_owner = election.last_owned == new.last_owned;
             let revoked = if is_same_owner { election.revoked } else { new.revoked };
             *election = Gathering { revoked, ..new };
@@ -432,8 +444,8 @@ impl Elector {
         }
     }
 
-    /// Nodes say in each session which partitions they serve. Owners that the leader before recorded get the same time as
-    /// those of this one.
+    /// Starts the timeout for the owners that the previous leader recorded, as for this leader's
+    /// own. Nodes report in each session which partitions they serve.
     fn await_known_owners(&mut self, view: &View, now: Reading) {
         if !view.is_replicated() {
             return;
@@ -447,8 +459,9 @@ impl Elector {
         }
     }
 
-    /// Makes copies members once all new ones follow the owner: until then nothing waits for them. An old one that is away
-    /// holds nobody back, as long as enough are there to acknowledge: it may be the reason for the change.
+    /// Promotes the learners to members once all of them follow the owner. Until then no append
+    /// waits for them. An offline old member does not block the change as long as enough replicas
+    /// remain to acknowledge, because it may be the reason for the change.
     fn admit_who_follows(&mut self, sight: Sight, decisions: &mut Decisions) {
         let proposed = &mut self.proposed;
         self.following.retain(|id, (epoch, following)| {
@@ -461,13 +474,15 @@ impl Elector {
             let is_there = |node: &NodeId| epoch.node() == Some(*node) || following.contains(node);
             let (there, away): (Vec<_>, Vec<_>) =
                 joining.iter().map(|(node, _)| *node).partition(is_there);
-            // A lone replica's first companion is a member already, and is waited for like any new copy.
+            // The first replica that is added to a sole replica is already a member, but is awaited
+            // like any learner.
             let members = &partition.descriptor.replica_set;
             let has_newcomer = joining.iter().any(|member| !members.contains(member));
             let may_be_away = |node: &NodeId| {
                 has_newcomer && partition.has_replica(*node) && !sight.view.is_replaced(*node, *id)
             };
-            // One change at a time: the last one has to have settled (`PROTOCOL.md` 18).
+            // Only one change runs at a time, so the previous one must have settled (`PROTOCOL.md`
+            // 18).
             if away.iter().all(may_be_away)
                 && there.len() >= usize::from(*ack_quorum)
                 && partition.open_sets().len() == 1
@@ -479,14 +494,15 @@ impl Elector {
         });
     }
 
-    /// Takes new terms from owners that renew their leases and yet do not come to serve: the others cannot reach them, or
-    /// they have no room for what they lack.
+    /// Replaces owners that renew their leases but do not start serving, for example because the
+    /// other replicas cannot reach them or they have no disk space for the records they lack.
     fn replace_who_never_began(&mut self, sight: Sight, decisions: &mut Decisions) {
         let (seats, proposed, failed) = (&self.seats, &mut self.proposed, &mut self.failed_copies);
         self.awaited.retain(|id, awaited| {
             let Some(partition) = sight.view.partition(*id) else { return false };
             let Some(owner) = partition.owner().filter(|_| partition.epoch == awaited.epoch) else {
-                // Not recorded yet, or being decided anew; whoever else became owner has said that it serves.
+                // The owner is not recorded yet, or a new election is in progress. Any other owner
+                // has already reported that it serves.
                 return partition.owner().is_none();
             };
             let patience = (sight.rules.begin * 2u32.saturating_pow(awaited.tries)).min(BEGIN_MAX);
@@ -509,8 +525,8 @@ impl Elector {
         });
     }
 
-    /// Has nodes that were away promise the terms of all copies they are to have: one they lack is made by that, and one
-    /// that follows already refuses, which changes nothing.
+    /// Asks newly connected nodes to promise the current term of each replica assigned to them.
+    /// That creates a missing replica. A replica that already follows refuses, which is harmless.
     fn invite(&mut self, sight: Sight, decisions: &mut Decisions) {
         if !sight.view.is_replicated() {
             self.newcomers.clear();
@@ -530,7 +546,7 @@ impl Elector {
         }
     }
 
-    /// Takes new terms from owners that are gone, silent or drained, where the other replicas can go on.
+    /// Replaces owners that are gone, silent or drained, if the other replicas can continue.
     fn replace_owners(&mut self, sight: Sight, decisions: &mut Decisions) {
         let mut room = HANDED_OVER_MAX.saturating_sub(self.under_way());
         for node in sight.view.nodes() {
@@ -540,7 +556,8 @@ impl Elector {
             }
             for id in sight.view.owned(node.id) {
                 let Some(partition) = sight.view.partition(id) else { continue };
-                // Where new copies are on their way, the next term names them and goes to one of them.
+                // While learners are catching up, the drain waits for the next term, which includes
+                // them and elects one of them.
                 let can_wait = !is_lost && (room == 0 || partition.joining.is_some());
                 if partition.descriptor.replica_set.len() == 1 || can_wait {
                     continue;
@@ -565,7 +582,8 @@ impl Elector {
         }
     }
 
-    /// Whether a successor that elected itself before this voter led has had the time to say so.
+    /// Returns whether a successor that elected itself before this voter led has had time to report
+    /// that.
     fn has_heard(&self, partition: &Partition, owner: NodeId, sight: Sight) -> bool {
         let is_over = |since: Reading, wait| sight.now.since(since) > wait;
         let has_told = |seat: &Seat| seat.is_connected && is_over(seat.since, sight.rules.drain);
@@ -577,7 +595,8 @@ impl Elector {
     }
 }
 
-/// Notes that something is proposed about a partition in this epoch, unless that was done a moment ago.
+/// Records a proposal about a partition in this epoch. Returns false if one was made recently and
+/// may still be in flight.
 fn propose(
     proposed: &mut BTreeMap<PartitionId, (Epoch, Reading)>,
     id: PartitionId,

@@ -1,4 +1,4 @@
-//! Acts on what nodes tell by themselves: epochs that are ready, owners that cannot go on.
+//! Acts on the events that nodes report: epochs that are ready, and owners that cannot continue.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use crate::controller::lease_table::Run;
 use crate::state::{CopyFault, ElectOwner, Epoch, NodeId, PartitionId, Reason, Won};
 
 impl Elector {
-    /// Acts on what nodes told by themselves.
+    /// Settles terms, records self-elected owners, and replaces owners that have failed.
     pub(super) fn take_news(&mut self, sight: Sight, decisions: &mut Decisions) {
         let (proposed, view) = (&mut self.proposed, sight.view);
         self.ready.retain(|id, (epoch, incarnation)| {
@@ -25,12 +25,12 @@ impl Elector {
                 }
                 return is_news;
             }
-            // A run that is over owns nothing any more: recording it is refused, for ever.
+            // An incarnation that has ended owns nothing, so recording it would be refused forever.
             let winner = epoch.node().and_then(|node| view.node(node));
             if winner.is_some_and(|node| node.is_over(*incarnation)) {
                 return false;
             }
-            // A successor elected itself while no majority was there to do it (`PROTOCOL.md` 11).
+            // A successor elected itself while the voters had no majority (`PROTOCOL.md` 11).
             if epoch.ballot() > 0 && propose(proposed, *id, found, sight) {
                 decisions.record.push(Won {
                     partition: *id,
@@ -43,14 +43,15 @@ impl Elector {
             epoch.ballot() > 0
         });
         self.failed.retain(|id, epoch| {
-            // Also of a successor that elected itself and is not recorded yet: it does not tell twice.
+            // This includes a self-elected successor that is not recorded yet, because it reports
+            // only once.
             let is_current = |found: Epoch| {
                 found == *epoch
                     || epoch.ballot() > 0 && found.term() == epoch.term() && found < *epoch
             };
             let partition = view.partition(*id).filter(|partition| is_current(partition.epoch));
             let Some(partition) = partition else { return false };
-            // A lone replica may have been meant to start from what another one has.
+            // Even a sole replica may need to start from the records of a previous set.
             let has_others =
                 partition.descriptor.replica_set.len() > 1 || partition.open_sets().len() > 1;
             if has_others && propose(proposed, *id, partition.epoch, sight) {
@@ -65,22 +66,23 @@ impl Elector {
         });
     }
 
-    /// Takes new terms from owners that reach too few copies to acknowledge anything, where the others can go on without them.
+    /// Replaces owners that reach too few replicas to acknowledge appends, if the others can
+    /// continue without them.
     pub(super) fn replace_who_is_cut_off(&mut self, sight: Sight, decisions: &mut Decisions) {
         let lonely = self.lonely_nodes(sight);
         let Elector { cut_off, seats, proposed, failed_copies, returns, awaited, .. } = self;
         cut_off.retain(|id, (epoch, since)| {
             let Some(partition) = sight.view.partition(*id) else { return false };
-            // Until the next one serves it has to be known whom the others do not reach.
+            // Remember the isolated owner until its successor serves.
             let Some(owner) = partition.owner() else { return true };
             if partition.epoch != *epoch {
                 return awaited.contains_key(id);
             }
-            // It may reach them again, and be about to say so.
+            // The owner may have reconnected and be about to report that.
             if !sight.is_due(*since.get_or_insert(sight.now)) {
                 return true;
             }
-            // Where the nodes do not reach each other nobody is better off.
+            // A node that is isolated too would be no better as the owner.
             let is_lonely = |other| {
                 lonely
                     .get(&other)
@@ -104,7 +106,8 @@ impl Elector {
         });
     }
 
-    /// The nodes that own something and reach too few copies of it, each with those whose absence alone explains all of that.
+    /// Returns the nodes that reach too few replicas of a partition that they own. Each comes with
+    /// the nodes whose absence alone would explain all of its reports.
     fn lonely_nodes(&self, sight: Sight) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
         let mut lonely: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
         for (id, (epoch, _)) in &self.cut_off {
@@ -128,7 +131,7 @@ impl Elector {
         lonely
     }
 
-    /// Takes note whether the owner of an epoch reaches enough copies.
+    /// Records whether the owner of an epoch reaches enough replicas.
     pub(super) fn note_reach(&mut self, id: PartitionId, epoch: Epoch, does_reach: bool) {
         let known = self.cut_off.get(&id).map(|(known, _)| *known);
         if does_reach && known == Some(epoch) {

@@ -1,4 +1,4 @@
-//! `palisade doctor`: what in the set of voters will hurt one day, each with what to do. Plain values.
+//! The checks of `palisade doctor` on voters and streams. Each finding comes with advice. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,12 +6,13 @@ use std::time::Duration;
 use crate::state::{CopyFault, FailedCopies};
 use crate::status::{Finding, PolicyShape};
 
-/// Wall clocks further apart than this make logs and retention hard to read.
+/// Wall clocks that differ by more than this make logs and retention hard to interpret.
 const CLOCKS_APART_MAX: Duration = Duration::from_millis(500);
-/// A log on a healthy disk syncs faster than this, on average.
+/// On a healthy disk, the average fsync of the log takes less than this.
 const SYNC_TIME_MAX: Duration = Duration::from_millis(50);
 
-/// One voter as the examining one knows it. Of a voter that was never heard only name and liveness are known.
+/// What the examining voter knows about one voter. For a voter that has never answered, only the
+/// name and the liveness are known.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Checkup {
     pub(crate) name: String,
@@ -22,13 +23,13 @@ pub(crate) struct Checkup {
     pub(crate) clock_ahead_ms: i64,
     pub(crate) file_system: String,
     pub(crate) sync_us: u64,
-    /// 0: not told.
+    /// Zero if it has not been reported.
     pub(crate) lease_ms: u64,
-    /// Why it is kept out, if it is.
+    /// Why the voter is rejected, if it is.
     pub(crate) refused: Option<String>,
 }
 
-/// Looks at all voters together, then at each.
+/// Checks the voters as a group, and then each one's disk.
 pub(crate) fn examine(voters: &[Checkup]) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend(check_count(voters));
@@ -42,11 +43,12 @@ pub(crate) fn examine(voters: &[Checkup]) -> Vec<Finding> {
     findings
 }
 
-/// Looks at (name, replicas, `ack_quorum`) of each stream.
+/// Finds replicated streams with an ack quorum of one. Each item is (name, replicas, `ack_quorum`).
 pub(crate) fn check_streams<'s>(
     streams: impl Iterator<Item = (&'s str, u8, u8)>,
 ) -> Option<Finding> {
-    // A seal needs `replicas - ack_quorum + 1` of them (`PROTOCOL.md` 7).
+    // A seal needs `replicas - ack_quorum + 1` replicas (`PROTOCOL.md` 7), which is all of them
+    // here.
     let stuck: Vec<_> =
         streams.filter(|(_, replicas, quorum)| *replicas > 1 && *quorum == 1).collect();
     let (name, replicas, _) = stuck.first()?;
@@ -62,7 +64,8 @@ pub(crate) fn check_streams<'s>(
     Some(Finding::new("single_acknowledgement", what, advice))
 }
 
-/// Looks at the streams that have partitions without a second copy, where there are nodes for one.
+/// Reports the streams with single-replica partitions, if there are enough nodes for a second
+/// replica.
 pub(crate) fn check_copies_kept<'s>(
     alone: impl Iterator<Item = &'s str>,
     nodes: usize,
@@ -80,7 +83,7 @@ pub(crate) fn check_copies_kept<'s>(
     Some(Finding::new("single_copy", what, advice))
 }
 
-/// Looks at the copies that take no part in their partition.
+/// Reports the replicas that are offline because of a fault.
 pub(crate) fn check_copies(failed: &FailedCopies) -> Option<Finding> {
     let first = failed.first.first()?;
     let more = match failed.count - 1 {
@@ -102,7 +105,7 @@ pub(crate) fn check_copies(failed: &FailedCopies) -> Option<Finding> {
     Some(Finding::new("copy_failed", what, &advice))
 }
 
-/// Looks for partitions that acknowledge nothing now.
+/// Reports the partitions that cannot acknowledge appends now.
 pub(crate) fn check_served(policies: &[PolicyShape]) -> Option<Finding> {
     let without_owner: u64 = policies.iter().map(|shape| shape.without_owner).sum();
     let without_quorum: u64 = policies.iter().map(|shape| shape.without_quorum).sum();

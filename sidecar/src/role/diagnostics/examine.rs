@@ -1,4 +1,5 @@
-//! What operators ask of a voter beside changes: an examination, a drill, a copy of the metadata.
+//! The operator commands of a voter that change no metadata: `doctor`, the drill and saving a
+//! snapshot.
 
 use std::time::Duration;
 
@@ -11,11 +12,12 @@ use crate::role::metadata_role::MetadataRole;
 use crate::state::{Duty, Refusal};
 use crate::status::Finding;
 
-/// The longest drill; it ends by itself at the latest after this.
+/// The maximum duration of a drill.
 pub const DRILL_MAX: Duration = Duration::from_secs(600);
 
 impl MetadataRole {
-    /// Looks for what will hurt one day. Asks nobody: what the other voters told with their last pings is enough.
+    /// Returns the findings of `palisade doctor`. It sends no requests, because the latest pings
+    /// carry all the information that it needs.
     #[must_use]
     pub fn examine(&self) -> Vec<Finding> {
         let voter = &self.voter;
@@ -27,7 +29,8 @@ impl MetadataRole {
         let mut findings = examine(&checkups);
         findings.extend(voter.troubles());
         findings.extend(check_streams(streams));
-        // Not what the stream was created with: a partition may have got copies since, or lost them to a recovery.
+        // Use the current replica sets, not the stream's setting. A partition may have gained
+        // replicas since, or lost some in a recovery.
         let alone = view.streams().filter(|it| {
             it.partitions.iter().any(|partition| partition.descriptor.replica_set.len() == 1)
         });
@@ -41,12 +44,13 @@ impl MetadataRole {
         findings
     }
 
-    /// Makes every voter behave for a while as if the majority were lost, leases included; zero ends it. Returns the
-    /// voters that did not answer and go on as usual.
+    /// Makes every voter behave for `lasts` as if the majority were lost, which also stops lease
+    /// renewals. A zero duration ends the drill. Returns the voters that did not answer, which
+    /// continue as usual.
     ///
     /// # Errors
     ///
-    /// [`Refusal`]: there is no majority to rehearse with.
+    /// Returns [`Refusal::NoMajority`] if the majority is really lost.
     pub async fn drill(&self, lasts: Duration) -> Result<Vec<String>, Refusal> {
         let voter = &self.voter;
         let (quorum, _) = voter.seen();
@@ -69,7 +73,8 @@ impl MetadataRole {
         Ok(missed.into_iter().flatten().collect())
     }
 
-    /// The metadata as of now, in the form of a snapshot file: what `palisade snapshot save` writes.
+    /// Returns the current metadata in the snapshot file format, as `palisade snapshot save` writes
+    /// it.
     #[must_use]
     pub fn snapshot(&self) -> Vec<u8> {
         self.voter.node.machine().encode_now()
@@ -84,7 +89,7 @@ impl VoterContext {
         } else {
             let contact = self.contacts.get(&member.name).unwrap_or_default();
             let refused = contact.refused.as_ref().map(|(refusal, _)| refusal.to_string());
-            // One that answers and is of no use has a finding of its own among the troubles.
+            // A voter that answers but is unusable gets its own finding in `peer_findings`.
             let live =
                 contact.answers(self.config.timings.voter_silent) || contact.halted().is_some();
             (live, contact.clock_ahead_ms.unwrap_or(0), contact.report.facts, refused)

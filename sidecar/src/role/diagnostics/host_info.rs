@@ -1,6 +1,6 @@
-//! What a voter knows of its own machine: the clock on the wall, the file system below its directory.
+//! Information about the voter's machine: the wall clock, and the file system of its directory.
 //!
-//! For `doctor` only. Nothing here decides anything about the metadata.
+//! It serves diagnostics and never decides anything about the metadata.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,23 +8,25 @@ use std::time::Duration;
 use rustix::fs::statfs;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Milliseconds since 1970 on this machine's wall clock.
+/// Returns this machine's wall clock, in milliseconds since the Unix epoch.
 pub(crate) fn wall_clock_ms() -> u64 {
     let now = clock_gettime(ClockId::Realtime);
     let millis = i128::from(now.tv_sec) * 1000 + i128::from(now.tv_nsec) / 1_000_000;
     u64::try_from(millis).unwrap_or(0)
 }
 
-/// How far another clock is ahead of this one, if it was read halfway through a round trip.
+/// Returns how far another clock is ahead of this one, assuming that it was read halfway through
+/// the round trip.
 pub(crate) fn clock_ahead_ms(theirs_ms: u64, round_trip: Duration) -> i64 {
     let half = i128::try_from(round_trip.as_millis() / 2).unwrap_or(0);
     let ahead = i128::from(theirs_ms) + half - i128::from(wall_clock_ms());
     i64::try_from(ahead).unwrap_or(i64::MAX)
 }
 
-/// The kind of file system a directory is on, as far as it matters to a log.
+/// Returns the type of a directory's file system. Only the types that matter to a log are
+/// distinguished.
 pub(crate) fn file_system(path: &Path) -> String {
-    // Magic numbers of the kernel. Source: statfs(2).
+    // These are the kernel's magic numbers. Source: statfs(2).
     let kind = match statfs(path) {
         Ok(found) => match u64::try_from(found.f_type).unwrap_or(0) {
             0x0102_1994 => "tmpfs",
@@ -57,7 +59,7 @@ mod tests {
 
         let ahead = clock_ahead_ms(now + 60_000, Duration::from_millis(200));
 
-        // The machine may pause between the two readings, which only takes away from the difference.
+        // The machine may pause between the two readings, which only reduces the difference.
         assert!((0..=60_100).contains(&ahead), "{ahead}");
     }
 }

@@ -1,5 +1,5 @@
-//! Which nodes have asked this voter something lately. While nobody leads there are no sessions, and nothing else tells whether a
-//! node is alive: nodes then ask every voter at each renewal.
+//! Records which nodes have contacted this voter recently. Without a leader there are no sessions,
+//! so this is the only sign that a node is alive. Nodes then try every voter at each renewal.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,10 +9,10 @@ use tokio::time::Instant;
 
 use crate::state::NodeId;
 
-/// What this voter has heard from the nodes themselves.
+/// The latest direct contact from each node.
 #[derive(Debug, Default)]
 pub(crate) struct Sightings {
-    /// When each node was last heard, and which incarnation of it.
+    /// The time of the contact and the node's incarnation.
     heard: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
 }
 
@@ -21,7 +21,7 @@ impl Sightings {
         self.lock().insert(node, (Instant::now(), incarnation));
     }
 
-    /// The nodes heard within so long, each with its incarnation.
+    /// Returns the nodes that were heard within `time`, with their incarnations.
     pub(crate) fn within(&self, time: Duration) -> BTreeMap<NodeId, u64> {
         let heard = self.lock();
         let lately = heard.iter().filter(|(_, (at, _))| at.elapsed() <= time);
@@ -33,7 +33,7 @@ impl Sightings {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Instant, u64)>> {
-        // An entry is whole at every step.
+        // Every update leaves the map consistent, so a poisoned lock is safe to use.
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,5 +1,5 @@
-//! What is wrong between the voters although they answer: findings for `doctor`, which the status
-//! repeats.
+//! Findings about voters that answer but have halted, diverged or are too far apart. Both `doctor`
+//! and the status show them.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use crate::role::metadata_role::MetadataRole;
 use crate::status::Finding;
 
 impl VoterContext {
-    /// Whether a change, or the canary, was admitted so lately that the next one can be expected to
-    /// be.
+    /// Returns whether a change or the canary was admitted recently enough to expect that the next
+    /// one will be too.
     pub(crate) fn has_admitted_lately(&self) -> bool {
         let within = canary_interval(self) + self.config.timings.voter_silent * 2;
         self.leadership.last_admitted().is_some_and(|admitted| admitted.elapsed() <= within)
     }
 
-    /// Everything that this voter sees of that kind.
+    /// Returns all such findings that this voter can see.
     pub(crate) fn troubles(&self) -> Vec<Finding> {
         let (own, timings) = (self.name(), self.config.timings);
         if let Some(reason) = self.directory.halt_reason() {
@@ -44,12 +44,13 @@ impl VoterContext {
 }
 
 impl MetadataRole {
-    /// Why this voter has stopped voting for good, if it has. Its metadata must not be shown then.
+    /// Returns why this voter has stopped voting permanently, if it has. Its metadata must not be
+    /// served then.
     pub(crate) fn halted(&self) -> Option<&str> {
         self.voter.directory.halt_reason()
     }
 
-    /// How many other members answer and have other metadata than this voter, or have lost entries.
+    /// Counts the members that answer but have diverged from this voter or lost entries.
     pub(crate) fn voters_differing(&self) -> usize {
         let silent = self.voter.config.timings.voter_silent;
         let contacts = self.voter.contacts.all();
@@ -82,8 +83,8 @@ fn rolled_back(name: &str, index: u64) -> Finding {
     finding("voter_rolled_back", what, "replace it: `palisade voter replace`")
 }
 
-/// A vote and the round that confirms a lease each wait for one round trip. Half of that wait is
-/// left for disks and queues.
+/// A vote and a leader check each wait for one round trip. Half of their timeout is reserved for
+/// disks and queues.
 fn far(own: &str, other: &str, round_trip: Duration, timings: &Timings) -> Option<Finding> {
     let round_trip_max = timings.election_min.min(timings.lease / 8) / 2;
     (round_trip > round_trip_max).then(|| {

@@ -1,4 +1,4 @@
-//! The quorum as one voter sees it, in the shape of `palisade status --json`.
+//! Builds a voter's [`QuorumStatus`].
 
 use tokio::time::Instant;
 
@@ -64,7 +64,7 @@ impl VoterContext {
         Membership { index: members.log_id().map(|id| id.index), voters }
     }
 
-    /// The voters by name, then whoever is still learning.
+    /// Lists the voters by name, followed by the learners.
     fn voter_statuses(&self, leader: &Option<String>) -> Vec<VoterStatus> {
         let members = self.members();
         let (maintenance, _) = self.maintenance();

@@ -1,14 +1,14 @@
-//! Findings about nodes that came back with a restored or an empty data directory. Pure.
+//! Findings about nodes that came back with a restored or an empty data directory. No I/O.
 
 use std::collections::BTreeMap;
 
 use crate::state::{NodeId, Partition, ReplicaSet, View};
 use crate::status::Finding;
 
-/// How many partitions a finding names.
+/// The number of partitions that a finding lists by name.
 const NAMED_MAX: usize = 5;
 
-/// Names each node whose new directory is not a member of all its replica sets yet.
+/// Reports each node whose new directory has not yet joined all its replica sets.
 pub(crate) fn check(view: &View) -> Vec<Finding> {
     let mut affected: BTreeMap<(bool, NodeId), Vec<String>> = BTreeMap::new();
     for (id, stream, partition) in view.partitions() {
@@ -25,7 +25,7 @@ pub(crate) fn check(view: &View) -> Vec<Finding> {
     affected.into_iter().map(finding).collect()
 }
 
-/// Whether the directories that are left can still elect an owner, once their nodes are all up.
+/// Returns whether the remaining directories can still elect an owner once their nodes are all up.
 fn can_be_sealed(view: &View, partition: &Partition) -> bool {
     partition.open_sets().iter().all(|(set, ack_quorum): &ReplicaSet| {
         let present = set.iter().filter(|member| view.is_present(**member)).count();

@@ -1,4 +1,4 @@
-//! What a voter counts beside its work, for the status: the load of both jobs, and the streams by policy.
+//! The counters behind the status: the load of both jobs, and a cache of the streams by policy.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,30 +10,30 @@ use tokio::time::Instant;
 use crate::state::NodeId;
 use crate::status::{DataLoad, LeaderLoad, MetadataLoad, PolicyShape};
 
-/// Counting streams takes at most one part in so many of a core's time, however many there are and however often the
-/// status is asked for.
+/// Counting streams uses at most 1 / `COUNTING_SHARE` of a core, regardless of the number of
+/// streams and the rate of status requests.
 const COUNTING_SHARE: u32 = 50;
 
-/// The figures of one voter.
+/// The statistics of one voter.
 #[derive(Debug, Default)]
 pub(crate) struct Figures {
-    /// Changes this process has seen admitted as the leader; canaries do not count.
+    /// The number of changes that this process has committed as the leader, without canaries.
     changes: AtomicU64,
     load: Mutex<LeaderLoad>,
     counted: Mutex<Option<Counted>>,
 }
 
-/// The streams by policy as of one index.
+/// The cached counts for one metadata index.
 #[derive(Debug)]
 struct Counted {
     index: u64,
-    /// The nodes that were there, where the metadata alone did not say.
+    /// The live nodes, if the metadata was not current about them.
     heard: Option<BTreeMap<NodeId, u64>>,
     policies: Vec<PolicyShape>,
     metadata: MetadataLoad,
-    /// Not counted again before.
+    /// The counts are not refreshed before this time.
     next: Instant,
-    /// Counted again after this, because the nodes' health changes without the metadata.
+    /// The counts expire at this time, because the nodes' health changes without the metadata.
     expires: Instant,
 }
 
@@ -50,12 +50,12 @@ impl Figures {
         lock(&self.load).clone()
     }
 
-    /// Takes over what the leader told.
+    /// Adopts the load that the leader reported.
     pub(crate) fn take_load(&self, load: LeaderLoad) {
         *lock(&self.load) = load;
     }
 
-    /// As the leader: what the nodes told.
+    /// Stores the load that the nodes reported to this leader.
     pub(crate) fn set_data(&self, data: Option<DataLoad>) {
         lock(&self.load).data = data;
     }
@@ -97,7 +97,7 @@ impl Figures {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each critical section leaves its value whole at every step, so a panic elsewhere harms nothing.
+    // Every critical section keeps its value consistent, so a poisoned lock is safe to use.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -1,4 +1,4 @@
-//! The last health report of each node, as this voter received it.
+//! The latest health report that this voter has received from each node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,40 +10,40 @@ use crate::role::context::millis;
 use crate::state::{Node, NodeId};
 use crate::wire::session::health::HealthReport;
 
-/// For how long a count of all clocks is used again: with many nodes it is too costly to repeat
-/// for each report.
+/// The time agreed by all clocks is cached for this long. With many nodes it is too costly to
+/// compute for every report.
 const COUNT_KEPT_FOR: Duration = Duration::from_millis(250);
 
-/// One report, and how it came.
+/// One report, with its sender and its time of arrival.
 #[derive(Clone, Debug)]
 pub(super) struct Received {
     pub(super) report: Arc<HealthReport>,
     pub(super) incarnation: u64,
-    /// The node's own wall clock in the report.
+    /// The node's wall clock when it sent the report.
     pub(super) wall_ms: u64,
     pub(super) at: Instant,
-    /// Whether the node has closed the connection since, as a process does that ends.
+    /// Whether the node has closed the connection since, as happens when its process exits.
     pub(super) is_closed: bool,
 }
 
 impl Received {
-    /// Whether it still says how the node is.
+    /// Returns whether the report still describes the node.
     pub(super) fn is_current(&self, fresh_for: Duration) -> bool {
         !self.is_closed && self.at.elapsed() <= fresh_for
     }
 
-    /// Whether it comes from the run that the metadata has.
+    /// Returns whether the report comes from the incarnation that the metadata has registered.
     pub(super) fn is_of(&self, node: &Node) -> bool {
         self.incarnation == node.incarnation && self.report.data_address == node.data_address
     }
 
-    /// What the node's wall clock shows now.
+    /// Extrapolates the node's wall clock to the present.
     pub(super) fn clock_ms(&self) -> u64 {
         self.wall_ms.saturating_add(millis(self.at.elapsed()))
     }
 }
 
-/// The reports of all nodes: one for each node of the metadata at most.
+/// The reports of all nodes, at most one for each node in the metadata.
 #[derive(Debug, Default)]
 pub(crate) struct HealthBoard {
     reports: Mutex<BTreeMap<NodeId, Received>>,
@@ -51,7 +51,8 @@ pub(crate) struct HealthBoard {
 }
 
 impl HealthBoard {
-    /// Keeps a report, unless it would hide the registered run behind another process of its name.
+    /// Stores a report. A current report from the registered incarnation is never replaced by one
+    /// from another process with the same name.
     pub(super) fn post(&self, node: &Node, received: Received, fresh_for: Duration) {
         let mut reports = lock(&self.reports);
         let is_registered_run = |known: &Received| known.is_of(node) && known.is_current(fresh_for);
@@ -60,7 +61,7 @@ impl HealthBoard {
         }
     }
 
-    /// Notes that the connection has closed on which `report` came.
+    /// Records that the connection that delivered `report` has closed.
     pub(super) fn close(&self, node: NodeId, report: &Arc<HealthReport>) {
         if let Some(known) = lock(&self.reports).get_mut(&node) {
             known.is_closed |= Arc::ptr_eq(&known.report, report);
@@ -71,7 +72,7 @@ impl HealthBoard {
         lock(&self.reports).clone()
     }
 
-    /// The time that `count` finds, or that it found a moment ago.
+    /// Returns the time that `count` computes, or its recently cached result.
     pub(super) fn counted_time(&self, count: impl FnOnce() -> Option<u64>) -> Option<u64> {
         let mut counted = lock(&self.counted_time);
         if counted.is_none_or(|(at, _)| at.elapsed() > COUNT_KEPT_FOR) {
@@ -82,6 +83,6 @@ impl HealthBoard {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each value is whole at every step, so a panic elsewhere harms nothing.
+    // Every update leaves the value consistent, so a poisoned lock is safe to use.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! Puts the metadata and the nodes' reports together into the state of each replica. Pure.
+//! Derives the state of each replica from the metadata and the nodes' reports. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,9 +11,10 @@ use crate::status::PolicyShape;
 use crate::wire::session::MetadataPoint;
 use crate::wire::session::health::{HealthReport, PartitionLag, PeerLag};
 
-/// A lag is a fault once it is this long. Shorter ones follow every election and every restart.
+/// Lag of this duration counts as a fault. Shorter lag follows every election and every restart.
 pub(super) const LASTING_LAG_MS: u64 = 4000;
-/// For this long after an election, a replica that has confirmed nothing is not called behind.
+/// For this long after an election, a replica that has acknowledged nothing is not reported as
+/// behind.
 const BEGINNING_MS: u64 = 2000;
 
 /// Whether a replica could acknowledge an append now, and if not, why.
@@ -21,19 +22,19 @@ const BEGINNING_MS: u64 = 2000;
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum ReplicaState {
-    /// It is the owner, or has everything that the owner had two seconds ago.
+    /// The replica is the owner, or has every record that the owner had two seconds ago.
     InSync,
-    /// The owner reaches it, and it lacks older records.
+    /// The owner reaches the replica, but it lacks records that are older than that.
     Behind,
-    /// Its node runs, and the owner does not reach it.
+    /// The replica's node is running, but the owner cannot reach it.
     Unreachable,
-    /// The disk of its node does not answer.
+    /// The disk of the replica's node does not respond.
     DiskStalled,
-    /// It takes no part; the status names the fault.
+    /// The replica is offline because of a fault, which the status names.
     Failed,
-    /// Its node is gone, or has not opened its replicas yet.
+    /// The replica's node is gone, or has not opened its replicas yet.
     NodeAway,
-    /// Its node or the owner has sent no current report on it.
+    /// The replica's node or the owner has sent no current report about it.
     #[serde(other)]
     Unknown,
 }
@@ -60,14 +61,14 @@ pub struct ReplicaStatus {
     pub node: String,
     /// Its state.
     pub state: ReplicaState,
-    /// The records that it lacks, if it is not in sync and the owner knows them.
+    /// The number of records that it lacks, if it is not in sync and the owner knows the number.
     pub lag_records: Option<u64>,
-    /// Milliseconds since it had everything, if it is not in sync and the owner knows them.
+    /// The milliseconds since it was last caught up, if it is not in sync and the owner knows that.
     pub lag_ms: Option<u64>,
 }
 
 impl fmt::Display for ReplicaStatus {
-    /// `n3 (behind: 120 records, 4.5 s)`.
+    /// Formats the status, such as `n3 (behind: 120 records, 4.5 s)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({}", self.node, self.state)?;
         if let Some(lag_ms) = self.lag_ms {
@@ -84,19 +85,19 @@ impl fmt::Display for ReplicaStatus {
     }
 }
 
-/// The nodes and replicas at one instant.
+/// The health of the nodes and replicas at one instant.
 #[derive(Debug)]
 pub(crate) struct ClusterHealth {
     view: Arc<View>,
-    /// The current reports of registered runs.
+    /// The current reports of registered incarnations.
     reports: BTreeMap<NodeId, Arc<HealthReport>>,
-    /// The current reports of runs that no leader has registered.
+    /// The current reports of incarnations that no leader has registered.
     restarted: BTreeMap<NodeId, Arc<HealthReport>>,
-    /// Nodes that this voter does not hear while it knows no leader.
+    /// The nodes that have not contacted this voter while it knows no leader.
     silent: BTreeSet<NodeId>,
-    /// Those of them whose silence cannot be explained by this voter being cut off.
+    /// The silent nodes whose silence cannot be explained by this voter being isolated.
     down: BTreeSet<NodeId>,
-    /// Whether anything is known against a replica that the metadata counts on.
+    /// Whether any fault is known of a replica that the metadata considers in service.
     has_faults: bool,
 }
 
@@ -108,7 +109,7 @@ impl ClusterHealth {
         PolicyShape::count(self.view(), heard, serves, |node| self.has_restarted(node))
     }
 
-    /// Knows only what the metadata says.
+    /// Starts from the metadata alone, without reports.
     pub(crate) fn new(view: Arc<View>) -> ClusterHealth {
         let (reports, restarted, silent, down) = Default::default();
         ClusterHealth { view, reports, restarted, silent, down, has_faults: false }
@@ -138,12 +139,13 @@ impl ClusterHealth {
         &self.view
     }
 
-    /// What a node said last, whether its run is registered or not.
+    /// Returns a node's latest report, whether its incarnation is registered or not.
     pub(crate) fn report(&self, node: NodeId) -> Option<&HealthReport> {
         self.reports.get(&node).or(self.restarted.get(&node)).map(Arc::as_ref)
     }
 
-    /// Whether a node reports from a run that no leader has registered, and that so owns nothing.
+    /// Returns whether a node reports from an incarnation that no leader has registered, and that
+    /// therefore owns nothing.
     pub(crate) fn has_restarted(&self, node: NodeId) -> bool {
         self.restarted.contains_key(&node)
     }
@@ -152,7 +154,7 @@ impl ClusterHealth {
         self.silent.contains(&node)
     }
 
-    /// Whether a node is gone although the cluster still counts on it.
+    /// Returns whether a node is gone although the cluster still depends on it.
     pub(crate) fn is_missed(&self, node: &Node) -> bool {
         node.gone && (node.duty == Duty::Serving || self.view.replica_count(node.id) > 0)
     }
@@ -161,7 +163,7 @@ impl ClusterHealth {
         self.report(node).is_some_and(|report| report.disk_stalled_ms.is_some())
     }
 
-    /// What all owners say of replicas that are not in sync.
+    /// Returns the owners' reports of replicas that are not in sync.
     pub(super) fn peer_lags(&self) -> impl Iterator<Item = &PeerLag> {
         self.reports.values().flat_map(|report| &report.lagging)
     }
@@ -174,7 +176,7 @@ impl ClusterHealth {
         self.peer_lag(partition, node)?.listed.iter().find(|lag| lag.partition == id)
     }
 
-    /// Whether a node has reported on everything that the metadata grants it.
+    /// Returns whether a node's report covers all the grants that the metadata has for it.
     fn has_reported(&self, node: NodeId) -> bool {
         let known = self.reports.get(&node).zip(self.view.node(node));
         known.is_some_and(|(report, node)| {
@@ -228,13 +230,13 @@ impl ClusterHealth {
         partition.descriptor.replica_set.iter().map(|(node, _)| status(*node)).collect()
     }
 
-    /// Whether a replica takes part, however slowly, as far as anything lasting is known.
+    /// Returns whether a replica is replicating, however slowly. Brief faults are ignored.
     pub(crate) fn takes_part(&self, id: PartitionId, partition: &Partition, node: NodeId) -> bool {
         self.is_sound(id, partition, node)
             || self.state(id, partition, node) == ReplicaState::Behind
     }
 
-    /// Whether nothing lasting is known against a replica.
+    /// Returns whether a replica has no known lasting fault.
     pub(crate) fn is_sound(&self, id: PartitionId, partition: &Partition, node: NodeId) -> bool {
         if !self.has_faults {
             return self.view.serves(node, id);
@@ -248,14 +250,14 @@ impl ClusterHealth {
         }
     }
 
-    /// Whether a partition of several replicas has one that is not sound.
+    /// Returns whether a replicated partition has a replica with a lasting fault.
     pub(super) fn is_under_replicated(&self, id: PartitionId, partition: &Partition) -> bool {
         let set = &partition.descriptor.replica_set;
         set.len() > 1 && set.iter().any(|(node, _)| !self.is_sound(id, partition, *node))
     }
 
-    /// Counts the partitions that are under-replicated. Where owners count more lagging replicas
-    /// than they list, a partition with two of those counts twice.
+    /// Counts the under-replicated partitions. If owners count more lagging replicas than they
+    /// list, a partition with two unlisted replicas counts twice.
     pub(crate) fn under_replicated(&self) -> u64 {
         let partitions = self.view.partitions();
         let named = partitions.filter(|(id, _, it)| self.is_under_replicated(*id, it)).count();
@@ -264,7 +266,7 @@ impl ClusterHealth {
         unlisted.saturating_add(named as u64).min(self.view.partition_count())
     }
 
-    /// Whether the lag of a node lasts, and no fault of the whole node explains it.
+    /// Returns whether a node has lasting lag that no fault of the whole node explains.
     pub(super) fn is_only_lagging(&self, peer: &PeerLag) -> bool {
         let id = NodeId(peer.node);
         let is_open = |node: &Node| !node.gone && node.opened == node.incarnation;

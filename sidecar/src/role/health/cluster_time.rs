@@ -1,19 +1,19 @@
-//! Decides what the cluster's time is, such that one wrong clock never is that time. Pure.
+//! Decides the cluster's time so that a single wrong clock never determines it. No I/O.
 
 use std::collections::BTreeMap;
 
 use crate::role::context::millis;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
-/// The time on which a majority of all `voters` agrees, from the `clocks` of those that are heard.
-/// A single voter is no majority here, because nothing would check its clock.
+/// Returns the time on which a majority of all `voters` agrees, given the `clocks` of the live
+/// ones. A single voter is not a majority here, because nothing would check its clock.
 pub(super) fn by_voters(clocks: &BTreeMap<String, u64>, voters: usize) -> Option<u64> {
     agreed(clocks.values().copied().collect(), voters.max(2) / 2 + 1)
 }
 
-/// The time on which a majority of the voters that are heard and the nodes agrees. A node that is
-/// not heard (`None`) counts against every time. A voter inside a node has the node's name, and
-/// their one clock counts once.
+/// Returns the time on which a majority of the live voters and the nodes agrees. A silent node
+/// (`None`) counts against every time. A voter that is embedded in a node has the node's name, so
+/// their shared clock counts once.
 pub(super) fn by_all<'n>(
     voters: &'n BTreeMap<String, u64>,
     nodes: impl Iterator<Item = (&'n str, Option<u64>)>,
@@ -23,7 +23,7 @@ pub(super) fn by_all<'n>(
     agreed(clocks.values().flatten().copied().collect(), clocks.len() / 2 + 1)
 }
 
-/// The median of the largest group of clocks that agree, if it has `needed` members.
+/// Returns the median of the largest group of agreeing clocks, if it has at least `needed` members.
 fn agreed(mut clocks: Vec<u64>, needed: usize) -> Option<u64> {
     clocks.sort_unstable();
     let group_from = |first: usize| {

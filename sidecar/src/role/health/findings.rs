@@ -1,4 +1,4 @@
-//! What `palisade doctor` finds about nodes and replicas, each with what to do. Pure.
+//! The checks of `palisade doctor` on nodes and replicas. Each finding comes with advice. No I/O.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use crate::state::{Duty, Node, NodeId, Reason, View};
 use crate::status::Finding;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
-/// A node lacks at least this many replicas of its share before that is worth a finding.
+/// A node is reported only if it is at least this many replicas short of its share.
 const SHORTFALL_MIN: u64 = 2;
 
-/// Looks at each node, then at the replicas.
+/// Checks each node, and then the replicas.
 pub(super) fn examine(health: &ClusterHealth) -> Vec<Finding> {
     let mut findings = Vec::new();
     for node in health.view().nodes() {
@@ -25,7 +25,7 @@ pub(super) fn examine(health: &ClusterHealth) -> Vec<Finding> {
     findings
 }
 
-/// Looks at how far a voter's own clock is ahead of the cluster's time.
+/// Checks a voter's own clock against the cluster's time.
 pub(super) fn check_voter_clock(name: &str, ahead_ms: Option<i64>) -> Option<Finding> {
     let ahead_ms = ahead_ms.filter(|ms| ms.unsigned_abs() > millis(CLOCKS_AGREE_WITHIN))?;
     let what = format!("the clock of voter {name} is {}", Finding::clock_offset(ahead_ms));
@@ -102,8 +102,8 @@ fn check_replication(health: &ClusterHealth) -> Option<Finding> {
     Some(Finding::new("under_replicated", what, advice))
 }
 
-/// Looks for partitions whose latest election gave records up. The loss count stays for good; the
-/// finding ends with the next election, as when the partition gets its replicas back.
+/// Reports the partitions whose latest election was unclean. The loss count is permanent, but the
+/// finding ends with the next election, for example when the partition gets its replicas back.
 fn check_losses(view: &View) -> Option<Finding> {
     let mut lost = view.partitions().filter(|(_, _, partition)| {
         partition.history.back().is_some_and(|latest| latest.reason == Reason::LossAccepted)
@@ -121,7 +121,7 @@ fn check_losses(view: &View) -> Option<Finding> {
     Some(Finding::new("loss_accepted", what, advice))
 }
 
-/// Looks for nodes with less than half of their share of the replicas.
+/// Reports the nodes with less than half of their share of the replicas.
 fn check_shares(view: &View) -> Vec<Finding> {
     let serving: Vec<_> = view.nodes().filter(|it| !it.gone && it.duty == Duty::Serving).collect();
     let replicas_of = |node: &Node| u64::from(view.replica_count(node.id));

@@ -1,7 +1,7 @@
 //! The health of nodes and replicas, and the cluster's time, as one voter knows them.
 //!
 //! Every node reports to every voter, so a voter needs neither a leader nor a majority for this.
-//! Reports are never stored and decide nothing about ownership.
+//! Reports are never persisted and never decide ownership.
 
 mod board;
 mod cluster_health;
@@ -28,11 +28,11 @@ use crate::status::Finding;
 use crate::wire::hello::Hello;
 use crate::wire::session::health::HealthReport;
 
-/// A report counts for a lease, and for this long at least.
+/// A report stays current for one lease duration, but at least this long.
 const FRESH_FOR_MIN: Duration = Duration::from_secs(2);
 
 impl MetadataRole {
-    /// Takes the report of the node that said `hello`, and returns the cluster's time.
+    /// Stores the report of the node that sent `hello`, and returns the cluster's time.
     pub(crate) fn take_report(
         &self,
         hello: &Hello,
@@ -48,12 +48,12 @@ impl MetadataRole {
         voter.cluster_time_ms(Some((hello.name.as_str(), wall_ms)))
     }
 
-    /// Notes that a node has closed the connection on which it sent `report` last.
+    /// Records that a node has closed the connection on which `report` was its last report.
     pub(crate) fn end_reports(&self, node: NodeId, report: &Arc<HealthReport>) {
         self.voter.health_reports.close(node, report);
     }
 
-    /// The nodes and replicas as of now.
+    /// Returns the current health of the nodes and replicas.
     pub(crate) fn health(&self) -> ClusterHealth {
         self.voter.health()
     }
@@ -64,7 +64,7 @@ impl MetadataRole {
         wall_clock_ms().checked_signed_diff(time_ms)
     }
 
-    /// What `doctor` finds about nodes, replicas and this voter's clock.
+    /// Returns the findings of `doctor` about nodes, replicas and this voter's clock.
     pub(super) fn examine_health(&self) -> Vec<Finding> {
         let mut found = findings::examine(&self.health());
         found.extend(findings::check_voter_clock(self.name(), self.clock_ahead_ms()));
@@ -81,7 +81,8 @@ impl VoterContext {
         let view = self.node.view();
         let (reports, fresh_for) = (self.health_reports.all(), self.report_fresh_for());
         let mut health = ClusterHealth::new(Arc::clone(&view));
-        // A leader declares silent nodes gone. Without one, only this voter's own ears count.
+        // A leader declares silent nodes gone. Without a leader, only this voter's own contacts
+        // count.
         let is_led = self.leader().is_some();
         let heard = self.nodes_heard();
         let round = self.config.timings.lease * 2;
@@ -109,7 +110,8 @@ impl VoterContext {
         health
     }
 
-    /// The cluster's time. `asker` is the name and the clock of a node that may not be registered.
+    /// Returns the cluster's time. `asker` is the name and the clock of a node that may not be
+    /// registered.
     fn cluster_time_ms(&self, asker: Option<(&str, u64)>) -> Option<u64> {
         let members = self.members();
         let silent = self.config.timings.voter_silent;
@@ -117,7 +119,8 @@ impl VoterContext {
             if name == self.name() {
                 return Some(wall_clock_ms());
             }
-            // Not by the contact's offset, which a leap of this voter's own clock would falsify.
+            // Do not use the contact's clock offset, which a jump of this voter's own clock would
+            // falsify.
             let contact = self.contacts.get(name).filter(|contact| contact.is_live(silent))?;
             Some(contact.report.facts.clock_ms.saturating_add(millis(contact.heard?.elapsed())))
         };
@@ -127,7 +130,7 @@ impl VoterContext {
         cluster_time::by_voters(&clocks, voters.len()).or_else(|| self.count_clocks(&clocks, asker))
     }
 
-    /// The time by the clocks of `voters` and of all nodes.
+    /// Returns the time on which the clocks of `voters` and of all nodes agree.
     fn count_clocks(
         &self,
         voters: &BTreeMap<String, u64>,
@@ -145,7 +148,8 @@ impl VoterContext {
             let asker = asker.map(|(name, clock)| (name, Some(clock)));
             cluster_time::by_all(voters, nodes.chain(asker))
         };
-        // Without an asker the count may be of this voter alone, which must not reach a node.
+        // Without an asker the result may rest on this voter's clock alone. It must not be cached,
+        // because nodes receive the cached value.
         if asker.is_some() { board.counted_time(count) } else { count() }
     }
 }

@@ -1,4 +1,4 @@
-//! What follows from the nodes' reports for replicas, `doctor` and `can-stop`.
+//! Tests how the nodes' reports affect replica states, `doctor` and `can-stop`.
 
 use std::sync::Arc;
 
@@ -38,7 +38,8 @@ fn add_node(view: &mut View, rack: &str) {
     apply(view, Command::NoteCopies(vec![opened]));
 }
 
-/// One node for each of `racks`, and a stream `s` of three replicas whose first partition n1 owns.
+/// Builds one node for each of `racks`, and a stream `s` with three replicas whose first partition
+/// n1 owns.
 fn cluster(racks: &[&str], partitions: u32) -> (View, PartitionId) {
     let mut view = View::default();
     let voters = vec![("v1".to_owned(), StorageId(Uuid::from_u128(99)))];
@@ -61,7 +62,7 @@ fn cluster(racks: &[&str], partitions: u32) -> (View, PartitionId) {
     (view, partition)
 }
 
-/// Three nodes and one partition. `change` gets the healthy reports of n1, n2 and n3.
+/// Builds three nodes and one partition. `change` edits the healthy reports of n1, n2 and n3.
 fn reported(change: impl FnOnce(&mut Vec<HealthReport>, PartitionId)) -> ClusterHealth {
     let (view, id) = cluster(&[""; 3], 1);
     let applied = MetadataPoint { lineage: view.lineage, index: view.index };
@@ -75,7 +76,7 @@ fn reported(change: impl FnOnce(&mut Vec<HealthReport>, PartitionId)) -> Cluster
     health
 }
 
-/// The owner's word that n3 is behind.
+/// Builds the owner's report that n3 is behind.
 fn behind(partition: PartitionId, lag_ms: u64) -> PeerLag {
     let lag = PartitionLag { partition, is_reached: true, lag_records: Some(70), lag_ms };
     PeerLag { node: 3, replicas: 1, lag_records: 70, lag_ms, listed: vec![lag] }
@@ -90,7 +91,7 @@ fn codes(health: &ClusterHealth) -> Vec<String> {
     examine(health).into_iter().map(|finding| finding.code).collect()
 }
 
-/// The word with which `can-stop` refuses a node, and the reason it gives.
+/// Returns the code and the reason with which `can-stop` refuses a node.
 fn objection(health: &ClusterHealth, name: &str) -> Option<(&'static str, String)> {
     let objection = may_stop_node(health, name).err()?;
     Some((Refusal::code(&objection.refusal), objection.to_string()))

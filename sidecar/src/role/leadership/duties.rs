@@ -1,5 +1,5 @@
-//! What a voter does of its own accord: form the cluster once, commit barriers, keep the canary, stop being a stale
-//! leader.
+//! The background tasks around leadership. They form the cluster once, commit barriers and
+//! canaries, and silence a leader that has lost its majority.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,7 +19,8 @@ use crate::status::Answer;
 /// The period over which the rate of changes is averaged.
 const RATE_WINDOW: Duration = Duration::from_secs(2);
 
-/// Forms the group once, on the lowest-named voter, when every voter has been met and none has been in a cluster.
+/// Forms the Raft group on the voter with the lowest name, once it has reached every initial voter
+/// and none of them has been in a cluster.
 pub(crate) async fn run_formation(voter: Arc<VoterContext>) {
     let mut contacts = voter.contacts.changed();
     let founders = Members::founding(&voter.config.peers);
@@ -54,7 +55,7 @@ pub(crate) async fn run_formation(voter: Arc<VoterContext>) {
     }
 }
 
-/// Notes in the directory which cluster it is in, once that is known.
+/// Records the cluster's id in the directory as soon as it is known.
 pub(crate) async fn run_joining(voter: Arc<VoterContext>) {
     let mut applied = voter.node.machine().applied();
     let Ok(_) = applied.wait_for(|_| voter.node.view().cluster.is_some()).await else { return };
@@ -62,7 +63,8 @@ pub(crate) async fn run_joining(voter: Arc<VoterContext>) {
     voter.directory.join(cluster).await;
 }
 
-/// As the leader: a barrier at every gain of leadership, the cluster's identity, then the canary.
+/// Runs the leader's duties in order: a barrier in each new term, the cluster's identity if it has
+/// none, and then the periodic canary.
 pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     let mut metrics = voter.node.metrics();
@@ -77,7 +79,7 @@ pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
             }
             Some(term) if !voter.leadership.has_barrier(term) => {
                 let is_committed = voter.commits_barrier(timings.lease).await;
-                // The same term afterwards: the barrier was committed in it, by this process.
+                // If the term is unchanged, this process committed the barrier in that term.
                 if is_committed && voter.leading_term() == Some(term) {
                     tracing::info!(term, "leads the metadata role");
                     voter.leadership.record_barrier(term);
@@ -101,8 +103,9 @@ pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
                     _ => {
                         let patience = interval.max(timings.election_max);
                         let answer = propose_own(&voter, Command::Noop, patience).await;
-                        // A refusal comes at once. Asked again without a pause, this thread would never look at its
-                        // timers again, and the voter never learn that it leads no more.
+                        // A refusal returns without yielding. Retrying without a pause would starve
+                        // this thread's timers, and the voter would never notice that it has lost
+                        // the leadership.
                         if !matches!(answer, Answer::Admitted { .. }) {
                             sleep(timings.heartbeat).await;
                         }
@@ -113,8 +116,9 @@ pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
     }
 }
 
-/// Where other machines reach the voters, whoever finds them could register as a node. Decided once, before any node is
-/// served; `palisade config set admission open` takes it back.
+/// Sets manual admission if any voter has a non-loopback address, because anyone who can reach the
+/// voters could otherwise register a node. This runs once, before any node is served.
+/// `palisade config set admission open` reverts it.
 async fn admit_by_hand(voter: &VoterContext) {
     let is_local = |address: &str| {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
@@ -124,7 +128,7 @@ async fn admit_by_hand(voter: &VoterContext) {
     if !voter.config.peers.iter().all(|(_, address)| is_local(address)) {
         let (key, value) = (ADMISSION.to_owned(), MANUAL.to_owned());
         let command = Command::SetConfig { key, value, expected_version: Some(0) };
-        // Refused if a leader before has set it.
+        // This is refused if an earlier leader has already set the key.
         propose_own(voter, command, voter.config.timings.lease).await;
     }
 }
@@ -133,7 +137,7 @@ async fn propose_own(voter: &VoterContext, command: Command, deadline: Duration)
     voter.propose(Proposal { operation: OperationId::random(), command }, deadline).await
 }
 
-/// The directories of all voters, once all have been met.
+/// Returns the storage ids of all voters, once each has completed a handshake.
 fn all_storages(voter: &VoterContext) -> Option<Vec<(String, StorageId)>> {
     let storage = |member: &Member| {
         let storage = if member.id == voter.node.id() {
@@ -153,10 +157,10 @@ pub(crate) fn canary_interval(voter: &VoterContext) -> Duration {
         .unwrap_or(voter.config.timings.canary)
 }
 
-/// Switches a stale leader's heartbeats off, and keeps the ages of leadership.
+/// Turns off the heartbeats of a leader that has lost its majority, and tracks who leads.
 ///
-/// openraft's leader never steps down by itself: seen by a follower that still hears it, it would keep the rest from
-/// electing another (a bridge partition).
+/// An openraft leader never steps down by itself. A follower that still hears it would reject other
+/// candidates, and so keep the rest from electing a new leader (a bridge partition).
 pub(crate) async fn run_fence(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     let mut acknowledged = Instant::now();
@@ -168,9 +172,10 @@ pub(crate) async fn run_fence(voter: Arc<VoterContext>) {
         } else if let Some(at) = voter.acknowledged() {
             acknowledged = acknowledged.max(at);
         }
-        // By then nobody takes it for the leader any more. Leases run on meanwhile, so the next one should be there before they end.
+        // By then no voter treats it as the leader. Leases keep running out, so the next leader
+        // should be elected before they expire.
         let is_stale = leads && acknowledged.elapsed() > timings.voter_silent * 2;
-        // A hand-over switches them off and on by itself.
+        // A leadership transfer controls the heartbeats itself.
         if is_stale != is_off && !voter.leadership.is_transferring() {
             is_off = is_stale;
             match is_off {

@@ -1,7 +1,7 @@
-//! Proves leadership: one round to a majority that begins after the requests it answers.
+//! Proves leadership with a round trip to a majority that begins after the requests it answers.
 //!
-//! A round of our own. That of openraft gives each voter one heartbeat to answer, and entries on their way to the disk take
-//! longer than that now and then.
+//! openraft's own check gives each voter only one heartbeat interval to answer. Entries that are
+//! being written to disk sometimes delay the answer for longer, so this check replaces it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,14 +23,14 @@ impl VoterContext {
     ) -> Result<Confirmed, NotLeading> {
         let until = Instant::now() + deadline;
         while let Some(term) = self.elected_term().filter(|_| !self.drill.is_active()) {
-            // A leader of a moment commits its barrier first; it cannot be confirmed before.
+            // A new leader cannot be confirmed until it has committed its barrier.
             if timeout_at(until, self.leadership.barrier_committed(term)).await.is_err() {
                 break;
             }
             let Some(answer) = self.leader_checks.request() else { break };
             match timeout_at(until, answer).await {
                 Ok(Ok(Ok(confirmed))) => return Ok(confirmed),
-                // Connections that are refused fail at once.
+                // Refused connections fail at once, so pause before the next round.
                 Ok(Ok(Err(Unconfirmed::TooFew))) => sleep(self.config.timings.heartbeat / 4).await,
                 _ => break,
             }
@@ -40,8 +40,8 @@ impl VoterContext {
         Err(NotLeading { leader: leader.and_then(|leader| self.hint(&leader)), live, needed })
     }
 
-    /// A majority that still holds the vote of this leader has elected nobody else by now: whoever is elected later, is so
-    /// after this round began.
+    /// Runs one round. A majority that still holds this leader's vote has not elected another
+    /// voter, so any later leader is elected after this round began.
     async fn confirm_once(&self) -> Result<Confirmed, Unconfirmed> {
         let own = self.node.vote().await.ok_or(Unconfirmed::NotLeading)?;
         let term = own.leader_id.term;
@@ -67,7 +67,8 @@ impl VoterContext {
             }
         }
         self.leadership.record_confirmed(term, Instant::now());
-        // What is committed and not applied yet is not waited for (ADR-0018): whoever could push it is this voter, later.
+        // There is no need to wait for committed entries to be applied: only this voter could push
+        // them, and it does so later. See `docs/design/raft-and-leases.md`.
         let view = self.node.view();
         Ok(Confirmed { lineage: view.lineage, index: view.index, term })
     }

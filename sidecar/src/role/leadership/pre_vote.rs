@@ -1,7 +1,9 @@
-//! When a voter stands for election: once a majority says that it would vote for it, and never before.
+//! Pre-vote: a voter stands for election only after a majority has said that it would vote for it.
 //!
-//! openraft stands by the clock alone and has no pre-vote: a candidate with the shorter log, or two at a time, cost everybody a
-//! whole further election timeout, in which leases run out. So its own clock is off, and it is told when to stand (ADR-0025).
+//! openraft starts elections on a timer and has no pre-vote. A candidate with a shorter log, or two
+//! candidates at once, then cost another election timeout, during which leases expire. Its timer is
+//! therefore disabled, and this module triggers each election. See
+//! `docs/design/raft-and-leases.md`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,48 +16,49 @@ use crate::raft::{Member, RaftId, Request, Response};
 use crate::role::config::Timings;
 use crate::role::context::VoterContext;
 
-/// What the Raft core of a voter holds that decides elections.
+/// The part of the Raft core's state that decides elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Held {
-    /// The newest leader or candidate it has agreed to.
+    /// The newest leader or candidate that this voter has accepted.
     vote: Vote<RaftId>,
-    /// When that one was last heard.
+    /// When that leader or candidate was last heard.
     heard: Instant,
     last_log: Option<LogId<RaftId>>,
     leads: bool,
 }
 
 impl Held {
-    /// Whether openraft would vote for a candidate whose log ends there, `silent` after it last heard of anybody.
+    /// Returns whether openraft would vote for a candidate whose log ends at `last_log`, after
+    /// hearing nothing for `silent`.
     fn would_vote(&self, last_log: Option<LogId<RaftId>>, silent: Duration, t: &Timings) -> bool {
         let is_bound = self.vote.is_committed() && silent <= t.election_max;
         !is_bound && last_log >= self.last_log
     }
 
-    /// How long after it last heard of anybody this voter stands. `drawn` is uniform in 0..1 and parts those who would
-    /// stand at the same moment.
+    /// Returns how long after its last contact this voter stands for election. `drawn` is uniform
+    /// in 0..1 and keeps voters from standing at the same moment.
     fn patience(&self, leader: Leader, t: &Timings, drawn: f64) -> Duration {
         let drawn_timeout = t.election_min + (t.election_max - t.election_min).mul_f64(drawn);
         match leader {
             _ if !self.vote.is_committed() => drawn_timeout,
-            // The others vote for nobody else before its last word is so old.
+            // The others reject candidates until the leader's last message is this old.
             Leader::Ended => t.election_max + t.heartbeat.mul_f64(drawn),
-            // It may only be slow.
+            // The leader may only be slow.
             Leader::Silent => t.election_max + drawn_timeout,
         }
     }
 }
 
-/// What is known of the process of the leader a voter follows.
+/// What a voter knows about the process of the leader that it follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Leader {
-    /// Nothing speaks against it.
+    /// The process may still be running.
     Silent,
-    /// Its connection has ended and no other one can be opened.
+    /// The connection to it has closed, and reconnecting has failed.
     Ended,
 }
 
-/// Stands for election whenever there is need, for as long as the Raft core runs.
+/// Stands for election whenever the group needs a leader, until the Raft core stops.
 pub(crate) async fn run_candidacy(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     let mut contacts = voter.contacts.changed();
@@ -64,7 +67,7 @@ pub(crate) async fn run_candidacy(voter: Arc<VoterContext>) {
         let pause = if held.leads || !voter.may_stand() {
             timings.heartbeat
         } else if voter.members().voters().len() == 1 && !has_stood {
-            // Nobody else can lead, so there is nobody to wait for.
+            // A sole voter has no other leader to wait for.
             Duration::ZERO
         } else {
             let patience = held.patience(voter.leader_of(&held.vote), &timings, drawn);
@@ -73,7 +76,7 @@ pub(crate) async fn run_candidacy(voter: Arc<VoterContext>) {
         if !pause.is_zero() {
             tokio::select! {
                 () = sleep(pause.min(timings.heartbeat)) => {}
-                // The leader's connection may have ended.
+                // The connection to the leader may have closed.
                 _ = contacts.changed() => {}
             }
         } else if voter.stand_if_wanted().await {
@@ -85,7 +88,7 @@ pub(crate) async fn run_candidacy(voter: Arc<VoterContext>) {
 }
 
 impl VoterContext {
-    /// What its Raft core holds; `None` once that has stopped.
+    /// Reads the election state, or returns `None` once the Raft core has stopped.
     async fn held(&self) -> Option<Held> {
         let last_log = self.node.raft().data_metrics().borrow().last_log;
         let held = self.node.raft().with_raft_state(move |state| Held {
@@ -97,9 +100,10 @@ impl VoterContext {
         held.await.ok()
     }
 
-    /// Whether this voter would vote for another one whose log ends there. Promises nothing.
+    /// Answers a pre-vote from a voter whose log ends at `last_log`. The answer is not binding.
     pub(crate) async fn would_vote(&self, last_log: Option<LogId<RaftId>>) -> bool {
-        // A leader that others acknowledge is none to be replaced, whoever does not hear it.
+        // A leader that a majority acknowledges must not be replaced because one voter cannot hear
+        // it.
         if self.leading_term().is_some() {
             return false;
         }
@@ -109,7 +113,7 @@ impl VoterContext {
         })
     }
 
-    /// Stands for election if a majority would vote for this voter now. Tells whether it did.
+    /// Runs a pre-vote and stands for election if it succeeds. Returns whether the voter stood.
     pub(crate) async fn stand_if_wanted(&self) -> bool {
         let Some(held) = self.held().await.filter(|held| !held.leads) else { return false };
         let members = self.members();
@@ -129,7 +133,8 @@ impl VoterContext {
                 None => return false,
             }
         }
-        // Who has voted for another meanwhile must not take that one's election away.
+        // If this voter has voted for another candidate meanwhile, it must not disrupt that
+        // election.
         if self.held().await.is_none_or(|now| now.vote != held.vote) {
             return false;
         }
@@ -140,15 +145,16 @@ impl VoterContext {
     fn leader_of(&self, vote: &Vote<RaftId>) -> Leader {
         let members = self.members();
         let followed = vote.leader_id().voted_for().and_then(|id| members.by_id(id));
-        // Who is no member any more leads nobody.
+        // A removed member no longer leads.
         let has_ended = followed.is_none_or(|member| {
             self.contacts.get(&member.name).is_some_and(|contact| contact.is_broken)
         });
         if has_ended { Leader::Ended } else { Leader::Silent }
     }
 
-    /// Whether this voter may stand for election: it is a voter and reaches a majority, nobody keeps it out, and every other voter
-    /// has been asked once, so that it would know if the cluster had been recovered without it.
+    /// Returns whether this voter may stand for election. It must have a vote, reach a majority and
+    /// not be rejected. It must also have tried every other voter once, so that it would know if
+    /// the cluster had been recovered without it.
     fn may_stand(&self) -> bool {
         let members = self.members();
         if members.log_id().is_none() || !members.is_voter(self.node.id()) {
@@ -209,7 +215,7 @@ mod tests {
             let latest_after_end = following.patience(Leader::Ended, &t, 1.0);
 
             assert!(latest_after_end < following.patience(Leader::Silent, &t, 0.0));
-            // Before that the others would refuse.
+            // Any earlier, the others would reject the candidate.
             assert!(following.patience(Leader::Ended, &t, 0.0) >= t.election_max);
             assert!(held(Vote::new(4, 2)).patience(Leader::Silent, &t, 1.0) <= t.election_max);
         }

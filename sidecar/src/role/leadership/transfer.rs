@@ -1,7 +1,7 @@
-//! Handing the leadership over: the leader falls silent, the target stands for election.
+//! Leadership transfer: the leader stops its heartbeats, and the target stands for election.
 //!
-//! openraft has no such command. The others refuse votes until the silent leader's last word is old enough, so a hand-over takes
-//! about the longest election timeout.
+//! openraft has no such command. The other voters reject candidates until the leader's last message
+//! is old enough, so a transfer takes about the maximum election timeout.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::raft::{Member, Request, Response};
 use crate::role::context::VoterContext;
 
-/// For how many of the longest election timeouts the target tries before it leaves the matter to the others.
+/// The target tries for this many maximum election timeouts. After that, a normal election follows.
 const TRIES: u32 = 5;
 
-/// A leader's silence. However it ends, the heartbeats are on again for the next time it leads.
+/// Suppresses the leader's heartbeats. Dropping it turns them on again, however the transfer ended.
 struct Silence<'v>(&'v VoterContext);
 
 impl<'v> Silence<'v> {
-    /// `None` while another hand-over is under way.
+    /// Returns `None` while another transfer is in progress.
     fn begin(voter: &'v VoterContext) -> Option<Silence<'v>> {
         if !voter.leadership.begin_transfer() {
             return None;
@@ -36,7 +36,7 @@ impl Drop for Silence<'_> {
 }
 
 impl VoterContext {
-    /// Hands the leadership to another voter. Tells whether this one has ceased to lead.
+    /// Transfers the leadership to `target`. Returns whether this voter has ceased to lead.
     pub(crate) async fn hand_over(&self, target: &Member) -> bool {
         let timings = self.config.timings;
         let Some(_silence) = Silence::begin(self) else { return false };
@@ -48,7 +48,7 @@ impl VoterContext {
                 let within = timings.election_max * TRIES;
                 tokio::select! {
                     ceased = timeout(within, ceased) => matches!(ceased, Ok(Ok(_))),
-                    // The others are being stopped too.
+                    // The other voters are being stopped too.
                     () = self.majority_lost() => false,
                 }
             }

@@ -1,6 +1,7 @@
-//! Changes of the voters themselves: one at a time, by the leader, and only what cannot endanger the majority.
+//! Membership changes. The leader makes one at a time, and refuses any that endangers the majority.
 //!
-//! Who comes in learns first and votes once it has caught up; the leader sees to that, whoever asked for it.
+//! A new member joins as a learner. The current leader promotes it once it has caught up, even if
+//! an earlier leader added it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,15 +23,15 @@ use crate::state::{
 };
 use crate::status::{Answer, VoterChange, VoterRequest};
 
-/// A learner that lacks no more entries than this becomes a voter.
+/// A learner that lags by at most this many entries is promoted to voter.
 const CAUGHT_UP_ENTRIES: u64 = 50;
-/// The key of the configuration that lists the voters in maintenance.
+/// The configuration key that lists the voters in maintenance.
 pub(crate) const MAINTENANCE_KEY: &str = "voters.maintenance";
 
-/// What the leader does for a change.
+/// The action that the leader takes for a change.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
-    /// It is so already.
+    /// The change is already in effect.
     Nothing,
     AddLearner {
         id: RaftId,
@@ -55,12 +56,12 @@ enum Step {
 enum NotDone {
     Refused(Refusal),
     NotLeading,
-    /// It may be in the log.
+    /// The outcome is unknown: the change may be in the log.
     Lost,
 }
 
 impl VoterContext {
-    /// Makes a change forwarded by another voter, or tells that it does not lead.
+    /// Handles a change that another voter has forwarded. It is not forwarded again.
     pub(crate) async fn change_voters_here(
         &self,
         request: VoterRequest,
@@ -79,8 +80,8 @@ impl VoterContext {
         }
     }
 
-    /// Makes a change as the leader, after whichever is under way; but a learner that does not catch up holds the next
-    /// change back only for a moment before that is told.
+    /// Makes a change as the leader. If another change is in progress, such as a learner that is
+    /// not catching up, it waits for at most one lease duration and then refuses.
     pub(crate) async fn change_voters(&self, request: &VoterRequest, until: Instant) -> Local {
         let patient = until.min(Instant::now() + self.config.timings.lease);
         loop {
@@ -96,7 +97,7 @@ impl VoterContext {
         }
     }
 
-    /// Every change that took effect is recorded under its operation.
+    /// Makes one attempt. Every change that takes effect is recorded under its operation id.
     async fn change_voters_now(&self, request: &VoterRequest, until: Instant) -> Local {
         let Some(_change) = self.roster.begin_change() else {
             return Local::Answered(self.refuse(Refusal::VoterChangeRunning));
@@ -113,7 +114,7 @@ impl VoterContext {
         let has_begun = view.operation(operation_id.begun()).is_some();
         let step = match self.decide(&request.change).await {
             Ok(step) => step,
-            // It was removed by this very request, which found no time to record that.
+            // An earlier attempt of this request removed the voter but did not get to record that.
             Err(Refusal::VoterNotFound { .. }) if has_begun => Step::Nothing,
             Err(reason) => return Local::Answered(self.refuse(reason)),
         };
@@ -128,11 +129,12 @@ impl VoterContext {
             return not_begun;
         }
         match self.take(step, until).await {
-            // Whoever leads now did not ask for it; there is nothing to repeat.
+            // The transfer is complete, and the new leader has nothing to repeat.
             Ok(()) if is_handover && matches!(request.change, VoterChange::Transfer { .. }) => {
                 Local::Answered(admitted)
             }
-            // A leader that is to leave hands over first; the next one removes it.
+            // A leader that is being removed transfers its leadership first. The next leader
+            // removes it.
             Ok(()) if is_handover => Local::NotLeading,
             Ok(()) => self.propose_here(record, 0, until).await,
             Err(NotDone::Refused(reason)) => Local::Answered(self.refuse(reason)),
@@ -141,7 +143,8 @@ impl VoterContext {
         }
     }
 
-    /// Notes that a removal begins. Afterwards nothing else tells it from a name that no voter ever had.
+    /// Records that a removal has begun. Without this record, a retry could not tell a completed
+    /// removal from a name that never belonged to a voter.
     async fn note_begun(&self, request: &VoterRequest, until: Instant) -> Result<(), Local> {
         let change = format!("begin to {}", request.change);
         let command = Command::RecordVoterChange { change };
@@ -216,8 +219,8 @@ impl VoterContext {
             let is_same = known.address == address;
             return Ok(if is_same { Step::Nothing } else { Step::SetAddress { id, node } });
         }
-        // What is wrong with the newcomer comes first, then what removing another voter would cure:
-        // `voter replace` tells the two apart before it removes anybody.
+        // Report problems with the new voter first, and then those that removing another voter
+        // would solve. `voter replace` distinguishes the two before it removes a voter.
         if greeted.greeting.cluster.is_some() || is_founder(id) {
             return Err(Refusal::VoterNotWaiting { name: name.to_owned() });
         }
@@ -237,8 +240,8 @@ impl VoterContext {
         Ok(Step::AddLearner { id, node })
     }
 
-    /// Whether the process that was greeted is this member: it has its directory, and not a copy
-    /// that runs beside it.
+    /// Returns whether the greeted process is this member: it has the member's directory, and is
+    /// not a clone that runs beside the original.
     fn is_member(&self, member: &Member, greeted: &Connection) -> bool {
         let running = match member.id == self.node.id() {
             true => Some(self.peers.introduction().run),
@@ -250,7 +253,7 @@ impl VoterContext {
             && running.is_none_or(|run| Some(run) == greeted.run())
     }
 
-    /// The entry for a member that says it is somewhere else than the membership has it, and is
+    /// Returns the updated membership entry of a member that advertises a new address and has been
     /// reached there.
     fn new_address_of(&self, member: &Member) -> Option<(RaftId, VoterNode)> {
         let address = self.peers.told_address(member.id)?.address;
@@ -258,8 +261,8 @@ impl VoterContext {
             .then(|| (member.id, VoterNode { name: member.name.clone(), address }))
     }
 
-    /// Whether a member answers at `address`, to a voter that knows its present entry in the
-    /// membership. For this voter itself the others tell.
+    /// Returns whether a member has been reached at `address` by a voter that knows its current
+    /// membership entry. For this voter itself, the other voters report that.
     pub(crate) fn is_reached_at(&self, member: &Member, address: &str) -> bool {
         let silent = self.config.timings.voter_silent;
         let live = self.contacts.all().into_iter().filter(|(_, contact)| contact.is_live(silent));
@@ -322,14 +325,14 @@ impl VoterContext {
         }
     }
 
-    /// Who is to lead if this voter does not.
+    /// Picks the voter that should lead in place of this one.
     pub(crate) fn successor(&self) -> Result<String, Refusal> {
         let seats = self.seats();
         let successor = seats.successor_of(self.name()).map(str::to_owned);
         successor.ok_or(Refusal::CannotKnow { what: "who could lead instead".into() })
     }
 
-    /// The voters in maintenance, and the version of that list.
+    /// Returns the voters in maintenance, and the version of that list.
     pub(crate) fn maintenance(&self) -> (BTreeSet<String>, u64) {
         let view = self.node.view();
         let set = view.config().find(|(key, _)| *key == MAINTENANCE_KEY);
@@ -339,7 +342,7 @@ impl VoterContext {
         })
     }
 
-    /// The voters as this one sees them.
+    /// Returns the state of each voter as input for the safety checks.
     pub(crate) fn seats(&self) -> Seats {
         let silent = self.config.timings.voter_silent;
         let (maintenance, _) = self.maintenance();
@@ -359,14 +362,14 @@ impl VoterContext {
     }
 }
 
-/// One change at a time: no other one is half done, and nobody is still learning.
+/// Refuses a change while the group is in joint consensus or has a learner.
 fn expect_settled(members: &Members) -> Result<(), Refusal> {
     let is_settled = !members.is_changing() && members.learners().next().is_none();
     if is_settled { Ok(()) } else { Err(Refusal::VoterChangeRunning) }
 }
 
-/// As the leader: makes voters of learners that have caught up, records where members have moved,
-/// and ends what a former leader left half done.
+/// While this voter leads, promotes learners that have caught up, records new addresses of members,
+/// and completes a change that an earlier leader left unfinished.
 pub(crate) async fn run_promotion(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     loop {

@@ -10,43 +10,44 @@ use uuid::Uuid;
 
 use crate::raft::{Account, Greeting, HelloRefusal, PeerReport};
 
-/// Of so many pings the quickest tells the round trip: the others may have waited for a busy
-/// machine.
+/// The round-trip time is the minimum over this many pings, because the slower ones may have waited
+/// for a busy machine.
 const ROUND_TRIPS_KEPT: usize = 5;
 
-/// What is known of one other member.
+/// The last known state of one other member.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Contact {
     /// When it last answered.
     pub(crate) heard: Option<Instant>,
     /// Whether the last attempt to reach it failed.
     pub(crate) is_broken: bool,
-    /// What it said last.
+    /// Its latest report.
     pub(crate) report: PeerReport,
-    /// Its directory and cluster, as it told them in the handshake.
+    /// Its storage and cluster, from the handshake.
     pub(crate) greeting: Option<Greeting>,
-    /// Why it last did not talk to this voter, and when.
+    /// The reason and the time of its latest refusal of this voter.
     pub(crate) refused: Option<(HelloRefusal, Instant)>,
     /// How far its wall clock is ahead of this one's, in milliseconds.
     pub(crate) clock_ahead_ms: Option<i64>,
-    /// The process that answers, for as long as the connection to it stands.
+    /// The id of the process that answers, while the connection to it is open.
     pub(crate) run: Option<Uuid>,
-    /// What it last told this voter in particular; empty from a voter of protocol version 6.
+    /// The part of its latest answer that concerns this voter. It is empty from a voter of protocol
+    /// version 6.
     pub(crate) account: Account,
     /// An index at which its metadata differs from this voter's.
     pub(crate) differs_at: Option<u64>,
-    /// An index that it has acknowledged to this voter, as the leader, and no longer has.
+    /// An index that it acknowledged to this voter as the leader, and no longer has.
     pub(crate) lost_index: Option<u64>,
     round_trips: VecDeque<Duration>,
 }
 
 impl Contact {
-    /// Whether it answered lately.
+    /// Whether the member has answered recently.
     pub(crate) fn answers(&self, silent: Duration) -> bool {
         !self.is_broken && self.heard.is_some_and(|heard| heard.elapsed() < silent)
     }
 
-    /// Whether it answered lately, and this voter can work with it.
+    /// Returns whether the member has answered recently, and has neither diverged nor lost entries.
     pub(crate) fn is_live(&self, silent: Duration) -> bool {
         self.answers(silent) && self.differs_at.is_none() && self.lost_index.is_none()
     }
@@ -57,7 +58,7 @@ impl Contact {
         if is_observer_halted { self.answers(silent) } else { self.is_live(silent) }
     }
 
-    /// Why it has stopped voting for good, if it says so.
+    /// Returns why the member has stopped voting permanently, if it has reported that.
     pub(crate) fn halted(&self) -> Option<&str> {
         match &self.refused {
             Some((HelloRefusal::Halted { reason }, _)) => Some(reason),
@@ -65,18 +66,18 @@ impl Contact {
         }
     }
 
-    /// How long a round trip to it takes, once enough pings have told.
+    /// Returns the round-trip time, once enough pings have been answered.
     pub(crate) fn round_trip(&self) -> Option<Duration> {
         let quickest = self.round_trips.iter().min().copied();
         quickest.filter(|_| self.round_trips.len() == ROUND_TRIPS_KEPT)
     }
 
-    /// Whether it has been asked at least once, with whatever result.
+    /// Returns whether at least one attempt to reach the member has ended, successfully or not.
     pub(crate) fn is_tried(&self) -> bool {
         self.is_broken || self.heard.is_some()
     }
 
-    /// Why it keeps this voter out, if it does.
+    /// Returns why the member has recently rejected this voter, if it has.
     pub(crate) fn keeps_out(&self, silent: Duration) -> Option<&HelloRefusal> {
         let (refusal, at) = self.refused.as_ref()?;
         let is_about_us = matches!(
@@ -114,7 +115,7 @@ impl Contacts {
         Contacts { by_name: Mutex::default(), changed: watch::channel(()).0 }
     }
 
-    /// Wakes when somebody is heard or lost.
+    /// Subscribes to answers from members and to failures to reach them.
     pub(crate) fn changed(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
     }
@@ -127,7 +128,8 @@ impl Contacts {
         self.lock().clone()
     }
 
-    /// Notes an index at which a member differs from this voter, or that the two are equal.
+    /// Records an index at which a member's metadata differs from this voter's. `None` means that
+    /// the two are equal.
     pub(crate) fn note_difference(&self, name: &str, index: Option<u64>) {
         let mut contacts = self.lock();
         let Some(contact) = contacts.get_mut(name) else { return };

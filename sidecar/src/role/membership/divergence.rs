@@ -1,8 +1,8 @@
-//! Whether the voters have the same metadata, and what becomes of one that has not.
+//! Detects voters whose metadata has diverged, and halts the one that is wrong.
 //!
-//! Voters show each other their [`History`] with every ping. Two that differ do not work together:
-//! neither counts the other as live, votes for it or takes its entries. A voter halts for good only
-//! when a majority agrees against it, since nothing else tells which of two is wrong.
+//! Voters exchange their [`History`] with every ping. Two voters that differ do not work together:
+//! neither counts the other as live, votes for it or accepts its entries. A voter halts permanently
+//! only when a majority agrees against it, because nothing else shows which of the two is wrong.
 
 use std::sync::Arc;
 
@@ -13,17 +13,18 @@ use super::members::Members;
 use crate::raft::{Comparison, Digester, History, TypeConfig};
 use crate::role::context::VoterContext;
 
-/// After a digest the task rests so many times as long as it took, and from one to four pings.
+/// After a digest the task sleeps for this multiple of the time that it took, within one to four
+/// ping intervals.
 const REST_FACTOR: u32 = 20;
 
-/// Keeps the digests of the newest indexes, beside everything else: applying entries never waits
-/// for it.
+/// Computes digests of recent indexes in the background. Applying entries never waits for it.
 pub(crate) async fn run_digests(voter: Arc<VoterContext>) {
     let mut applied = voter.node.machine().applied();
     let mut digester = Digester::default();
     loop {
         let began = Instant::now();
-        // Busy voters look at different indexes. The checkpoint is at one that all of them look at.
+        // Under load, each voter samples different indexes. The checkpoint is at an index that all
+        // of them sample.
         for view in [voter.node.machine().checkpoint(), voter.node.view()] {
             let index = view.index;
             if index <= voter.digests.index_last() {
@@ -46,13 +47,14 @@ pub(crate) async fn run_digests(voter: Arc<VoterContext>) {
 }
 
 impl VoterContext {
-    /// What this voter has applied lately.
+    /// Summarizes the entries that this voter has applied recently.
     pub(crate) fn history(&self) -> History {
         let digests = self.digests.recent();
         History { authors: self.node.machine().authors(), digests }
     }
 
-    /// Compares this voter with another one. Where that tells nothing, the last result stands.
+    /// Compares this voter's history with another's. If the comparison is inconclusive, the
+    /// previous result remains.
     pub(crate) fn note_comparison(&self, name: &str, theirs: &History) {
         match self.history().compare(theirs) {
             Comparison::Unknown => {}
@@ -71,7 +73,7 @@ impl VoterContext {
         self.directory.halt(reason).await;
     }
 
-    /// Halts if a majority of the voters agrees on other metadata than this voter has.
+    /// Halts if a majority of the voters agrees on metadata that differs from this voter's.
     pub(crate) async fn halt_if_outvoted(&self) {
         let silent = self.config.timings.voter_silent;
         let contacts = self.contacts.all();
@@ -90,14 +92,15 @@ impl VoterContext {
         }
     }
 
-    /// Whether a leader's append would replace an entry that this voter has applied. openraft would
-    /// cut the log and keep the metadata that was made of it.
+    /// Returns whether a leader's append would replace an entry that this voter has applied.
+    /// openraft would truncate the log but keep the metadata that was built from it.
     pub(crate) fn refuses_append(
         &self,
         from: &str,
         rpc: &AppendEntriesRequest<TypeConfig>,
     ) -> bool {
-        // A former leader may have entries that were never committed. It is told of the later one.
+        // A former leader may have entries that were never committed. The response tells it about
+        // the newer leader.
         if self.node.log().vote().is_some_and(|own| own > rpc.vote) {
             return false;
         }
@@ -109,7 +112,7 @@ impl VoterContext {
     }
 }
 
-/// The names of some of these voters that agree with each other and are a majority of all voters.
+/// Returns a subset of `voters` that agree with each other and form a majority of all voters.
 fn majority_among<'n>(members: &Members, voters: &[(&'n str, &History)]) -> Option<Vec<&'n str>> {
     voters.iter().find_map(|(first, history)| {
         let agreeing = voters

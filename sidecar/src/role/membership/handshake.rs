@@ -1,4 +1,5 @@
-//! Whether a voter that calls is let in: its names, its cluster, its directory and its process.
+//! Decides whether to accept a connection from another voter, by its name, cluster, directory and
+//! process.
 
 use std::sync::Arc;
 
@@ -16,8 +17,8 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// Decides on the hello. `None`: the caller could not decode the refusal, so the connection is
-    /// just closed.
+    /// Decides the answer to the hello. Returns `None` if the caller could not decode the refusal,
+    /// in which case the connection is only closed.
     pub(crate) async fn greet(&self, voter: &Arc<VoterContext>) -> Option<HelloAnswer> {
         let hello = &self.hello;
         if let Some(lineage) = newer_lineage(voter, &hello.greeting) {
@@ -35,8 +36,8 @@ impl Caller {
         Some(HelloAnswer::Refused(refusal))
     }
 
-    /// Whether another process answers this voter's pings as the same member. Both would use one
-    /// vote.
+    /// Returns whether another process answers this voter's pings as the same member. The two would
+    /// share one vote.
     pub(crate) fn is_duplicate(&self, voter: &VoterContext) -> bool {
         let Some(introduction) = &self.introduction else { return false };
         voter.contacts.get(&self.hello.from).is_some_and(|contact| {
@@ -49,15 +50,16 @@ impl Caller {
     }
 }
 
-/// Whether a caller is the member of its name, as far as this voter knows the members.
+/// Checks that the caller is the member that it claims to be, according to this voter's membership.
 fn check_caller(voter: &VoterContext, hello: &Hello) -> Result<(), HelloRefusal> {
     let members = voter.members();
     let known = members.by_name(&hello.from).map(|member| member.id);
-    // A voter that waits to be added knows nobody yet; whoever comes from a cluster may add it.
+    // A voter that is waiting to be added knows no members yet, so any member of a cluster may add
+    // it.
     let is_waiting = members.all().next().is_none() && hello.greeting.cluster.is_some();
     let view = voter.node.view();
     let Some(id) = known.or_else(|| is_waiting.then_some(hello.greeting.id)) else {
-        // A newer lineage says more than that the name is unknown.
+        // A newer lineage is a more useful reason than an unknown name.
         let refusal = check_identity(&view, hello.greeting.id, &hello.from, &hello.greeting).err();
         let name = crate::state::name::shorten(&hello.from);
         return Err(match refusal {
@@ -68,9 +70,10 @@ fn check_caller(voter: &VoterContext, hello: &Hello) -> Result<(), HelloRefusal>
     check_identity(&view, id, &hello.from, &hello.greeting)
 }
 
-/// Whether a caller that is kept out may have been added since this voter last heard of the
-/// members: it knows newer ones. It may be the leader, and the only one that can tell. Who was
-/// removed knows none that are newer, or is harmless: Raft counts no vote of its own.
+/// Returns whether a rejected caller knows a newer membership than this voter, and so may have been
+/// added in the meantime. It may be the leader, and the only voter that can bring this one up to
+/// date. A removed voter either knows no newer membership or is harmless, because Raft does not
+/// count its vote.
 fn came_while_away(voter: &VoterContext, theirs: &Greeting, refusal: &HelloRefusal) -> bool {
     let ours = voter.peers.greeting();
     let is_about_members =
@@ -82,8 +85,8 @@ fn came_while_away(voter: &VoterContext, theirs: &Greeting, refusal: &HelloRefus
         && theirs.id == id_of_disk(theirs.storage)
 }
 
-/// The lineage of a caller from the same cluster, if it is newer than this voter's: the cluster was
-/// recovered without it.
+/// Returns the lineage of a caller from the same cluster if it is newer than this voter's. That
+/// means that the cluster was recovered without this voter.
 fn newer_lineage(voter: &VoterContext, theirs: &Greeting) -> Option<u64> {
     let ours = voter.peers.greeting();
     let is_same_cluster = ours.cluster.is_some() && ours.cluster == theirs.cluster;

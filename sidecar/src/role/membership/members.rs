@@ -1,6 +1,6 @@
-//! Who is in the group: plain values over the newest membership in a voter's log, which is what Raft itself counts by.
+//! The members of the Raft group, from the newest membership entry in a voter's log.
 //!
-//! While a change of voters is under way there are two sets, and each needs its own majority.
+//! During a change (joint consensus) there are two sets of voters, and each needs its own majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,19 +11,19 @@ use crate::raft::{Member, RaftId, VoterNode};
 /// The voters and learners of one membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Members {
-    /// The sets of voters, two of them during a change.
+    /// The sets of voters. There are two during a change.
     sets: Vec<BTreeSet<RaftId>>,
     by_id: BTreeMap<RaftId, Member>,
-    /// The entry that brought it; `None` for the first `--peers`.
+    /// The membership's log entry, or `None` for the initial `--peers`.
     log_id: Option<LogId<RaftId>>,
 }
 
-/// Whether a majority is live.
+/// The number of live voters compared with the number that a majority needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Quorum {
     pub(crate) live: usize,
     pub(crate) needed: usize,
-    /// Voters not live, by name.
+    /// The names of the voters that are not live, sorted.
     pub(crate) missing: Vec<String>,
 }
 
@@ -32,7 +32,7 @@ impl Quorum {
         self.live >= self.needed
     }
 
-    /// How many more failures it survives; negative: how many are missing.
+    /// Returns how many more failures the majority tolerates. A negative value is the shortfall.
     pub(crate) fn margin(&self) -> i64 {
         let signed = |count: usize| i64::try_from(count).expect("a count of voters");
         signed(self.live) - signed(self.needed)
@@ -40,7 +40,7 @@ impl Quorum {
 }
 
 impl Members {
-    /// The members of a membership, or those of `--peers` before there is one.
+    /// Returns the members of `stored`, or those of `peers` if there is no membership yet.
     pub(crate) fn of(
         stored: &StoredMembership<RaftId, VoterNode>,
         peers: &[(String, String)],
@@ -60,7 +60,7 @@ impl Members {
         }
     }
 
-    /// The members of the first group: ids by the rank of the sorted names.
+    /// Returns the initial members. Their ids count from 1 in the order of their names.
     pub(crate) fn founding(peers: &[(String, String)]) -> Members {
         let sorted: BTreeMap<_, _> = peers.iter().cloned().collect();
         let members = (1..).zip(sorted);
@@ -70,7 +70,7 @@ impl Members {
         Members { sets, by_id, log_id: None }
     }
 
-    /// What openraft is to form the first group with.
+    /// Returns the members in the form that openraft needs to initialize the group.
     pub(crate) fn nodes(&self) -> BTreeMap<RaftId, VoterNode> {
         let node = |member: &Member| VoterNode {
             name: member.name.clone(),
@@ -88,14 +88,14 @@ impl Members {
         self.by_id.values()
     }
 
-    /// Those that vote, in any set, by name.
+    /// Returns the members that vote in either set, sorted by name.
     pub(crate) fn voters(&self) -> Vec<&Member> {
         let mut voters: Vec<_> = self.all().filter(|member| self.is_voter(member.id)).collect();
         voters.sort_by(|a, b| a.name.cmp(&b.name));
         voters
     }
 
-    /// Those that only learn.
+    /// Returns the members that have no vote.
     pub(crate) fn learners(&self) -> impl Iterator<Item = &Member> {
         self.all().filter(|member| !self.is_voter(member.id))
     }
@@ -104,7 +104,7 @@ impl Members {
         self.sets.iter().any(|set| set.contains(&id))
     }
 
-    /// A member by name; voters go before learners.
+    /// Finds a member by name, and prefers a voter to a learner.
     pub(crate) fn by_name(&self, name: &str) -> Option<&Member> {
         let mut named = self.all().filter(|member| member.name == name);
         let first = named.next()?;
@@ -115,17 +115,18 @@ impl Members {
         self.by_id.get(&id)
     }
 
-    /// Whether a change of voters is between its two steps.
+    /// Returns whether the group is in joint consensus.
     pub(crate) fn is_changing(&self) -> bool {
         self.sets.len() > 1
     }
 
-    /// The voters there are to be, while a change is between its two steps.
+    /// Returns the new set of voters while the group is in joint consensus.
     pub(crate) fn target(&self) -> Option<BTreeSet<RaftId>> {
         self.sets.last().filter(|_| self.is_changing()).cloned()
     }
 
-    /// Counts the live voters; of two sets, the one that is worse off.
+    /// Counts the live voters. In joint consensus, returns the count of the set with the smaller
+    /// margin.
     pub(crate) fn quorum(&self, is_live: impl Fn(&str) -> bool) -> Quorum {
         let counted = self.sets.iter().map(|set| {
             let names = set.iter().filter_map(|id| self.by_id(*id)).map(|m| m.name.clone());

@@ -12,7 +12,7 @@ use crate::raft::{CallError, Connection, HelloRefusal, Member};
 use crate::role::context::VoterContext;
 use crate::role::diagnostics::host_info;
 
-/// Pings every other member for ever, following the membership.
+/// Runs one ping task for each other member, and follows changes of the membership.
 pub(crate) async fn run_contacts(voter: Arc<VoterContext>) {
     let mut metrics = voter.node.metrics();
     let mut pings = JoinSet::new();
@@ -31,7 +31,7 @@ pub(crate) async fn run_contacts(voter: Arc<VoterContext>) {
             is_wanted
         });
         for member in members.all().filter(|member| member.id != voter.node.id()) {
-            // Of two members of one name, the one that votes.
+            // If two members have the same name, this is the one that votes.
             let Some(member) = wanted(&member.name) else { continue };
             if !running.contains_key(&member.name) {
                 voter.contacts.add(&member.name);
@@ -56,7 +56,7 @@ async fn run_pings(voter: Arc<VoterContext>, member: Member) {
         let error = match voter.peers.connect(&member).await {
             Ok(connection) => {
                 told.clear();
-                // What was known of its metadata may not hold for a process that has started since.
+                // An earlier comparison of the metadata may not hold for a restarted process.
                 if connection.run().is_none() || connection.run() != run {
                     voter.contacts.note_difference(&member.name, None);
                 }
@@ -64,10 +64,12 @@ async fn run_pings(voter: Arc<VoterContext>, member: Member) {
                 let has_answered = ping_until_lost(&voter, &member, connection).await;
                 voter.contacts.record_disconnect(&member.name);
                 if !has_answered {
-                    // It greets and says no more, as one does that has given way: it would be called again at once.
+                    // A superseded voter accepts the handshake and then closes the connection.
+                    // Pause, so that this loop does not spin.
                     sleep(timings.ping).await;
                 }
-                // Reached a moment ago: only a failed attempt to come back says that it is gone.
+                // The member was reachable a moment ago. Only a failed reconnect shows that it is
+                // down.
                 continue;
             }
             Err(error) => error,
@@ -85,7 +87,7 @@ async fn run_pings(voter: Arc<VoterContext>, member: Member) {
     }
 }
 
-/// A voter that is away is worth one line, not one a ping.
+/// Logs an error only when it differs from the previous one, not at every ping.
 fn tell_once(error: &CallError, told: &mut String) {
     let text = error.to_string();
     if *told != text {
@@ -94,7 +96,7 @@ fn tell_once(error: &CallError, told: &mut String) {
     }
 }
 
-/// Returns whether it ever answered.
+/// Pings until the connection fails, and returns whether the member answered at least once.
 async fn ping_until_lost(
     voter: &VoterContext,
     member: &Member,
@@ -111,7 +113,8 @@ async fn ping_until_lost(
         let round_trip = asked.elapsed();
         let clock_ahead_ms = host_info::clock_ahead_ms(report.facts.clock_ms, round_trip);
         let account = account.unwrap_or_default();
-        // Before it counts as live: a voter that differs must not make a majority for a moment.
+        // Compare before the member counts as live. A diverged voter must not complete a majority
+        // even briefly.
         voter.note_comparison(name, &account.history);
         let lost_index = voter.node.lost_by(member.id, connection.run());
         let own_lost_index = account.lost_index;

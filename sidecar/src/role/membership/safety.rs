@@ -1,28 +1,28 @@
-//! What may be done to voters without endangering the majority. Plain values: whoever looks fills in what it sees, and
-//! what cannot be known is refused.
+//! The safety checks for stopping or removing a voter. The caller supplies the state of each voter,
+//! and an unknown state leads to a refusal.
 
 use crate::state::Refusal;
 
-/// A live voter that has applied so many entries less than the newest one is no help if another stops.
+/// A live voter that lags the newest one by more entries than this cannot stand in for another.
 pub(crate) const LAG_ENTRIES_MAX: u64 = 500;
 
-/// One voter, as seen from where it is asked.
+/// The state of one voter, as the checking process sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Seat {
     pub(crate) name: String,
-    /// Whether it answered lately; `None`: not asked long enough to tell.
+    /// Whether it has answered recently, or `None` if that is not known yet.
     pub(crate) live: Option<bool>,
     pub(crate) applied_index: u64,
-    /// Whether an operator has said that it is about to stop.
+    /// Whether an operator has put it into maintenance.
     pub(crate) in_maintenance: bool,
 }
 
-/// All voters.
+/// The states of all voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Seats(pub(crate) Vec<Seat>);
 
 impl Seats {
-    /// Whether a voter can be counted on: live, up to date and to stay.
+    /// Returns whether a voter is live, up to date and not in maintenance.
     fn is_steady(&self, seat: &Seat) -> bool {
         let newest = self.0.iter().map(|seat| seat.applied_index).max().unwrap_or(0);
         seat.live == Some(true)
@@ -30,7 +30,7 @@ impl Seats {
             && seat.applied_index + LAG_ENTRIES_MAX >= newest
     }
 
-    /// Steady voters beside `name`.
+    /// Counts the steady voters other than `name`.
     fn steady_without(&self, name: &str) -> usize {
         self.0.iter().filter(|seat| seat.name != name && self.is_steady(seat)).count()
     }
@@ -44,19 +44,19 @@ impl Seats {
         found.ok_or_else(|| Refusal::VoterNotFound { name: name.to_owned() })
     }
 
-    /// Whether a voter can stop for a while and the rest still admit changes.
+    /// Checks that the other voters can still admit changes while this one is stopped.
     pub(crate) fn may_stop(&self, name: &str) -> Result<(), Refusal> {
         let seat = self.expect(name)?;
         let (left, needed) = (self.steady_without(name), majority(self.0.len()));
-        // One that is down already takes nothing away.
+        // Stopping a voter that is already down costs nothing.
         if left >= needed || seat.live == Some(false) {
             return Ok(());
         }
         Err(Refusal::EndangersMajority { name: name.to_owned(), left, needed })
     }
 
-    /// Whether a voter can leave for good. `force` accepts that no further failure is survived, never the loss of the
-    /// majority itself.
+    /// Checks that a voter can be removed. `force` accepts that no further failure is tolerated,
+    /// but never the loss of the majority.
     pub(crate) fn may_remove(&self, name: &str, force: bool) -> Result<(), Refusal> {
         self.expect(name)?;
         let steady = self.0.iter().filter(|seat| self.is_steady(seat)).count();
@@ -72,14 +72,14 @@ impl Seats {
         Ok(())
     }
 
-    /// Who is best placed to lead instead of `leader`.
+    /// Returns the steady voter, other than `leader`, with the highest applied index.
     pub(crate) fn successor_of(&self, leader: &str) -> Option<&str> {
         let others = self.0.iter().filter(|seat| seat.name != leader && self.is_steady(seat));
         others.max_by_key(|seat| seat.applied_index).map(|seat| seat.name.as_str())
     }
 }
 
-/// How many of so many voters are needed.
+/// Returns the size of a majority.
 fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
@@ -93,7 +93,8 @@ fn margin(live: usize, needed: usize) -> i64 {
 mod tests {
     use super::*;
 
-    /// `+` live, `-` silent, `?` not known, `m` in maintenance, `l` lagging.
+    /// Builds one voter per character: `+` live, `-` silent, `?` unknown, `m` in maintenance, `l`
+    /// lagging.
     fn seats(states: &str) -> Seats {
         let seat = |(place, state): (usize, char)| Seat {
             name: format!("v{}", place + 1),

@@ -1,4 +1,4 @@
-//! Owners that hand over in order: nodes that stop, and nodes that are drained.
+//! Tests of graceful handovers from nodes that stop or are drained.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn a_node_that_stops_in_order_is_replaced_at_once_and_does_not_win_again() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::FailClosed);
     let (old, epoch) = (cluster.owner(0).unwrap(), cluster.partition(0).epoch);
 
-    // Its connection is still open.
+    // The node's connection is still open.
     let run = Run { node: old, incarnation: 1 };
     cluster.elector.tell(run, cluster.id(0), epoch, News::Released);
     let elect = cluster.look().elect;
@@ -53,7 +53,7 @@ fn a_drained_node_keeps_what_nobody_else_would_win() {
     (1..=3).for_each(|node| drain(&mut cluster, node));
     assert_eq!(cluster.look(), Decisions::default(), "all are drained");
 
-    // One is away, the other one has failed in this run of its node.
+    // One other replica is offline, and the other has failed in its node's current incarnation.
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let (id, epoch, old) = (cluster.id(0), cluster.partition(0).epoch, cluster.owner(0).unwrap());
     let (away, failed) = (1 + old % 3, 1 + (old + 1) % 3);
@@ -89,7 +89,7 @@ fn a_copy_that_cannot_promise_takes_nothing_from_a_drained_node_again_and_again(
     assert_eq!(cluster.look(), Decisions::default());
 }
 
-/// Its node was making thousands of partitions, say.
+/// The node may have been busy creating thousands of partitions, for example.
 #[test]
 fn a_copy_that_was_late_once_gets_one_more_try_when_the_others_are_drained() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);

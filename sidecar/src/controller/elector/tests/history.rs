@@ -1,4 +1,4 @@
-//! Successors that elected themselves and of which only the logs of later owners know.
+//! Tests of self-elected successors that are known only from the logs of later owners.
 
 use super::*;
 use crate::state::HISTORY_MAX;
@@ -11,7 +11,8 @@ fn history(cluster: &Cluster) -> Vec<Epoch> {
     cluster.partition(0).history.iter().map(|past| past.epoch).collect()
 }
 
-/// The successor of the ballot `last` serves, and has all before it in its log.
+/// Builds a cluster in which the successor of ballot `last` serves and has all earlier ballots in
+/// its log.
 fn after_ballots(last: usize) -> Cluster {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
     let (id, run) = (cluster.id(0), Run { node: 2, incarnation: 1 });

@@ -1,4 +1,4 @@
-//! Owners that reach too few of their copies.
+//! Tests of isolated owners, which reach too few of their replicas.
 
 use super::*;
 
@@ -13,7 +13,7 @@ fn an_owner_that_reaches_no_copies_is_replaced_without_being_asked() {
     assert_eq!(cluster.look(), Decisions::default(), "it may be about to reach them again");
     cluster.pass(501);
     assert_eq!(cluster.look().elect.len(), 1);
-    // What it alone has the others could not fetch.
+    // The old owner is not asked, because the others could not fetch records that only it has.
     let asked: Vec<_> = cluster.look().ask.into_keys().map(|node| node.0).collect();
     assert_eq!(asked, others);
     others.iter().for_each(|node| cluster.promise(*node, 0, (1, 3)));
@@ -35,7 +35,7 @@ fn an_owner_that_reaches_no_copies_stays_while_the_others_could_not_go_on() {
     cluster.pass(501);
     assert_eq!(cluster.look(), Decisions::default());
 
-    // It reaches them again before they are all back.
+    // The owner reconnects to its replicas before all of them are back.
     cluster.elector.tell(run, id, epoch, News::Ready);
     cluster.register(gone, 2);
     cluster.look();
@@ -98,7 +98,8 @@ fn a_partition_does_not_return_at_once_to_an_owner_that_reached_no_copies() {
     assert_eq!(cluster.look().elect.len(), 1);
 }
 
-/// Another owner needs all copies, and misses only the one that is cut off.
+/// The other owners need all replicas, and the only one that they cannot reach is the isolated
+/// owner.
 #[test]
 fn who_misses_only_the_owner_that_is_cut_off_can_take_its_place() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
@@ -137,7 +138,7 @@ fn who_misses_only_the_owner_that_is_cut_off_can_take_its_place() {
     assert_eq!(elected.iter().map(|elect| elect.partition).collect::<Vec<_>>(), [id]);
 }
 
-/// A node keeps only the newest of what it has to tell, so that it was ready may never be heard.
+/// A node keeps only its newest event for a partition, so the leader may never receive `Ready`.
 #[test]
 fn a_successor_that_a_member_refuses_before_it_is_recorded_gets_a_new_term() {
     for told in [&[News::Ready, News::Fenced][..], &[News::Fenced]] {

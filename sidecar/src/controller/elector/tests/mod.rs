@@ -1,4 +1,4 @@
-//! The elector against random histories of nodes and answers.
+//! Tests the elector with scripted and random sequences of node events and answers.
 
 use proptest::prelude::*;
 use uuid::Uuid;
@@ -23,14 +23,14 @@ const RULES: ElectorRules = ElectorRules {
     begin: Duration::from_secs(8),
 };
 
-/// Metadata, elector and clock; what is decided is admitted at once.
+/// The metadata, an elector and a clock. Decisions are committed at once.
 struct Cluster {
     view: View,
     elector: Elector,
     now: Reading,
     passed: Duration,
     stream: Uuid,
-    /// Whether whoever is recorded says at once that it serves.
+    /// Whether a recorded owner reports at once that it serves.
     owners_begin: bool,
 }
 
@@ -66,7 +66,7 @@ impl Cluster {
             ids.iter().for_each(|id| cluster.promise(node.0, id.index, (0, 0)));
         }
         assert_eq!(cluster.look().record.len(), partitions as usize, "each has its first owner");
-        // Everybody has been told of its copies.
+        // This pass tells every node about its replicas.
         cluster.look();
         cluster
     }
@@ -223,8 +223,8 @@ fn a_closed_connection_leads_to_the_owner_with_the_highest_log() {
     assert!(last.evidence.contains("9@1.0.0"), "{}", last.evidence);
 }
 
-/// A node that is busy with the first question gets no new one at each turn: thousands of partitions each would be what keeps it
-/// busy.
+/// A node that is still busy with the first request must not get another in every pass. With
+/// thousands of partitions, the repeated requests would be what keeps it busy.
 #[test]
 fn who_answers_late_is_asked_seldom_and_who_cannot_promise_yet_is_asked_on() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
@@ -435,7 +435,8 @@ fn hundreds_of_owners_with_long_evidence_fit_into_an_entry() {
     assert!(bytes * 512 < 256 << 10, "{bytes} bytes each");
 }
 
-// PROTOCOL 27. The survivor knows one set; the lost voters had admitted another, with a member that is new.
+// PROTOCOL 27. The surviving voter knows one replica set. The lost voters had committed another,
+// with a new member.
 #[test]
 fn after_a_recovery_replicas_tell_their_terms_before_any_promises() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
@@ -529,7 +530,7 @@ fn after_an_accepted_loss_the_lease_of_the_old_owner_is_waited_for() {
     assert_eq!(cluster.owner(0), Some(survivor));
 }
 
-// Fresh reads of the old owner go by its lease, whatever the next one goes by.
+// The old owner's linearizable reads rely on its lease, whatever policy the next owner has.
 #[test]
 fn an_owner_that_was_fail_closed_is_waited_for_after_a_change_of_policy() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::FailClosed);
@@ -592,8 +593,8 @@ fn a_node_with_thousands_of_partitions_is_replaced_in_one_go_and_evenly() {
 }
 
 proptest! {
-    /// Whoever comes, goes, answers and fails: an owner is recorded only from answers that seal, so what a quorum
-    /// had when the term began is at or below where the owner starts.
+    /// Under any sequence of connects, disconnects and answers, an owner is recorded only from
+    /// answers that seal the previous term. It therefore starts at or above the committed offset.
     #[test]
     fn an_owner_starts_at_or_above_what_was_committed(
         ends in prop::collection::vec(0u64..9, 3),

@@ -1,4 +1,5 @@
-//! Copies and owners that go elsewhere by themselves: new members, nodes that are emptied, preferred owners that are back.
+//! Tests of reassignment and preferred-owner elections: new members, nodes that are emptied, and
+//! preferred owners that come back.
 
 use super::*;
 
@@ -23,7 +24,7 @@ fn new_copies_are_members_only_once_all_of_them_follow_the_owner() {
     assert!(cluster.partition(0).has_replica(stranger) && cluster.owner(0).is_none());
 }
 
-// The very member that is away may be why the others get company.
+// The offline member may be the very reason why a replica is added.
 #[test]
 fn an_old_member_that_is_away_holds_no_new_copy_back() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
@@ -129,7 +130,7 @@ fn partitions_return_to_their_preferred_owners_sixteen_at_a_time() {
     };
     let hold = |cluster: &mut Cluster| {
         let taken = cluster.look().elect;
-        // From here on an owner that hands over has a second to answer what it has admitted.
+        // From here the old owner has one second to complete the appends that it has admitted.
         cluster.look();
         cluster.pass(1001);
         for (node, ids) in cluster.look().ask {
@@ -160,7 +161,8 @@ fn partitions_return_to_their_preferred_owners_sixteen_at_a_time() {
     assert_eq!(cluster.owner(moved.index), Some(2), "where an operator has put it");
 }
 
-/// A cluster of two nodes with one partition, which has one copy. Returns its owner and the other node.
+/// Builds two nodes and one partition with a single replica. Returns the cluster, the owner and the
+/// other node.
 fn with_a_lone_copy() -> (Cluster, u32, u32) {
     let mut cluster = Cluster::new(2, 2, 1, 1, Policy::ServeSettled);
     cluster.apply(Command::DeleteStream { stream: cluster.stream, expected_version: None });
@@ -179,15 +181,15 @@ fn with_a_lone_copy() -> (Cluster, u32, u32) {
     (cluster, owner, 3 - owner)
 }
 
-/// Has a term decided, in which each node's log ends at an offset.
+/// Completes an election. `ends` gives each node and the end offset of its log.
 fn decide(cluster: &mut Cluster, ends: [(u32, u64); 2]) {
     cluster.look();
     cluster.look();
-    // The owner had the time to answer what it has admitted.
+    // Give the old owner time to complete the appends that it has admitted.
     cluster.pass(1001);
     cluster.look();
     ends.iter().for_each(|(node, end)| cluster.promise(*node, 0, (u32::from(*end > 0), *end)));
-    // The new one is recorded, serves, and has settled.
+    // The new owner is recorded and serves, and its term is settled.
     (0..2).for_each(|_| drop(cluster.look()));
 }
 
@@ -219,7 +221,7 @@ fn a_lone_copy_serves_until_another_one_has_everything() {
     }
 }
 
-// What is refused is proposed again and again, and one thing is proposed about a partition at a time.
+// A refused proposal is repeated indefinitely, and a partition has only one proposal at a time.
 #[test]
 fn a_change_of_replicas_that_cannot_go_on_holds_no_election_up() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
@@ -263,7 +265,7 @@ fn a_node_that_failed_once_as_owner_gets_its_partition_back() {
     assert_eq!(elect(&mut cluster), Some(first));
 }
 
-// Their only other copies are on a node that is away, and nobody knows for how long.
+// The only other replicas of these partitions are on a node that is offline indefinitely.
 #[test]
 fn partitions_that_cannot_be_elected_keep_no_drained_node_from_handing_over() {
     let mut cluster = Cluster::new(3, 2, 1, 1800, Policy::ServeSettled);
