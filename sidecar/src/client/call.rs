@@ -1,4 +1,4 @@
-//! One call of the data client, over all its attempts: where it goes, how long it waits, and whether it is sent again.
+//! One call of the data client across all its attempts: routing, deadlines and retries.
 
 use std::time::Duration;
 
@@ -13,40 +13,41 @@ use crate::wire::data::{DataError, Request};
 use crate::wire::hello::HelloRefusal;
 use crate::wire::session::PartitionKey;
 
-/// A stream nobody knows may just have been created: it is asked for again for so long.
+/// How long the lookup of an unknown stream is retried, in case the stream was just created.
 const UNKNOWN_STREAM_WAIT: Duration = Duration::from_secs(1);
-/// An answer that is due for so long makes the client look whether another node has become the owner.
+/// When a response is this late, the client checks whether another node has become the owner.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
-/// How often it looks while the answer stays out.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// An owner that was just named takes its epoch up first. The pause between two questions whether it has grows with them.
-const TAKE_UP_PAUSE: Duration = Duration::from_millis(20);
-/// After so many others are asked, too, who the owner is.
+/// How often the client repeats that check while the response is outstanding.
+const OWNER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The initial pause between attempts while a new owner activates its epoch. It grows with the
+/// number of refusals.
+const ACTIVATION_PAUSE: Duration = Duration::from_millis(20);
+/// After this many refusals from a new owner, the client looks the owner up again.
 const REFUSALS_MAX: u32 = 16;
-/// An attempt needs this much of the deadline, or a tenth of a short deadline. One that is cut off
-/// would turn a clear refusal into an unknown outcome.
+/// An attempt starts only if this much of the deadline is left, or a tenth of a short deadline. An
+/// attempt that timed out would turn a definite refusal into an unknown outcome.
 const LAST_ATTEMPT: Duration = Duration::from_millis(250);
 
-/// One call, from its first attempt on.
+/// The state of one call, from its first attempt.
 #[derive(Debug)]
 pub(super) struct Call<'c> {
     pub(super) nodes: &'c Nodes,
     pub(super) stream: &'c str,
     pub(super) partition: u32,
     pub(super) repeat: Repeat,
-    /// How long the answer may take by right: that of a read that waits for records.
+    /// How long the node may legitimately hold the request. Only long polls set this.
     pub(super) wait: Duration,
     pub(super) started: Instant,
-    /// Attempts that came to nothing.
+    /// The number of failed attempts.
     pub(super) attempts: u32,
-    /// The epoch of the owner that failed first; 0 before that.
-    pub(super) left: u64,
-    /// How often one that was named since has refused.
+    /// The epoch of the first owner that failed, or 0 if none has.
+    pub(super) failed_epoch: u64,
+    /// The number of refusals from owners that were elected since then.
     pub(super) refusals: u32,
 }
 
 impl Call<'_> {
-    /// Finds the owner and hands the request to its connection.
+    /// Finds the owner and submits the request on its connection.
     pub(super) async fn send(
         &mut self,
         make: impl Fn(PartitionKey) -> Request,
@@ -59,10 +60,10 @@ impl Call<'_> {
                 Ok(Err(error)) => error,
                 Err(_elapsed) => return Err(self.not_served(&"nothing could be sent")),
             };
-            if !may_pass(&last, self.nodes.knows(self.stream)) {
+            if !is_transient(&last, self.nodes.knows(self.stream)) {
                 return Err(last);
             }
-            // Whoever owned it cannot be reached: somebody else may own it by now.
+            // The known owner is unreachable, and another node may have taken over.
             self.pause_and_search(&last).await?;
         }
     }
@@ -76,11 +77,11 @@ impl Call<'_> {
             Some(owner) => owner,
             None => self.find_owner().await?,
         };
-        let (connection, place) = match self.wait.is_zero() {
+        let (connection, slot) = match self.wait.is_zero() {
             true => (self.nodes.connection(&owner.address).await?, None),
-            false => self.nodes.connection_to_wait(&owner.address).await?,
+            false => self.nodes.long_poll_connection(&owner.address).await?,
         };
-        connection.submit(&make(owner.key), payload, place).await.ok_or_else(closed)
+        connection.submit(&make(owner.key), payload, slot).await.ok_or_else(closed)
     }
 
     async fn find_owner(&self) -> Result<KnownOwner, ClientError> {
@@ -92,22 +93,22 @@ impl Call<'_> {
             return Err(ClientError::UnknownPartition { stream, partition, partitions });
         }
         let owner = self.nodes.owner(stream, partition);
-        owner.ok_or_else(|| self.not_served(&"nobody owns it"))
+        owner.ok_or_else(|| self.not_served(&"the partition has no owner"))
     }
 
-    /// Waits for the answer, until the deadline or until another node owns the partition: the one that was asked may
-    /// be cut off, stand still, or not reach enough replicas any more.
+    /// Waits for the response until the deadline, or until another node owns the partition. The
+    /// node that was asked may be partitioned, stalled, or unable to reach enough replicas.
     ///
     /// # Errors
     ///
-    /// [`ClientError::Unknown`]: no answer came, and none of use will.
+    /// [`ClientError::Unknown`] if no response arrived in time.
     pub(super) async fn answer(&self, mut submitted: Submitted) -> Result<Answer, ClientError> {
         let give_up_at = self.give_up_at();
         let sent = Instant::now();
         let due_at = sent.max(self.started + self.wait) + OVERDUE_AFTER;
-        let mut look_at = sent + OVERDUE_AFTER;
+        let mut check_at = sent + OVERDUE_AFTER;
         loop {
-            let answered = timeout_at(look_at.min(give_up_at), submitted.answer()).await;
+            let answered = timeout_at(check_at.min(give_up_at), submitted.answer()).await;
             if let Ok(answer) = answered {
                 return answer;
             }
@@ -115,14 +116,14 @@ impl Call<'_> {
             if now >= give_up_at {
                 return Err(submitted.unknown());
             }
-            look_at = now + LOOK_EVERY;
+            check_at = now + OWNER_CHECK_INTERVAL;
             if now < due_at && !submitted.is_node_silent() {
                 continue;
             }
             tokio::select! {
                 answer = submitted.answer() => return answer,
                 searched = self.search() => if let Err(error) = searched {
-                    tracing::debug!(%error, self.stream, "could not ask for owners");
+                    tracing::debug!(%error, self.stream, "the owner lookup failed");
                 }
             }
             let owner = self.nodes.owner(self.stream, self.partition);
@@ -132,41 +133,42 @@ impl Call<'_> {
         }
     }
 
-    /// After a failed attempt: pauses, looks for the owner, or gives the error back.
+    /// Prepares the retry of a failed attempt by pausing or finding the owner. Returns an error if
+    /// the call must not be retried.
     pub(super) async fn recover(&mut self, last: ClientError) -> Result<(), ClientError> {
         let next = match &last {
             ClientError::Data(error) => retry::after(error, self.repeat),
-            ClientError::Unknown { .. } if self.repeat == Repeat::Harmless => Next::FindOwner,
+            ClientError::Unknown { .. } if self.repeat == Repeat::Idempotent => Next::FindOwner,
             _ => Next::GiveUp,
         };
         match next {
             Next::GiveUp => Err(last),
             Next::Pause(pause) => self.pause(pause, &last).await,
-            Next::Again => {
+            Next::RetrySameOwner => {
                 self.attempts += 1;
                 let pause = retry::pause(self.attempts, fastrand::f64());
-                // The refusal itself says more than that the time is over.
+                // The node's refusal is more informative than a timeout.
                 if self.pause(pause, &last).await.is_err() { Err(last) } else { Ok(()) }
             }
-            Next::FindOwner if self.is_about_to_own(&last) => {
+            Next::FindOwner if self.is_activating(&last) => {
                 let known = self.known_epoch();
                 tokio::select! {
-                    paused = self.pause(TAKE_UP_PAUSE * (1 + self.refusals / 4), &last) => paused,
+                    paused = self.pause(ACTIVATION_PAUSE * (1 + self.refusals / 4), &last) => paused,
                     () = self.nodes.newer_owner(self.stream, self.partition, known) => Ok(()),
                 }
             }
             Next::FindOwner => self.pause_and_search(&last).await.map(|_searched| ()),
-            Next::Outlast => match self.pause_and_search(&last).await {
-                // The refusal itself says more than that the time is over.
+            Next::AwaitMajority => match self.pause_and_search(&last).await {
+                // The node's refusal is more informative than a timeout.
                 Err(ClientError::NotServed { .. }) => Err(last),
                 searched => searched.map(|_searched| ()),
             },
             Next::FindOther(within) => {
                 let before = self.nodes.owner(self.stream, self.partition);
-                // The refusal itself says more than that the time is over.
+                // The node's refusal is more informative than a timeout.
                 let Ok(searched) = self.pause_and_search(&last).await else { return Err(last) };
                 let is_new = self.nodes.owner(self.stream, self.partition) != before;
-                // Without a majority nobody else is named.
+                // No other owner can be appointed without a metadata majority.
                 let may_come = searched.is_some_and(|searched| searched.is_from_metadata)
                     && self.started.elapsed() < within;
                 if is_new || may_come { Ok(()) } else { Err(last) }
@@ -174,18 +176,20 @@ impl Call<'_> {
         }
     }
 
-    /// The epoch of the newest owner that is known; 0 if there is none.
+    /// Returns the epoch of the newest known owner, or 0 if none is known.
     fn known_epoch(&self) -> u64 {
         self.nodes.owner(self.stream, self.partition).map_or(0, |owner| owner.epoch)
     }
 
-    /// Tells whether who refuses was named during this call, and is about to take up its epoch.
-    fn is_about_to_own(&mut self, last: &ClientError) -> bool {
-        // A read that waits may have been answered by it already, and be told that its epoch is over.
+    /// Returns whether the refusing node was elected during this call and is still activating its
+    /// epoch.
+    fn is_activating(&mut self, last: &ClientError) -> bool {
+        // A long poll may already have been served by this owner, so `NotOwner` may mean that its
+        // epoch has ended.
         if !self.wait.is_zero() || !matches!(last, ClientError::Data(DataError::NotOwner)) {
             return false;
         }
-        let is_named = self.left > 0 && self.known_epoch() > self.left;
+        let is_named = self.failed_epoch > 0 && self.known_epoch() > self.failed_epoch;
         self.refusals += u32::from(is_named);
         is_named && !self.refusals.is_multiple_of(REFUSALS_MAX)
     }
@@ -198,19 +202,19 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// Looks for the owner after a pause that grows with the attempts. `None`: nobody could say.
+    /// Backs off, then looks up the owner. Returns `None` if no node could answer.
     async fn pause_and_search(
         &mut self,
         last: &ClientError,
     ) -> Result<Option<Searched>, ClientError> {
         self.attempts += 1;
         let known = self.known_epoch();
-        if self.left == 0 {
-            self.left = known;
+        if self.failed_epoch == 0 {
+            self.failed_epoch = known;
         }
         tokio::select! {
             paused = self.pause(retry::pause(self.attempts, fastrand::f64()), last) => paused?,
-            // One search tells of all partitions.
+            // Another call's lookup covers every partition of the stream.
             () = self.nodes.newer_owner(self.stream, self.partition, known) => {
                 return Ok(Some(Searched { is_from_metadata: false }));
             }
@@ -220,20 +224,20 @@ impl Call<'_> {
         };
         match searched {
             Ok(searched) => Ok(Some(searched)),
-            // It was deleted: whoever follows it learns that.
+            // The stream was deleted, and a tailing reader must find out.
             Err(error @ ClientError::UnknownStream { .. })
                 if self.started.elapsed() > UNKNOWN_STREAM_WAIT =>
             {
                 Err(error)
             }
             Err(error) => {
-                tracing::debug!(%error, self.stream, "could not ask for owners");
+                tracing::debug!(%error, self.stream, "the owner lookup failed");
                 Ok(None)
             }
         }
     }
 
-    /// Asks until there is news of the partition; what is known serves as well if the metadata confirms it.
+    /// Queries nodes until one knows a newer owner or answers from the metadata.
     async fn search(&self) -> Result<Searched, ClientError> {
         let partition = self.partition;
         let epoch = self.nodes.owner(self.stream, partition).map_or(0, |owner| owner.epoch);
@@ -242,7 +246,7 @@ impl Call<'_> {
         });
         match timeout_at(self.give_up_at(), searching).await {
             Ok(searched) => searched,
-            Err(_elapsed) => Err(self.not_served(&"nobody says who owns it")),
+            Err(_elapsed) => Err(self.not_served(&"no node reported an owner")),
         }
     }
 
@@ -266,9 +270,10 @@ impl Call<'_> {
     }
 }
 
-/// Whether a request that could not be sent can be sent a moment later, or to somebody else.
-/// `was_found`: a node has answered about the stream, so the configured addresses were right once.
-fn may_pass(error: &ClientError, was_found: bool) -> bool {
+/// Returns whether a request that could not be sent may succeed later or at another node.
+/// `was_found` means that a node has answered about the stream, so the configured addresses were
+/// once correct.
+fn is_transient(error: &ClientError, was_found: bool) -> bool {
     match error {
         // Here `Unknown` is about the search for the owner; the request itself was not sent.
         ClientError::Unreachable { .. }
@@ -288,11 +293,11 @@ fn may_pass(error: &ClientError, was_found: bool) -> bool {
     }
 }
 
-/// Asks the nodes about a stream until somebody knows it, for a moment at least.
+/// Looks up a stream, retrying briefly while no node knows it.
 ///
 /// # Errors
 ///
-/// [`ClientError::StreamReplaced`]: what has the name now is another stream than the one that was known.
+/// [`ClientError::StreamReplaced`] if the name now belongs to a different stream.
 pub(super) async fn find_stream(nodes: &Nodes, stream: &str) -> Result<Searched, ClientError> {
     let give_up_at = Instant::now() + UNKNOWN_STREAM_WAIT.min(nodes.config.deadline);
     let mut attempt = 0;

@@ -1,4 +1,4 @@
-//! Nodes that answer what a test tells them to, over real sockets; and what the client makes of them.
+//! Tests the client against scripted nodes over loopback sockets.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,10 +17,10 @@ use crate::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
 use crate::wire::hello::{HelloAnswer, Welcome};
 use crate::wire::session::MetadataPoint;
 
-/// How long a condition may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The time limit for any condition, generous enough for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A node that listens. Until it serves, the system takes connections for it and nobody says hello.
+/// A listening node. Until it serves, the kernel accepts connections but no handshake is answered.
 struct FakeNode {
     address: String,
     listener: TcpListener,
@@ -32,7 +32,8 @@ impl FakeNode {
         FakeNode { address: listener.local_addr().unwrap().to_string(), listener }
     }
 
-    /// Serves until the result is dropped. `answer` is told the number of the connection; `None` says nothing.
+    /// Serves until the returned set is dropped. `answer` receives the connection's number, and
+    /// returns `None` to leave a request unanswered.
     fn serve(
         self,
         answer: impl Fn(u64, Request) -> Option<Response> + Send + Sync + 'static,
@@ -43,14 +44,14 @@ impl FakeNode {
             let mut connections = JoinSet::new();
             for number in 0.. {
                 let (stream, _) = self.listener.accept().await.unwrap();
-                connections.spawn(converse(stream, number, answer.clone()));
+                connections.spawn(serve_connection(stream, number, answer.clone()));
             }
         });
         serving
     }
 }
 
-async fn converse(
+async fn serve_connection(
     mut stream: TcpStream,
     connection: u64,
     answer: Arc<impl Fn(u64, Request) -> Option<Response>>,
@@ -71,7 +72,7 @@ async fn converse(
     }
 }
 
-/// A stream of 100 partitions, all with one owner, by the metadata as of `epoch`.
+/// Returns the metadata's answer for a stream of 100 partitions that have one owner in `epoch`.
 fn owned_by(address: &str, epoch: u64) -> Response {
     let owner = |index| PartitionOwner { index, epoch, node: 1, address: address.to_owned() };
     let at = MetadataPoint { lineage: 0, index: epoch };
@@ -90,7 +91,7 @@ fn nothing_read() -> Response {
 
 fn client_of(nodes: &[&str]) -> DataClient {
     let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
-    DataClient::new(DataClientConfig { deadline: PATIENCE, ..DataClientConfig::new(nodes) })
+    DataClient::new(DataClientConfig { deadline: TIMEOUT, ..DataClientConfig::new(nodes) })
 }
 
 fn batch() -> RecordBatch {
@@ -100,7 +101,7 @@ fn batch() -> RecordBatch {
 }
 
 #[tokio::test]
-async fn an_owner_that_fell_silent_is_left_for_the_one_that_took_over() {
+async fn client_fails_over_from_a_silent_owner() {
     let (old, new) = (FakeNode::bind().await, FakeNode::bind().await);
     let (old_address, new_address) = (old.address.clone(), new.address.clone());
     let client = client_of(&[&old_address, &new_address]);
@@ -122,30 +123,31 @@ async fn an_owner_that_fell_silent_is_left_for_the_one_that_took_over() {
     is_silent.store(true, Ordering::Relaxed);
     let silent = Instant::now();
     let mut producer = ProducerClient::new(client.clone(), "s", 1);
-    // All were sent to the old owner. What might be in the log twice is not sent again.
-    let (known_again, reading, not_known) = tokio::join!(
+    // All three requests go to the old owner. The append that could be duplicated is not retried.
+    let (idempotent, reading, plain) = tokio::join!(
         producer.append(batch(), options),
-        client.read("s", 2, 0, 1, PATIENCE),
+        client.read("s", 2, 0, 1, TIMEOUT),
         client.append("s", 3, batch(), options),
     );
 
-    assert_eq!(known_again.unwrap().base_offset, 2);
+    assert_eq!(idempotent.unwrap().base_offset, 2);
     assert_eq!(reading.unwrap().next_offset, 9);
-    assert!(matches!(not_known, Err(ClientError::Unknown { .. })), "{not_known:?}");
-    assert!(silent.elapsed() < PATIENCE / 2, "{:?}", silent.elapsed());
+    assert!(matches!(plain, Err(ClientError::Unknown { .. })), "{plain:?}");
+    assert!(silent.elapsed() < TIMEOUT / 2, "{:?}", silent.elapsed());
     assert_eq!(client.append("s", 0, batch(), options).await.unwrap().base_offset, 2);
 }
 
-/// Cut off from voters and copies alike, an owner learns of no successor, and goes on answering its readers.
+/// An owner that is partitioned from the voters and its replicas does not learn of its successor,
+/// and keeps answering readers.
 #[tokio::test]
-async fn a_reader_leaves_an_owner_that_is_out_of_touch() {
+async fn reader_fails_over_from_a_partitioned_owner() {
     let (old, new) = (FakeNode::bind().await, FakeNode::bind().await);
     let (old_address, new_address) = (old.address.clone(), new.address.clone());
     let client = client_of(&[&old_address, &new_address]);
     let is_replaced = Arc::new(AtomicBool::new(false));
     let (of_new, before) = (is_replaced.clone(), old_address.clone());
     let _old = old.serve(move |_, request| match (request, owned_by(&old_address, 1)) {
-        // Its own word.
+        // The node answers from its own state, not from the metadata.
         (Request::Owners { .. }, Response::Owners(owners)) => {
             Some(Response::Owners(StreamOwners { at: MetadataPoint::default(), ..owners }))
         }
@@ -170,14 +172,14 @@ async fn a_reader_leaves_an_owner_that_is_out_of_touch() {
     is_replaced.store(true, Ordering::Relaxed);
     let replaced = Instant::now();
     while read().await == 5 {
-        assert!(replaced.elapsed() < PATIENCE, "it stays with the old owner");
+        assert!(replaced.elapsed() < TIMEOUT, "it stays with the old owner");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-/// The log may have forgotten its producer, and then asks.
+/// The flag matters because the log may have evicted the producer's state.
 #[tokio::test]
-async fn a_first_batch_that_is_sent_again_is_no_first_try() {
+async fn retried_first_batch_is_not_a_first_try() {
     let (old, new) = (FakeNode::bind().await, FakeNode::bind().await);
     let (old_address, new_address) = (old.address.clone(), new.address.clone());
     let client = client_of(&[&old_address, &new_address]);
@@ -210,7 +212,7 @@ async fn a_first_batch_that_is_sent_again_is_no_first_try() {
 }
 
 #[tokio::test]
-async fn an_address_that_says_nothing_holds_nobody_up() {
+async fn silent_bootstrap_address_delays_no_call() {
     let (dead, live) = (FakeNode::bind().await, FakeNode::bind().await);
     let address = live.address.clone();
     let client = client_of(&[&dead.address, &address]);
@@ -228,7 +230,7 @@ async fn an_address_that_says_nothing_holds_nobody_up() {
 }
 
 #[tokio::test]
-async fn a_lease_that_ran_out_leads_to_the_next_owner() {
+async fn expired_lease_leads_to_the_next_owner() {
     let (old, new) = (FakeNode::bind().await, FakeNode::bind().await);
     let (old_address, new_address) = (old.address.clone(), new.address.clone());
     let client = client_of(&[&old_address]);
@@ -247,15 +249,15 @@ async fn a_lease_that_ran_out_leads_to_the_next_owner() {
 }
 
 #[tokio::test]
-async fn a_lease_that_ran_out_without_a_majority_is_waited_for_until_the_deadline() {
+async fn expired_lease_without_a_majority_is_retried_until_the_deadline() {
     let alone = FakeNode::bind().await;
     let address = alone.address.clone();
     let (client, deadline) = (client_of(&[&address]), Duration::from_secs(2));
     let config = DataClientConfig::new(vec![address.clone()]);
-    let hasty = DataClient::new(DataClientConfig { deadline, ..config });
+    let short_deadline = DataClient::new(DataClientConfig { deadline, ..config });
     let refusals = AtomicU64::new(0);
     let _alone = alone.serve(move |_, request| match request {
-        // The node's own word: no majority stands behind it.
+        // The node answers from its own state, which no majority has confirmed.
         Request::Owners { .. } => match owned_by(&address, 1) {
             Response::Owners(owners) => {
                 Some(Response::Owners(StreamOwners { at: MetadataPoint::default(), ..owners }))
@@ -271,7 +273,7 @@ async fn a_lease_that_ran_out_without_a_majority_is_waited_for_until_the_deadlin
     });
     let started = Instant::now();
 
-    let refused = hasty.append("s", 1, batch(), AppendOptions::default()).await;
+    let refused = short_deadline.append("s", 1, batch(), AppendOptions::default()).await;
     let waited = started.elapsed();
     let served = client.append("s", 0, batch(), AppendOptions::default()).await;
 
@@ -299,12 +301,12 @@ async fn a_node_too_busy_to_name_the_owner_is_asked_again() {
 }
 
 #[tokio::test]
-async fn reads_that_wait_are_spread_over_connections() {
+async fn long_polls_are_spread_over_connections() {
     let node = FakeNode::bind().await;
     let address = node.address.clone();
     let client = client_of(&[&address]);
-    let waiting: Arc<Mutex<HashMap<u64, usize>>> = Arc::default();
-    let seen = waiting.clone();
+    let table: Arc<Mutex<HashMap<u64, usize>>> = Arc::default();
+    let seen = table.clone();
     let _node = node.serve(move |connection, request| match request {
         Request::Owners { .. } => Some(owned_by(&address, 1)),
         Request::Read(_) => {
@@ -317,20 +319,20 @@ async fn reads_that_wait_are_spread_over_connections() {
     let mut reads = JoinSet::new();
     for partition in 0..100 {
         let client = client.clone();
-        reads.spawn(async move { client.read("s", partition, 9, 1, PATIENCE).await.map(drop) });
+        reads.spawn(async move { client.read("s", partition, 9, 1, TIMEOUT).await.map(drop) });
     }
     let all_wait = async {
-        while waiting.lock().unwrap().values().sum::<usize>() < 100 {
+        while table.lock().unwrap().values().sum::<usize>() < 100 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, all_wait).await.unwrap();
+    tokio::time::timeout(TIMEOUT, all_wait).await.unwrap();
 
-    assert!(waiting.lock().unwrap().values().all(|count| *count <= 48), "{waiting:?}");
+    assert!(table.lock().unwrap().values().all(|count| *count <= 48), "{table:?}");
 }
 
 #[tokio::test]
-async fn a_producer_that_was_fenced_leaves_its_name_to_the_later_run() {
+async fn fenced_producer_sends_nothing_more() {
     let node = FakeNode::bind().await;
     let address = node.address.clone();
     let client = client_of(&[&address]);
@@ -385,7 +387,7 @@ async fn a_stream_that_took_the_name_of_a_deleted_one_is_not_written_to() {
     for _ in 0..2 {
         let refused = producer.append(batch(), options).await;
         assert!(matches!(refused, Err(ClientError::StreamReplaced { .. })), "{refused:?}");
-        let refused = client.read("s", 1, 71, 1, PATIENCE).await;
+        let refused = client.read("s", 1, 71, 1, TIMEOUT).await;
         assert!(matches!(refused, Err(ClientError::StreamReplaced { .. })), "{refused:?}");
     }
     assert_eq!(to_the_new.load(Ordering::Relaxed), 0);
@@ -393,7 +395,7 @@ async fn a_stream_that_took_the_name_of_a_deleted_one_is_not_written_to() {
 }
 
 #[tokio::test]
-async fn an_owner_that_was_just_named_is_asked_until_it_is_ready() {
+async fn newly_elected_owner_is_retried_until_it_is_ready() {
     for is_gone in [false, true] {
         let (last, node) = (FakeNode::bind().await.address, FakeNode::bind().await);
         let address = node.address.clone();
@@ -416,19 +418,19 @@ async fn an_owner_that_was_just_named_is_asked_until_it_is_ready() {
         let answer = client.append("s", 0, batch(), AppendOptions::default()).await;
 
         assert_eq!(answer.unwrap().base_offset, 7);
-        assert_eq!(questions.load(Ordering::Relaxed), 2, "who owns it was known");
+        assert_eq!(questions.load(Ordering::Relaxed), 2, "the new owner is looked up only once");
     }
 }
 
 #[tokio::test]
-async fn damage_that_other_copies_mend_is_waited_for_and_other_damage_told_at_once() {
+async fn repairable_corruption_is_retried_and_other_corruption_fails_at_once() {
     let node = FakeNode::bind().await;
     let address = node.address.clone();
     let config = DataClientConfig::new(vec![address.clone()]);
     let deadline = Duration::from_secs(2);
     let client = client_of(&[&address]);
-    let hasty = DataClient::new(DataClientConfig { deadline, ..config });
-    // One for each partition: a question that its caller has given up may still arrive.
+    let short_deadline = DataClient::new(DataClientConfig { deadline, ..config });
+    // One counter per partition, because an abandoned request may still arrive.
     let asked: Arc<[AtomicU64; 3]> = Arc::default();
     let counted = asked.clone();
     let corrupt = |may_be_mended| {
@@ -451,7 +453,7 @@ async fn damage_that_other_copies_mend_is_waited_for_and_other_damage_told_at_on
     assert_eq!(client.read("s", 0, 0, 1, Duration::ZERO).await.unwrap().next_offset, 9);
     assert_eq!(asked[0].load(Ordering::Relaxed), 4);
 
-    let refused = hasty.read("s", 1, 0, 1, Duration::ZERO).await;
+    let refused = short_deadline.read("s", 1, 0, 1, Duration::ZERO).await;
     assert!(matches!(refused, Err(ClientError::Data(DataError::Corrupt { .. }))), "{refused:?}");
     assert!(asked[1].load(Ordering::Relaxed) > 1);
     let refused = client.read("s", 2, 0, 1, Duration::ZERO).await;
@@ -459,9 +461,9 @@ async fn damage_that_other_copies_mend_is_waited_for_and_other_damage_told_at_on
     assert_eq!(asked[2].load(Ordering::Relaxed), 1);
 }
 
-// Whoever pipelines hands over more than fits, and looks at the answers later.
+// A pipelining caller submits more than the in-flight limit before it awaits any response.
 #[tokio::test]
-async fn answered_appends_make_room_before_anybody_looks_at_them() {
+async fn acknowledged_appends_release_their_permits_before_they_are_awaited() {
     let node = FakeNode::bind().await;
     let address = node.address.clone();
     let client = client_of(&[&address]);
@@ -473,7 +475,7 @@ async fn answered_appends_make_room_before_anybody_looks_at_them() {
 
     for _ in 0..300 {
         let submitted = client.submit("s", 0, batch(), AppendOptions::default());
-        pending.push(tokio::time::timeout(PATIENCE / 6, submitted).await.unwrap().unwrap());
+        pending.push(tokio::time::timeout(TIMEOUT / 6, submitted).await.unwrap().unwrap());
     }
 
     for pending in pending {
@@ -481,9 +483,9 @@ async fn answered_appends_make_room_before_anybody_looks_at_them() {
     }
 }
 
-// The number after its own belongs to whoever goes on under its name.
+// The next producer epoch belongs to the process that continues under the same id.
 #[tokio::test]
-async fn a_named_producer_in_doubt_takes_no_run_by_itself() {
+async fn named_producer_starts_no_new_epoch_after_an_unknown_outcome() {
     let node = FakeNode::bind().await;
     let address = node.address.clone();
     let client = client_of(&[&address]);
@@ -502,11 +504,11 @@ async fn a_named_producer_in_doubt_takes_no_run_by_itself() {
 
 #[tokio::test]
 async fn an_owner_that_cannot_be_reached_is_named_with_its_partition() {
-    let (told, silent) = (FakeNode::bind().await, FakeNode::bind().await);
-    let config = DataClientConfig::new(vec![told.address.clone()]);
+    let (advertised, silent) = (FakeNode::bind().await, FakeNode::bind().await);
+    let config = DataClientConfig::new(vec![advertised.address.clone()]);
     let client = DataClient::new(DataClientConfig { deadline: Duration::from_secs(2), ..config });
     let owner = silent.address.clone();
-    let _told = told.serve(move |_, _| Some(owned_by(&owner, 1)));
+    let _told = advertised.serve(move |_, _| Some(owned_by(&owner, 1)));
 
     let error = client.append("s", 3, batch(), AppendOptions::default()).await.unwrap_err();
 

@@ -1,28 +1,28 @@
-//! How a data client is set up.
+//! The configuration of a data client.
 
 use std::time::Duration;
 
-/// How a data client is set up.
+/// The configuration of a data client.
 #[derive(Clone, Debug)]
 pub struct DataClientConfig {
-    /// The client's name, for the nodes' logs.
+    /// The client's name, which appears in the nodes' logs.
     pub name: String,
-    /// The cluster it must reach; `None` takes any.
+    /// The id of the cluster that the client must reach, or `None` to accept any cluster.
     pub cluster: Option<u128>,
-    /// Data addresses of some nodes, `host:port`; the others are learned.
+    /// Bootstrap data addresses, as `host:port`. The client discovers the other nodes.
     pub nodes: Vec<String>,
-    /// Requests in flight on one connection.
+    /// The maximum number of requests in flight on one connection.
     pub in_flight_max: usize,
-    /// Payload bytes in flight on one connection.
+    /// The maximum payload bytes in flight on one connection.
     pub in_flight_bytes_max: usize,
-    /// How long a connection may take to be made, its greeting included.
+    /// The timeout for opening a connection, including the handshake.
     pub connect_wait: Duration,
-    /// How long one call may take before it is given up, waiting reads aside.
+    /// The time limit of one call, including its retries. A read's `wait` is added to it.
     pub deadline: Duration,
 }
 
 impl DataClientConfig {
-    /// The defaults, for a client that starts at `nodes`.
+    /// Returns the default configuration with the bootstrap addresses `nodes`.
     #[must_use]
     pub fn new(nodes: Vec<String>) -> DataClientConfig {
         DataClientConfig {

@@ -1,6 +1,8 @@
-//! One connection to a node: requests go out in order, many are in flight, answers find them by number.
+//! One pipelined connection to a node. Requests are sent in order, and responses are matched to
+//! them by request number.
 //!
-//! A node whose machine is gone, or that stands still, closes nothing: while requests wait, silence is noticed.
+//! A node that is stalled, or whose machine has died, never closes its socket. The connection
+//! therefore watches for silence while requests are in flight.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,8 +16,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval};
 
+use super::activity::ActivityTracker;
 use super::error::ClientError;
-use super::heard::Heard;
 use super::node_list::NodeList;
 use crate::wire::data::{Request, Response, head, split};
 use crate::wire::discovery::{FromClient, ToClient};
@@ -27,42 +29,42 @@ use crate::wire::{WireError, decode_as, encode_as};
 
 const READ_BUFFER_BYTES: usize = 256 << 10;
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
-/// In-flight bytes are counted in units of this, so that their number fits a semaphore.
+/// In-flight bytes are counted in units of this size, so that the count fits a semaphore.
 const UNIT_BYTES: usize = 1024;
-/// How many reads may wait for records on one connection; the node allows a few more in all.
-const READS_WAITING_MAX: usize = 48;
+/// The maximum number of long polls on one connection. The node's own limit is slightly higher.
+const LONG_POLLS_MAX: usize = 48;
 
-/// After so long without a word, a node is asked something that it answers at once.
-const ASK_AFTER: Duration = Duration::from_millis(500);
-/// A node that has said nothing for so long although it was asked is silent: another may serve by now.
+/// After this much silence, the client sends a probe that the node answers at once.
+const PROBE_AFTER: Duration = Duration::from_millis(500);
+/// After this much silence the node is suspect, and another node may have taken over.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
-/// After so long a silence the connection is given up; the next request makes another.
+/// After this much silence the connection is closed. The next request opens a new one.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(5);
-/// The number of requests whose answer nobody waits for.
-const NOBODY: u64 = 0;
+/// The request number for requests whose response is ignored.
+const UNTRACKED: u64 = 0;
 
-/// What one connection may have in flight.
+/// The in-flight limits of one connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub(super) requests_max: usize,
     pub(super) bytes_max: usize,
 }
 
-/// An open connection, shared by everybody who uses it. Dropping the last one closes it.
+/// An open connection, shared by all its users. It closes when it is dropped.
 #[derive(Debug)]
 pub(super) struct Connection {
     address: String,
     outgoing: mpsc::Sender<Vec<Bytes>>,
-    waiting: Arc<Waiting>,
+    table: Arc<RequestTable>,
     requests: Arc<Semaphore>,
     units: Arc<Semaphore>,
     units_max: u32,
-    reads_waiting: Arc<Semaphore>,
+    long_polls: Arc<Semaphore>,
     next_request: AtomicU64,
     _tasks: JoinSet<()>,
 }
 
-/// An answer and the payload behind it.
+/// A response and its payload.
 pub(super) type Answer = (Response, Bytes);
 
 /// A request that has been handed to the connection.
@@ -71,15 +73,15 @@ pub(super) struct Submitted {
     number: u64,
     answer: oneshot::Receiver<Answer>,
     address: String,
-    waiting: Arc<Waiting>,
+    table: Arc<RequestTable>,
 }
 
-/// Who waits for an answer, and what the request takes until that comes or nobody waits any more.
+/// A request's waiter, and the permits that the request holds until it is answered or abandoned.
 #[derive(Debug)]
-struct Asked {
+struct PendingRequest {
     sender: oneshot::Sender<Answer>,
     permits: Option<Permits>,
-    /// The node keeps a place for a read that waits, whoever has given it up.
+    /// A long poll's slot. The node holds the slot even after the caller abandons the read.
     read: Option<OwnedSemaphorePermit>,
 }
 
@@ -89,38 +91,39 @@ struct Permits {
     _units: OwnedSemaphorePermit,
 }
 
-/// What is in flight; `None` once the connection is over.
+/// The requests in flight, or `None` once the connection is closed.
 #[derive(Debug)]
-pub(super) struct Waiting(Mutex<Option<InFlight>>);
+pub(super) struct RequestTable(Mutex<Option<InFlight>>);
 
 #[derive(Debug)]
 struct InFlight {
-    /// Who waits for which answer.
-    asked: HashMap<u64, Asked>,
-    /// When the node last gave a sign of life, or was asked after a time without requests.
-    heard: Instant,
+    /// The waiters, by request number.
+    asked: HashMap<u64, PendingRequest>,
+    /// The time of the node's last sign of life, or of the first request after an idle period.
+    last_activity: Instant,
 }
 
 impl Connection {
-    /// Connects and says hello. With `listed`, the node is asked to keep that list up to date.
+    /// Connects and performs the handshake. If `listed` is set, subscribes to the node's updates of
+    /// the address list.
     pub(super) async fn open(
         address: &str,
         hello: Hello,
         limits: Limits,
-        patience: Duration,
+        connect_timeout: Duration,
         listed: Option<NodeList>,
     ) -> Result<Connection, ClientError> {
-        let in_flight = InFlight { asked: HashMap::new(), heard: Instant::now() };
-        let waiting = Arc::new(Waiting(Mutex::new(Some(in_flight))));
+        let in_flight = InFlight { asked: HashMap::new(), last_activity: Instant::now() };
+        let table = Arc::new(RequestTable(Mutex::new(Some(in_flight))));
         let opening = async {
             let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
             let (reader, writer) = stream.into_split();
-            let reader = Heard::new(reader, waiting.clone());
-            let writer = Heard::new(writer, waiting.clone());
+            let reader = ActivityTracker::new(reader, table.clone());
+            let writer = ActivityTracker::new(writer, table.clone());
             let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, reader);
             let mut writer = BufWriter::with_capacity(WRITE_BUFFER_BYTES, writer);
-            let answer = greet(&mut reader, &mut writer, hello).await?;
+            let answer = handshake(&mut reader, &mut writer, hello).await?;
             let may_watch =
                 matches!(&answer, HelloAnswer::Welcome(welcome) if welcome.speaks_v10());
             if may_watch && listed.is_some() {
@@ -130,7 +133,7 @@ impl Connection {
             }
             Ok((reader, writer, answer))
         };
-        let (reader, writer) = match within(patience, opening).await {
+        let (reader, writer) = match within(connect_timeout, opening).await {
             Ok((reader, writer, HelloAnswer::Welcome(_))) => (reader, writer),
             Ok((_, _, HelloAnswer::Refused(refusal))) => {
                 return Err(ClientError::Refused { address: address.to_owned(), refusal });
@@ -138,42 +141,43 @@ impl Connection {
             Err(last) => return Err(ClientError::Unreachable { last: Arc::new(last) }),
         };
         let units_max = u32::try_from(limits.bytes_max / UNIT_BYTES).unwrap_or(u32::MAX).max(1);
-        // One more than requests: the question of who watches for silence.
+        // The extra slot is for the liveness probe.
         let (outgoing, queue) = mpsc::channel(limits.requests_max.max(1) + 1);
         let mut tasks = JoinSet::new();
-        tasks.spawn(write_requests(writer, queue, waiting.clone()));
-        tasks.spawn(read_answers(reader, waiting.clone(), listed));
-        tasks.spawn(watch_for_silence(outgoing.clone(), waiting.clone()));
+        tasks.spawn(write_requests(writer, queue, table.clone()));
+        tasks.spawn(read_answers(reader, table.clone(), listed));
+        tasks.spawn(watch_for_silence(outgoing.clone(), table.clone()));
         Ok(Connection {
             address: address.to_owned(),
             outgoing,
-            waiting,
+            table,
             requests: Arc::new(Semaphore::new(limits.requests_max.max(1))),
             units: Arc::new(Semaphore::new(units_max as usize)),
             units_max,
-            reads_waiting: Arc::new(Semaphore::new(READS_WAITING_MAX)),
-            next_request: AtomicU64::new(NOBODY + 1),
+            long_polls: Arc::new(Semaphore::new(LONG_POLLS_MAX)),
+            next_request: AtomicU64::new(UNTRACKED + 1),
             _tasks: tasks,
         })
     }
 
-    /// Tells whether the connection can still be used.
+    /// Returns whether the connection is still usable.
     pub(super) fn is_open(&self) -> bool {
-        self.waiting.lock().is_some()
+        self.table.lock().is_some()
     }
 
-    /// A place for a read that waits for records; `None`: as many wait here as may.
-    pub(super) fn place_to_wait(&self) -> Option<OwnedSemaphorePermit> {
-        self.reads_waiting.clone().try_acquire_owned().ok()
+    /// Reserves a slot for a long poll, or returns `None` if all slots are taken.
+    pub(super) fn long_poll_slot(&self) -> Option<OwnedSemaphorePermit> {
+        self.long_polls.clone().try_acquire_owned().ok()
     }
 
-    /// Waits for room in flight, then hands the request over. Requests leave in the order in which this
-    /// resolves. `None`: the connection is over and nothing was sent.
+    /// Waits until the in-flight limits allow the request, then queues it. Requests are sent in the
+    /// order in which these futures resolve. Returns `None` if the connection is closed, in which
+    /// case nothing was sent.
     pub(super) async fn submit(
         &self,
         request: &Request,
         payload: Bytes,
-        place_to_wait: Option<OwnedSemaphorePermit>,
+        long_poll_slot: Option<OwnedSemaphorePermit>,
     ) -> Option<Submitted> {
         let units = u32::try_from(payload.len().div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX);
         let units = units.clamp(1, self.units_max);
@@ -183,17 +187,17 @@ impl Connection {
         };
         let number = self.next_request.fetch_add(1, Ordering::Relaxed);
         let (sender, answer) = oneshot::channel();
-        self.waiting
+        self.table
             .lock()
             .as_mut()?
-            .add(number, Asked { sender, permits: Some(permits), read: place_to_wait });
-        // From here on it gives its place back, also if this future is dropped.
-        let (address, waiting) = (self.address.clone(), self.waiting.clone());
-        let submitted = Submitted { number, answer, address, waiting };
+            .add(number, PendingRequest { sender, permits: Some(permits), read: long_poll_slot });
+        // From here on, dropping this future releases the permits.
+        let (address, table) = (self.address.clone(), self.table.clone());
+        let submitted = Submitted { number, answer, address, table };
         let parts = vec![head(number, request), payload];
-        // Requests that were given up may still stand in the queue.
+        // The queue may be full of abandoned requests, so this can wait.
         if self.outgoing.send(parts).await.is_err() {
-            self.waiting.end();
+            self.table.end();
             return None;
         }
         Some(submitted)
@@ -202,68 +206,73 @@ impl Connection {
 
 impl Drop for Submitted {
     fn drop(&mut self) {
-        self.waiting.give_up(self.number);
+        self.table.abandon(self.number);
     }
 }
 
 impl Submitted {
-    /// Where it was sent.
+    /// Returns the address to which the request was sent.
     pub(super) fn address(&self) -> &str {
         &self.address
     }
 
-    /// Waits for the answer. May be called again after it was dropped in between.
+    /// Waits for the response. This is cancel safe.
     pub(super) async fn answer(&mut self) -> Result<Answer, ClientError> {
         let answer = (&mut self.answer).await;
         answer.map_err(|_closed: oneshot::error::RecvError| self.unknown())
     }
 
-    /// The outcome of a request that is given up.
+    /// Returns the error for an abandoned request, whose outcome is unknown.
     pub(super) fn unknown(&self) -> ClientError {
         ClientError::Unknown { address: self.address.clone() }
     }
 
-    /// Whether the node says nothing at all, to nobody.
+    /// Returns whether the node has stopped responding to all requests on this connection.
     pub(super) fn is_node_silent(&self) -> bool {
-        self.waiting.silence().is_none_or(|silence| silence >= SILENT_AFTER)
+        self.table.silence().is_none_or(|silence| silence >= SILENT_AFTER)
     }
 }
 
 impl InFlight {
-    fn add(&mut self, number: u64, asked: Asked) {
+    fn add(&mut self, number: u64, asked: PendingRequest) {
         if self.asked.is_empty() {
-            self.heard = Instant::now();
+            self.last_activity = Instant::now();
         }
         self.asked.insert(number, asked);
     }
 }
 
-impl Waiting {
+impl RequestTable {
     fn lock(&self) -> MutexGuard<'_, Option<InFlight>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// For how long answers have been due and nothing came; `None` once the connection is over.
+    /// Returns how long requests have been in flight without a sign of life, or `None` once the
+    /// connection is closed.
     pub(super) fn silence(&self) -> Option<Duration> {
         let in_flight = self.lock();
         let in_flight = in_flight.as_ref()?;
-        Some(if in_flight.asked.is_empty() { Duration::ZERO } else { in_flight.heard.elapsed() })
+        Some(if in_flight.asked.is_empty() {
+            Duration::ZERO
+        } else {
+            in_flight.last_activity.elapsed()
+        })
     }
 
-    /// Takes note of a sign of life.
-    pub(super) fn hear(&self) {
+    /// Records a sign of life.
+    pub(super) fn record_activity(&self) {
         if let Some(in_flight) = self.lock().as_mut() {
-            in_flight.heard = Instant::now();
+            in_flight.last_activity = Instant::now();
         }
     }
 
-    /// Who waits for an answer.
+    /// Removes and returns the waiter of a request.
     fn take(&self, number: u64) -> Option<oneshot::Sender<Answer>> {
         Some(self.lock().as_mut()?.asked.remove(&number)?.sender)
     }
 
-    /// Nobody waits for an answer any more.
-    fn give_up(&self, number: u64) {
+    /// Releases a request whose caller no longer waits.
+    fn abandon(&self, number: u64) {
         let mut in_flight = self.lock();
         let Some(asked) = in_flight.as_mut().map(|in_flight| &mut in_flight.asked) else { return };
         match asked.get_mut(&number) {
@@ -272,18 +281,18 @@ impl Waiting {
         }
     }
 
-    /// The connection is over: every request still waiting learns it.
+    /// Marks the connection as closed, which fails every request in flight.
     fn end(&self) {
         *self.lock() = None;
     }
 }
 
-async fn greet(
+async fn handshake(
     reader: &mut (impl AsyncRead + Unpin),
     writer: &mut (impl AsyncWrite + Unpin),
     hello: Hello,
 ) -> Result<HelloAnswer, WireError> {
-    write_frame(writer, &[head(NOBODY, &Request::Hello(hello))]).await?;
+    write_frame(writer, &[head(UNTRACKED, &Request::Hello(hello))]).await?;
     writer.flush().await?;
     let frame = read_frame(reader, DATA_FRAME_BYTES_MAX).await?.ok_or(WireError::Closed)?;
     match split::<Response>(frame)? {
@@ -295,7 +304,7 @@ async fn greet(
 async fn write_requests(
     mut writer: impl AsyncWrite + Unpin,
     mut queue: mpsc::Receiver<Vec<Bytes>>,
-    waiting: Arc<Waiting>,
+    table: Arc<RequestTable>,
 ) {
     let outcome = async {
         while let Some(parts) = queue.recv().await {
@@ -309,24 +318,24 @@ async fn write_requests(
     if let Err(error) = outcome.await {
         tracing::debug!(%error, "a data connection ended while sending");
     }
-    waiting.end();
+    table.end();
 }
 
 async fn read_answers(
     mut reader: impl AsyncRead + Unpin,
-    waiting: Arc<Waiting>,
+    table: Arc<RequestTable>,
     listed: Option<NodeList>,
 ) {
     let outcome = async {
         while let Some(frame) = read_frame(&mut reader, DATA_FRAME_BYTES_MAX).await? {
             if let (Some(&VERSION_10), Some(listed)) = (frame.first(), &listed) {
                 let ToClient::Nodes(addresses) = decode_as(VERSION_10, &frame)?;
-                listed.hear(addresses);
+                listed.add_advertised(addresses);
                 continue;
             }
             let (number, response, payload) = split::<Response>(frame)?;
-            if let Some(sender) = waiting.take(number) {
-                // Nobody waits if the caller dropped its future; the answer is of no use then.
+            if let Some(sender) = table.take(number) {
+                // The send fails if the caller has dropped its future, which is fine.
                 drop(sender.send((response, payload)));
             }
         }
@@ -335,38 +344,39 @@ async fn read_answers(
     if let Err(error) = outcome.await {
         tracing::debug!(%error, "a data connection ended while receiving");
     }
-    waiting.end();
+    table.end();
 }
 
-/// Tells a node that has nothing to say yet, as to a read at the end of a log, from one that is not there.
-async fn watch_for_silence(outgoing: mpsc::Sender<Vec<Bytes>>, waiting: Arc<Waiting>) {
-    // No stream has this id: the answer is a refusal, at once.
-    let question = Request::Watermarks(PartitionKey { stream: 0, index: 0 });
-    let mut ticks = interval(ASK_AFTER / 2);
-    let mut is_asked = false;
-    while let Some(silence) = waiting.silence() {
+/// Distinguishes a dead node from one that has nothing to send yet, as during a long poll.
+async fn watch_for_silence(outgoing: mpsc::Sender<Vec<Bytes>>, table: Arc<RequestTable>) {
+    // No stream has this id, so the node refuses the request at once.
+    let probe = Request::Watermarks(PartitionKey { stream: 0, index: 0 });
+    let mut ticks = interval(PROBE_AFTER / 2);
+    let mut is_probed = false;
+    while let Some(silence) = table.silence() {
         if silence >= GIVE_UP_AFTER {
-            tracing::debug!("a data connection is given up: the node is silent");
-            waiting.end();
-        } else if silence < ASK_AFTER {
-            is_asked = false;
-        } else if !is_asked {
-            // Where the queue has no room, what stands in it was not taken by the node either.
-            is_asked = outgoing.try_send(vec![head(NOBODY, &question)]).is_ok();
+            tracing::debug!("closing a data connection: the node does not respond");
+            table.end();
+        } else if silence < PROBE_AFTER {
+            is_probed = false;
+        } else if !is_probed {
+            // If the queue is full, the node is not reading the earlier requests either.
+            is_probed = outgoing.try_send(vec![head(UNTRACKED, &probe)]).is_ok();
         }
         ticks.tick().await;
     }
 }
 
 #[cfg(test)]
-impl Waiting {
-    /// One request that has waited for so long without a sign of life.
-    pub(super) fn silent_for(silence: Duration) -> Arc<Waiting> {
-        let place = || Arc::new(Semaphore::new(1)).try_acquire_owned().expect("it is free");
-        let permits = Some(Permits { _request: place(), _units: place() });
+impl RequestTable {
+    /// Returns a table with one request that has seen no sign of life for `silence`.
+    pub(super) fn silent_for(silence: Duration) -> Arc<RequestTable> {
+        let slot = || Arc::new(Semaphore::new(1)).try_acquire_owned().expect("it is free");
+        let permits = Some(Permits { _request: slot(), _units: slot() });
         let sender = oneshot::channel().0;
-        let asked = HashMap::from([(1, Asked { sender, permits, read: None })]);
-        let heard = Instant::now().checked_sub(silence).expect("the machine runs for longer");
-        Arc::new(Waiting(Mutex::new(Some(InFlight { asked, heard }))))
+        let asked = HashMap::from([(1, PendingRequest { sender, permits, read: None })]);
+        let last_activity =
+            Instant::now().checked_sub(silence).expect("the machine has been up for longer");
+        Arc::new(RequestTable(Mutex::new(Some(InFlight { asked, last_activity }))))
     }
 }

@@ -1,4 +1,4 @@
-//! `DataClient`: finds the owners of partitions and talks to them.
+//! `DataClient`, which routes appends and reads to the owners of partitions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,48 +22,51 @@ use crate::wire::data::{
 use crate::wire::records::{ReceivedBatch, RecordBatch};
 use crate::wire::session::{PartitionKey, StreamOwners};
 
-/// An owner that has heard nothing of the metadata majority for so long may have been replaced, and not know it: nodes renew
-/// their leases twice a second.
+/// An owner that has not heard from the metadata majority for this long may have been replaced
+/// without knowing it. Nodes normally renew their leases twice a second.
 const OUT_OF_TOUCH_AFTER: Duration = Duration::from_secs(3);
 
-/// How a batch is appended.
+/// The options of an append.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AppendOptions {
     /// When the append is acknowledged.
     pub durability: Durability,
-    /// Append only if the log ends here.
+    /// Append only if this is the log's end offset.
     pub expected_offset: Option<u64>,
-    /// What the client's clock says, in microseconds since 1970; 0 is unknown.
+    /// The client's timestamp in microseconds since the Unix epoch, or 0 if unknown.
     pub client_time_us: u64,
-    /// Who sends it. The log knows such a batch again, so it is repeated until it has an answer; see
-    /// [`ProducerClient`](super::ProducerClient), which counts.
+    /// The producer id, epoch and sequence number, which make the append idempotent. The client
+    /// then retries until it gets an answer. [`ProducerClient`](super::ProducerClient) fills this
+    /// in.
     pub producer: Option<Producer>,
-    /// The batch was never sent before. Said of a run's first batch: a log that has
-    /// [forgotten producers](DataError::ProducerForgotten) cannot tell.
+    /// Whether the batch has never been sent before. It matters for a producer epoch's first batch,
+    /// because a log that has [evicted producer state](DataError::ProducerForgotten) cannot tell.
     pub is_first_try: bool,
 }
 
 impl AppendOptions {
     fn repeat(&self) -> Repeat {
-        if self.producer.is_some() { Repeat::Harmless } else { Repeat::Doubles }
+        if self.producer.is_some() { Repeat::Idempotent } else { Repeat::Duplicates }
     }
 }
 
-/// Committed batches of one partition.
+/// The result of a read: committed batches of one partition.
 #[derive(Clone, Debug)]
 pub struct ReadOutcome {
-    /// Whole batches in order; the first may begin below the offset asked for.
+    /// Whole batches, in order. The first may start below the requested offset.
     pub batches: Vec<ReceivedBatch>,
-    /// Where to go on.
+    /// The offset at which to continue reading.
     pub next_offset: u64,
-    /// Where the partition starts and ends.
+    /// The partition's watermarks.
     pub watermarks: Watermarks,
-    /// How long ago the owner last heard from the metadata majority.
+    /// The time since the owner last heard from the metadata majority.
     pub metadata_age: Duration,
 }
 
-/// Picks the partition of a key. The same key goes to the same partition for as long as the stream does
-/// not grow; part of the data protocol, so that all clients agree.
+/// Maps a key to a partition.
+///
+/// A key maps to the same partition until the stream grows. The mapping is part of the data
+/// protocol, so all clients agree on it.
 ///
 /// # Panics
 ///
@@ -71,12 +74,15 @@ pub struct ReadOutcome {
 #[must_use]
 pub fn partition_of(key: &[u8], partitions: u32) -> u32 {
     assert!(partitions > 0, "a stream has at least one partition");
-    // The high half of the product spreads a 32-bit hash over the partitions without a division's bias.
+    // The high half of the product maps a 32-bit hash onto the partitions without a division.
     let spread = u64::from(crc32fast::hash(key)) * u64::from(partitions);
-    u32::try_from(spread >> 32).expect("a 32-bit number times a 32-bit number, halved")
+    u32::try_from(spread >> 32).expect("the high half of a u64 fits a u32")
 }
 
-/// A client of the data port. Cheap to clone; all clones share connections and owners.
+/// A client that appends to and reads from the partitions of a cluster.
+///
+/// It finds each partition's owner and follows fail-overs. Clones are cheap, and share connections
+/// and the cache of owners. Calls must run on a tokio runtime.
 #[derive(Clone, Debug)]
 pub struct DataClient {
     nodes: Arc<Nodes>,
@@ -92,34 +98,36 @@ pub struct PendingAppend {
     options: AppendOptions,
     submitted: Submitted,
     started: Instant,
-    /// The epoch of the owner that failed before it was sent; 0 if none did.
-    left: u64,
+    /// The epoch of the first owner that failed before the batch was sent, or 0 if none did.
+    failed_epoch: u64,
 }
 
 impl DataClient {
-    /// Makes a client. Connections are made when they are first needed.
+    /// Creates a client. Connections are opened on first use.
     #[must_use]
     pub fn new(config: DataClientConfig) -> DataClient {
         DataClient { nodes: Arc::new(Nodes::new(config)) }
     }
 
-    /// Lets this client and its clones ask `admin` where the nodes are whenever no known address
-    /// leads to one. They then find the cluster again after all nodes have moved to new addresses.
+    /// Lets this client and its clones ask `admin` for the nodes' addresses when no known address
+    /// works. They can then find the cluster again after all nodes have moved.
     pub fn find_nodes_through(&self, admin: AdminClient) {
         self.nodes.listed.set_admin(admin);
     }
 
     /// Appends one batch and waits until it is acknowledged.
     ///
-    /// Repeats, until the deadline, what was refused before anything was written: another owner, a
-    /// lease that has run out, a full queue, a connection that was never made. What may have been
-    /// written is sent again only under a [`Producer`]: then it is in the log once, and the answer
-    /// is that of the first try.
+    /// Failures that are known to have written nothing are retried until the deadline: a change of
+    /// owner, an expired lease, backpressure or a failed connection attempt. An attempt with an
+    /// unknown outcome is retried only if the options name a [`Producer`]. The log then stores the
+    /// batch once and returns the original result.
     ///
     /// # Errors
     ///
-    /// [`ClientError::Unknown`], [`DataError::Unknown`] and [`DataError::ProducerForgotten`]: it may be in the log.
-    /// [`DataError::AlreadyAppended`]: it is. Any other: it is not.
+    /// - [`ClientError::Unknown`], [`DataError::Unknown`], [`DataError::ProducerForgotten`]: the
+    ///   batch may be in the log.
+    /// - [`DataError::AlreadyAppended`]: the batch is in the log.
+    /// - Any other error: the batch is not in the log.
     pub async fn append(
         &self,
         stream: &str,
@@ -130,14 +138,16 @@ impl DataClient {
         self.submit(stream, partition, batch, options).await?.acknowledged().await
     }
 
-    /// Sends one batch as soon as there is room in flight, and does not wait for its acknowledgement.
+    /// Sends one batch as soon as the in-flight limits allow, without waiting for its
+    /// acknowledgement.
     ///
-    /// Batches for one partition are appended in the order in which this resolves, unless one has to be
-    /// repeated. At most [`in_flight_max`](DataClientConfig::in_flight_max) are unanswered a connection.
+    /// Batches for one partition are appended in the order in which these futures resolve, unless
+    /// one has to be retried. Each connection has at most
+    /// [`in_flight_max`](DataClientConfig::in_flight_max) unanswered requests.
     ///
     /// # Errors
     ///
-    /// [`ClientError`]: nothing was sent.
+    /// [`ClientError`] if the batch could not be sent. It is not in the log.
     pub async fn submit(
         &self,
         stream: &str,
@@ -155,17 +165,21 @@ impl DataClient {
             options,
             submitted,
             started: call.started,
-            left: call.left,
+            failed_epoch: call.failed_epoch,
             batch,
         })
     }
 
-    /// Reads committed batches from an offset on, about `bytes_max` of them, and waits up to `wait` for the
-    /// first if the log ends there. Repeats itself after refusals that can pass.
+    /// Reads about `bytes_max` bytes of committed batches, starting at the offset `from`.
+    ///
+    /// At the end of the log it waits up to `wait` for a new batch. Transient failures are retried
+    /// until the deadline.
     ///
     /// # Errors
     ///
-    /// [`ClientError`].
+    /// - [`DataError::BelowLogStart`], [`DataError::BeyondEnd`]: `from` is outside the log.
+    /// - [`DataError::Corrupt`]: the records are damaged and were not repaired in time.
+    /// - Another [`ClientError`] if the partition does not exist or no owner served the read.
     pub async fn read(
         &self,
         stream: &str,
@@ -177,7 +191,7 @@ impl DataClient {
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
         let until = Instant::now() + wait;
         let make = |partition| {
-            // A later attempt waits for what is left.
+            // A retry waits only for the remaining time.
             let left = until.saturating_duration_since(Instant::now());
             let wait_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
             Request::Read(ReadRequest { partition, from, bytes_max, wait_ms })
@@ -192,7 +206,8 @@ impl DataClient {
         };
         let is_idle = outcome.batches.is_empty() && !wait.is_zero();
         if is_idle && outcome.metadata_age > OUT_OF_TOUCH_AFTER {
-            // Beside the next read, which waits for records; the one after that goes to whoever is found.
+            // The lookup runs during the next long poll. The read after that goes to the owner that
+            // was found.
             let (nodes, stream) = (self.nodes.clone(), stream.to_owned());
             let epoch = nodes.owner(&stream, partition).map_or(0, |owner| owner.epoch);
             tokio::spawn(async move {
@@ -204,11 +219,11 @@ impl DataClient {
         Ok(outcome)
     }
 
-    /// Asks the owner where a partition starts and ends.
+    /// Returns a partition's watermarks, as its owner reports them.
     ///
     /// # Errors
     ///
-    /// [`ClientError`].
+    /// [`ClientError`] if the partition does not exist or no owner answered.
     pub async fn watermarks(
         &self,
         stream: &str,
@@ -221,12 +236,15 @@ impl DataClient {
         }
     }
 
-    /// Finds the first record appended at or after a time in microseconds since 1970, by the servers' clocks; the
-    /// committed end if there is none. Takes a few reads: append times never fall along a partition.
+    /// Returns the offset of the first record appended at or after `time_us`, or the committed end
+    /// if there is no such record.
+    ///
+    /// `time_us` is server append time in microseconds since the Unix epoch. Append times never
+    /// decrease within a partition, so this is a binary search with one read per step.
     ///
     /// # Errors
     ///
-    /// [`ClientError`].
+    /// As for [`read`](Self::read).
     pub async fn offset_at(
         &self,
         stream: &str,
@@ -248,23 +266,26 @@ impl DataClient {
         Ok(start)
     }
 
-    /// Asks the nodes who owns the partitions of a stream, and keeps the answer.
+    /// Looks up the owners of a stream's partitions and caches them.
     ///
     /// # Errors
     ///
-    /// [`ClientError::UnknownStream`] if nobody knows it, or why nobody could be asked.
+    /// [`ClientError::UnknownStream`] if no node knows the stream, or the reason why no node could
+    /// be reached.
     pub async fn owners(&self, stream: &str) -> Result<StreamOwners, ClientError> {
         find_stream(&self.nodes, stream).await?;
         let known = self.nodes.stream(stream);
         known.ok_or_else(|| ClientError::UnknownStream { stream: stream.to_owned() })
     }
 
-    /// Returns how many partitions a stream has, asking only if it is not known yet. `None`: only voters know, and no
-    /// node reaches one; its partitions are served all the same.
+    /// Returns a stream's partition count, from the cache if it is known.
+    ///
+    /// Returns `None` if no node can reach a voter, because only voters know the count. The
+    /// partitions are still served.
     ///
     /// # Errors
     ///
-    /// As [`owners`](Self::owners).
+    /// As for [`owners`](Self::owners).
     pub async fn partitions(&self, stream: &str) -> Result<Option<u32>, ClientError> {
         if self.nodes.partitions(stream) == 0 {
             find_stream(&self.nodes, stream).await?;
@@ -272,7 +293,7 @@ impl DataClient {
         Ok(Some(self.nodes.partitions(stream)).filter(|partitions| *partitions > 0))
     }
 
-    /// Asks the node at `address` who owns the partitions of a stream. Nothing is kept.
+    /// Asks the node at `address` for the owners of a stream's partitions, without caching them.
     pub(crate) async fn ask_owners_of(
         &self,
         address: &str,
@@ -289,10 +310,20 @@ impl DataClient {
         wait: Duration,
     ) -> Call<'c> {
         let (nodes, started) = (&*self.nodes, Instant::now());
-        Call { nodes, stream, partition, repeat, wait, started, attempts: 0, left: 0, refusals: 0 }
+        Call {
+            nodes,
+            stream,
+            partition,
+            repeat,
+            wait,
+            started,
+            attempts: 0,
+            failed_epoch: 0,
+            refusals: 0,
+        }
     }
 
-    /// Sends a question that may be repeated, and returns its answer.
+    /// Sends an idempotent request, with retries, and returns its response.
     async fn ask(
         &self,
         stream: &str,
@@ -300,7 +331,7 @@ impl DataClient {
         make: impl Fn(PartitionKey) -> Request,
         wait: Duration,
     ) -> Result<Answer, ClientError> {
-        let mut call = self.call(stream, partition, Repeat::Harmless, wait);
+        let mut call = self.call(stream, partition, Repeat::Idempotent, wait);
         let mut damage = None;
         loop {
             let again = async {
@@ -319,11 +350,12 @@ impl DataClient {
             match outcome {
                 Ok(None) => {}
                 Ok(Some(answer)) => return Ok(answer),
-                // What a node said of damage says more than that the time was over before it was mended.
+                // The node's corruption report is more informative than a timeout while waiting for
+                // the repair.
                 Err(ClientError::NotServed { .. } | ClientError::Unknown { .. })
                     if damage.is_some() =>
                 {
-                    return Err(damage.expect("looked at just above"));
+                    return Err(damage.expect("checked by the match guard"));
                 }
                 Err(error) => return Err(error),
             }
@@ -332,19 +364,19 @@ impl DataClient {
 }
 
 impl PendingAppend {
-    /// Waits for the acknowledgement; see [`DataClient::append`].
+    /// Waits for the acknowledgement, retrying as [`DataClient::append`] does.
     ///
     /// # Errors
     ///
-    /// [`ClientError::Unknown`], [`DataError::Unknown`] and [`DataError::ProducerForgotten`]: it may be in the log.
-    /// [`DataError::AlreadyAppended`]: it is. Any other: it is not.
+    /// As for [`DataClient::append`].
     pub async fn acknowledged(self) -> Result<Appended, ClientError> {
         let PendingAppend { client, stream, partition, batch, options, .. } = self;
         let call = client.call(&stream, partition, options.repeat(), Duration::ZERO);
-        let mut call = Call { started: self.started, left: self.left, ..call };
+        let mut call = Call { started: self.started, failed_epoch: self.failed_epoch, ..call };
         let mut submitted = self.submitted;
-        // An attempt may have been done: no refusal of a later one says that nothing is in the log.
-        let mut doubt = None;
+        // Once an attempt may have succeeded, a later refusal does not prove that the batch is
+        // absent.
+        let mut unknown_outcome = None;
         loop {
             let unknown = submitted.unknown();
             let last = match call.answer(submitted).await {
@@ -353,11 +385,11 @@ impl PendingAppend {
                 Ok(_) => unexpected("an acknowledgement"),
                 Err(error) => error,
             };
-            if retry::may_be_done(&last) {
-                doubt = Some(unknown);
+            if retry::may_have_executed(&last) {
+                unknown_outcome = Some(unknown);
             }
-            // What may be in the log already is no first try.
-            let is_first_try = options.is_first_try && doubt.is_none();
+            // A batch that may already be in the log is no longer a first try.
+            let is_first_try = options.is_first_try && unknown_outcome.is_none();
             let options = AppendOptions { is_first_try, ..options };
             let again = async {
                 call.recover(last).await?;
@@ -369,8 +401,8 @@ impl PendingAppend {
                 Err(ClientError::Data(error @ DataError::AlreadyAppended { .. })) => {
                     return Err(error.into());
                 }
-                Err(error) if retry::may_be_done(&error) => return Err(error),
-                Err(error) => return Err(doubt.unwrap_or(error)),
+                Err(error) if retry::may_have_executed(&error) => return Err(error),
+                Err(error) => return Err(unknown_outcome.unwrap_or(error)),
             };
         }
     }

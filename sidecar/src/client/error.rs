@@ -1,4 +1,4 @@
-//! Why a request of the data client was not done.
+//! The errors of the data client.
 
 use std::sync::Arc;
 
@@ -6,35 +6,35 @@ use crate::wire::WireError;
 use crate::wire::data::DataError;
 use crate::wire::hello::HelloRefusal;
 
-/// Why a request was not done.
+/// An error from a data client call.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// The node that was needed could not be reached, or none of those that were configured.
+    /// The required node, or every bootstrap node, was unreachable.
     #[error("a node cannot be reached: {last}")]
     Unreachable {
         /// The last failure.
         last: Arc<WireError>,
     },
-    /// A node refused the connection; another attempt would be refused too.
+    /// A node refused the connection, and would refuse a retry too.
     #[error("{address} refused the connection: {refusal}")]
     Refused {
         /// The node.
         address: String,
-        /// Why.
+        /// The cause.
         refusal: HelloRefusal,
     },
     /// No node knows the stream.
     #[error("no stream {stream:?}")]
     UnknownStream {
-        /// Its name.
+        /// The name.
         stream: String,
     },
-    /// The stream this client knew was deleted, and another one has its name. Nothing was asked of that one, and nothing will
-    /// be: make a new client to go on with it.
-    #[error("the stream {stream:?} was deleted, and another one has its name now")]
+    /// The stream was deleted and another stream now has its name. This client never sends requests
+    /// to the new stream; create a new client to use it.
+    #[error("the stream {stream:?} was deleted, and another stream now has its name")]
     StreamReplaced {
-        /// Its name.
+        /// The name.
         stream: String,
     },
     /// The stream has no such partition.
@@ -42,20 +42,21 @@ pub enum ClientError {
     UnknownPartition {
         /// The stream's name.
         stream: String,
-        /// The number asked for.
+        /// The requested partition.
         partition: u32,
-        /// How many there are.
+        /// The stream's partition count.
         partitions: u32,
     },
-    /// Nobody served the request until the deadline: nothing was written.
+    /// No node served the request before the deadline. Nothing was written.
     #[error("not served within {waited_ms} ms: {last}")]
     NotServed {
-        /// How long was tried.
+        /// How long the client tried.
         waited_ms: u64,
-        /// The last refusal, the partition, and where its owner was last known to be.
+        /// The last error, the partition, and its owner's last known address.
         last: String,
     },
-    /// No answer came, or none that tells: an append may or may not be in the log. Read to find out.
+    /// No conclusive response arrived, so an append may or may not be in the log. Read the log to
+    /// find out.
     #[error(
         "unknown outcome: no answer from {address}, which is down, cut off or waiting for \
          its replicas"
@@ -64,21 +65,21 @@ pub enum ClientError {
         /// The node.
         address: String,
     },
-    /// This run of a named producer cannot go on: nobody knows what became of an earlier batch, or the log has other ones of it.
-    /// Find out what is in the log, and go on as a later run.
+    /// This epoch of a named producer cannot continue: an earlier batch has an unknown outcome, or
+    /// the log has different batches from it. Check the log, then continue with a later producer
+    /// epoch.
     #[error(
-        "run {run} of this producer cannot go on: the log has other batches of it, or nobody knows what became of one; use \
-         another name or a later run"
+        "producer epoch {run} cannot continue: the log has different batches from it, or an earlier append has an unknown outcome; use another producer name or a later epoch"
     )]
     RunOver {
-        /// The run.
+        /// The producer epoch.
         run: u32,
     },
     /// The node refused the request. Nothing was written, unless the variant says otherwise.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// The node's answer made no sense.
-    #[error("bad answer: {0}")]
+    /// The node's response was malformed or unexpected.
+    #[error("invalid response: {0}")]
     Wire(Arc<WireError>),
 }
 

@@ -1,13 +1,14 @@
-//! The data client: appends to and reads from partitions over TCP, wherever their owners are.
+//! The data client, which appends to and reads from partitions over TCP.
 //!
-//! Runs on tokio. Everything in flight is bounded; only what is safe to repeat is repeated.
+//! [`DataClient`] routes each request to the partition's owner. [`ProducerClient`] adds idempotent
+//! appends. Both run on tokio, bound the requests in flight, and retry only when that is safe.
 
+mod activity;
 mod call;
 mod config;
 mod connection;
 mod data_client;
 mod error;
-mod heard;
 mod node_list;
 mod nodes;
 mod owners;

@@ -1,5 +1,5 @@
-//! The data addresses of the cluster's nodes, as the admin API lists them and as nodes tell them: a
-//! client's way back to a cluster whose nodes have all moved.
+//! The data addresses of the cluster's nodes, from the admin API and from the nodes themselves.
+//! They let a client find a cluster whose nodes have all moved.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use crate::admin::AdminClient;
 use crate::wire::discovery::TOLD_NODES_MAX;
 
-/// The pause after one question, so that many clients in trouble do not overload the voters.
-const REST: Duration = Duration::from_millis(500);
+/// The pause after each query, so that many failing clients do not overload the voters.
+const QUERY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The latest list. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -21,9 +21,9 @@ pub(super) struct NodeList(Arc<Mutex<Listed>>);
 struct Listed {
     admin: Option<AdminClient>,
     addresses: Vec<String>,
-    /// What nodes have told, the most recent first.
-    told: VecDeque<String>,
-    /// No new question is asked before this time.
+    /// The addresses that nodes have advertised, most recent first.
+    advertised: VecDeque<String>,
+    /// No new query starts before this time.
     busy_until: Option<Instant>,
 }
 
@@ -32,51 +32,52 @@ impl NodeList {
         self.lock().admin = Some(admin);
     }
 
-    /// The nodes that were not declared gone; empty before the first answer.
+    /// Returns the nodes that were not declared gone. It is empty until the admin API has answered.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.lock().addresses.clone()
     }
 
-    /// The addresses that nodes have told, the most recent first.
-    pub(super) fn told(&self) -> Vec<String> {
-        self.lock().told.iter().cloned().collect()
+    /// Returns the addresses that nodes have advertised, most recent first.
+    pub(super) fn advertised(&self) -> Vec<String> {
+        self.lock().advertised.iter().cloned().collect()
     }
 
-    /// Takes in what a node tells. Earlier addresses are kept for a while, since that node may lag.
-    pub(super) fn hear(&self, addresses: Vec<String>) {
-        let told = &mut self.lock().told;
+    /// Adds the addresses that a node advertised. Earlier addresses are kept for a while, because
+    /// that node may be out of date.
+    pub(super) fn add_advertised(&self, addresses: Vec<String>) {
+        let advertised = &mut self.lock().advertised;
         for address in addresses.into_iter().take(TOLD_NODES_MAX) {
-            told.retain(|known| *known != address);
-            told.push_front(address);
+            advertised.retain(|known| *known != address);
+            advertised.push_front(address);
         }
-        told.truncate(2 * TOLD_NODES_MAX);
+        advertised.truncate(2 * TOLD_NODES_MAX);
     }
 
-    /// Asks for the list again, unless a question is under way or has just ended. It runs in the
-    /// background: unreachable voters must not delay the search for an owner that has elected
-    /// itself.
+    /// Queries the admin API again, unless a query is in flight or has just ended. The query runs
+    /// in the background, because unreachable voters must not delay the search for a self-elected
+    /// owner.
     pub(super) fn refresh(&self, deadline: Duration) {
         let (mut listed, now) = (self.lock(), Instant::now());
         let is_due = listed.busy_until.is_none_or(|until| until <= now);
         let Some(admin) = listed.admin.clone().filter(|_| is_due) else { return };
-        listed.busy_until = Some(now + deadline + REST);
+        listed.busy_until = Some(now + deadline + QUERY_PAUSE);
         let list = self.clone();
         tokio::spawn(async move {
             let answer = admin.nodes(deadline).await;
             let mut listed = list.lock();
-            listed.busy_until = Some(Instant::now() + REST);
+            listed.busy_until = Some(Instant::now() + QUERY_PAUSE);
             match answer {
                 Ok(nodes) => {
                     let present = nodes.into_iter().filter(|node| !node.gone);
                     listed.addresses = present.map(|node| node.data_address).collect();
                 }
-                Err(error) => tracing::debug!(%error, "could not ask for the nodes"),
+                Err(error) => tracing::debug!(%error, "could not list the nodes"),
             }
         });
     }
 
     fn lock(&self) -> MutexGuard<'_, Listed> {
-        // Each critical section leaves its value whole at every step.
+        // The value is consistent at every step of a critical section, so poisoning is harmless.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

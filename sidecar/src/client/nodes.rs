@@ -1,4 +1,4 @@
-//! What a client has of the cluster's nodes: connections to them, and what they said of owners.
+//! A client's connections to the cluster's nodes, and its cache of owners.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,42 +20,42 @@ use crate::wire::data::{DataError, Request, Response};
 use crate::wire::hello::Hello;
 use crate::wire::session::{PartitionKey, StreamOwners};
 
-/// Addresses that are learned from owners; beyond them learning starts over.
+/// The maximum number of addresses learned from owners. The cache is cleared at this limit.
 const ADDRESSES_MAX: usize = 10_000;
-/// A node that has not said for so long who owns what is not waited for alone: the next one is asked too.
+/// If a node has not answered an owner lookup after this long, the next node is asked as well.
 const ASK_NEXT_AFTER: Duration = Duration::from_millis(100);
-/// The longest rest between two searches for the owners of a stream. Nodes need the time to change them: the answer about a
-/// stream of ten thousand partitions is long.
-const SEARCH_REST_MAX: Duration = Duration::from_millis(50);
-/// How many nodes are asked at a time.
-const ASKED_AT_A_TIME: usize = 8;
-/// Connections to one node for reads that wait for records, beside the one for all else.
-const READ_LANES_MAX: u32 = 256;
+/// The longest pause between two owner lookups for one stream. The answer for a stream of 10,000
+/// partitions is large, and the nodes need their time for the fail-over itself.
+const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(50);
+/// The maximum number of nodes that one lookup queries concurrently.
+const CONCURRENT_QUERIES_MAX: usize = 8;
+/// The maximum number of long-poll connections to one node. All other requests share one more.
+const LONG_POLL_CONNECTIONS_MAX: u32 = 256;
 
 /// A connection, or the attempt to make one.
 type Connecting = SharedAttempt<Arc<Connection>>;
 
-/// The nodes of one client and all its clones.
+/// The state that a client and its clones share.
 #[derive(Debug)]
 pub(super) struct Nodes {
     pub(super) config: DataClientConfig,
     pub(super) listed: NodeList,
     known: Mutex<Known>,
-    /// By address and lane.
+    /// Keyed by address and connection number.
     connections: Mutex<HashMap<(String, u32), Arc<Connecting>>>,
     searches: Mutex<HashMap<String, Arc<SharedAttempt<Searched>>>>,
-    /// Told of each answer about owners.
-    news: Notify,
+    /// Notified after each answer about owners.
+    owners_changed: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Known {
     streams: HashMap<String, KnownStream>,
-    /// Where owners are or were, beside the configured addresses.
+    /// The addresses of current and former owners.
     addresses: BTreeSet<String>,
 }
 
-/// The owner of one partition, as far as is known.
+/// The last known owner of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct KnownOwner {
     pub(super) key: PartitionKey,
@@ -63,10 +63,10 @@ pub(super) struct KnownOwner {
     pub(super) address: String,
 }
 
-/// How a search for owners ended; what was said is kept.
+/// The result of an owner lookup. The owners themselves go into the cache.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Searched {
-    /// Whether the metadata majority stands behind an answer.
+    /// Whether an answer came from the metadata rather than from a node's own state.
     pub(super) is_from_metadata: bool,
 }
 
@@ -78,31 +78,31 @@ impl Nodes {
             known: Mutex::default(),
             connections: Mutex::default(),
             searches: Mutex::default(),
-            news: Notify::new(),
+            owners_changed: Notify::new(),
         }
     }
 
-    /// Everything known of a stream.
+    /// Returns the cached owners of a stream.
     pub(super) fn stream(&self, stream: &str) -> Option<StreamOwners> {
         lock(&self.known).streams.get(stream).map(KnownStream::owners)
     }
 
-    /// Whether a node has ever answered about a stream.
+    /// Returns whether a node has ever answered about a stream.
     pub(super) fn knows(&self, stream: &str) -> bool {
         lock(&self.known).streams.contains_key(stream)
     }
 
-    /// How many partitions a stream has; 0 if that is not known.
+    /// Returns a stream's partition count, or 0 if it is unknown.
     pub(super) fn partitions(&self, stream: &str) -> u32 {
         lock(&self.known).streams.get(stream).map_or(0, |known| known.partitions)
     }
 
-    /// Whether the stream that is known by a name was deleted and another one has the name.
+    /// Returns whether the cached stream was deleted and its name reused.
     pub(super) fn is_replaced(&self, stream: &str) -> bool {
         lock(&self.known).streams.get(stream).is_some_and(|known| known.is_replaced)
     }
 
-    /// The owner of a partition.
+    /// Returns the cached owner of a partition.
     pub(super) fn owner(&self, stream: &str, partition: u32) -> Option<KnownOwner> {
         let known = lock(&self.known);
         let known = known.streams.get(stream)?;
@@ -111,40 +111,47 @@ impl Nodes {
         Some(KnownOwner { key, epoch: owner.epoch, address: owner.address.clone() })
     }
 
-    /// Waits until a search, whoever made it, has found a newer owner than that of `epoch`.
+    /// Waits until any call's lookup finds an owner with an epoch above `epoch`.
     pub(super) async fn newer_owner(&self, stream: &str, partition: u32, epoch: u64) {
         loop {
-            let news = self.news.notified();
+            let owners_changed = self.owners_changed.notified();
             if self.owner(stream, partition).is_some_and(|owner| owner.epoch > epoch) {
                 return;
             }
-            news.await;
+            owners_changed.await;
         }
     }
 
-    /// The connection to a node for everything that is answered at once.
+    /// Returns the connection for all requests to a node except long polls.
     pub(super) async fn connection(&self, address: &str) -> Result<Arc<Connection>, ClientError> {
-        self.lane(address, 0).await
+        self.numbered_connection(address, 0).await
     }
 
-    /// A connection on which a read may wait for records. They have some of their own: a node answers only so many at
-    /// a time on one, and a client may follow thousands of partitions.
-    pub(super) async fn connection_to_wait(
+    /// Returns a connection and a slot for a long poll. Long polls have their own connections,
+    /// because a node limits them per connection and a client may tail thousands of partitions.
+    pub(super) async fn long_poll_connection(
         &self,
         address: &str,
     ) -> Result<(Arc<Connection>, Option<OwnedSemaphorePermit>), ClientError> {
-        for lane in 1..READ_LANES_MAX {
-            let connection = self.lane(address, lane).await?;
-            if let Some(place) = connection.place_to_wait() {
-                return Ok((connection, Some(place)));
+        for connection_number in 1..LONG_POLL_CONNECTIONS_MAX {
+            let connection = self.numbered_connection(address, connection_number).await?;
+            if let Some(slot) = connection.long_poll_slot() {
+                return Ok((connection, Some(slot)));
             }
         }
-        // The node says itself that it is busy.
-        Ok((self.lane(address, READ_LANES_MAX).await?, None))
+        // Every slot is taken, so leave it to the node to answer `Busy`.
+        Ok((self.numbered_connection(address, LONG_POLL_CONNECTIONS_MAX).await?, None))
     }
 
-    async fn lane(&self, address: &str, lane: u32) -> Result<Arc<Connection>, ClientError> {
-        let shared = lock(&self.connections).entry((address.to_owned(), lane)).or_default().clone();
+    async fn numbered_connection(
+        &self,
+        address: &str,
+        connection_number: u32,
+    ) -> Result<Arc<Connection>, ClientError> {
+        let shared = lock(&self.connections)
+            .entry((address.to_owned(), connection_number))
+            .or_default()
+            .clone();
         let config = &self.config;
         let opening = async {
             let limits = Limits {
@@ -152,9 +159,9 @@ impl Nodes {
                 bytes_max: config.in_flight_bytes_max,
             };
             let hello = Hello::of_client(&config.name, config.cluster);
-            // A client that only follows partitions may have no connection but its first for
-            // waiting.
-            let listed = (lane <= 1).then(|| self.listed.clone());
+            // A client that only tails partitions may have no connection except its first long-poll
+            // connection.
+            let listed = (connection_number <= 1).then(|| self.listed.clone());
             Connection::open(address, hello, limits, config.connect_wait, listed)
                 .await
                 .map(Arc::new)
@@ -162,8 +169,8 @@ impl Nodes {
         shared.join(Duration::ZERO, |connection| connection.is_open(), opening).await
     }
 
-    /// Asks nodes who owns the partitions of a stream, until one answers from the metadata, `is_enough` is known, or
-    /// all have been asked. One search a stream is made at a time; whoever comes meanwhile waits for it.
+    /// Queries nodes for a stream's owners until one answers from the metadata, `is_enough` holds,
+    /// or every node has been asked. Concurrent callers share one lookup per stream.
     pub(super) async fn search(
         &self,
         stream: &str,
@@ -172,7 +179,8 @@ impl Nodes {
         let shared = {
             let mut searches = lock(&self.searches);
             if searches.len() >= STREAMS_MAX && !searches.contains_key(stream) {
-                // Searches under way go on; the next of the same stream just does not wait for them.
+                // Running lookups continue. The next lookup of the same stream just cannot share
+                // them.
                 searches.clear();
             }
             searches.entry(stream.to_owned()).or_default().clone()
@@ -184,7 +192,7 @@ impl Nodes {
             }
             searched
         };
-        shared.join(SEARCH_REST_MAX, |_earlier| false, searching).await
+        shared.join(SEARCH_PAUSE_MAX, |_earlier| false, searching).await
     }
 
     async fn ask_in_turn(
@@ -198,12 +206,12 @@ impl Nodes {
         let mut is_answered = false;
         let mut last = None;
         loop {
-            if asking.len() < ASKED_AT_A_TIME
+            if asking.len() < CONCURRENT_QUERIES_MAX
                 && let Some(address) = addresses.next()
             {
                 asking.push(async move { self.ask_owners(&address, stream).await });
             }
-            // Once somebody has answered, those who are silent are waited for half as long.
+            // Once one node has answered, wait less long for the silent ones.
             let pause = match (addresses.peek().is_some(), is_answered) {
                 (true, _) => ASK_NEXT_AFTER,
                 (false, true) => self.config.connect_wait / 2,
@@ -218,7 +226,7 @@ impl Nodes {
                     }
                 }
                 Ok(Some(Err(error))) => {
-                    // That nobody knows the stream says more than that others cannot be reached.
+                    // An unknown stream is more informative than another node being unreachable.
                     if !matches!(last, Some(ClientError::UnknownStream { .. })) {
                         last = Some(error);
                     }
@@ -233,7 +241,7 @@ impl Nodes {
         }
     }
 
-    /// Asks the node at `address` who owns the partitions of a stream. Nothing is kept.
+    /// Asks the node at `address` for the owners of a stream's partitions, without caching them.
     pub(super) async fn ask_owners(
         &self,
         address: &str,
@@ -255,7 +263,7 @@ impl Nodes {
         }
     }
 
-    /// Keeps an answer; tells whether enough is known now.
+    /// Caches an answer and returns whether `is_enough` now holds.
     fn remember(
         &self,
         stream: &str,
@@ -266,7 +274,7 @@ impl Nodes {
         if known.streams.len() >= STREAMS_MAX && !known.streams.contains_key(stream)
             || known.addresses.len() >= ADDRESSES_MAX
         {
-            // A cache that is full starts over: asking again is cheap and rare.
+            // Clear a full cache. That is rare, and looking the owners up again is cheap.
             *known = Known::default();
         }
         for owner in &answer.owners {
@@ -276,27 +284,28 @@ impl Nodes {
         }
         let known = known.streams.entry(stream.to_owned()).or_default();
         known.merge(answer);
-        self.news.notify_waiters();
+        self.owners_changed.notify_waiters();
         is_enough(known)
     }
 
-    /// The addresses that the admin API listed last, then the configured ones, then those of owners
-    /// and those that nodes told.
+    /// Returns the addresses to query, in order: those from the admin API, the configured ones,
+    /// those of owners, and those that nodes advertised.
     fn addresses(&self) -> Vec<String> {
-        let (listed, told) = (self.listed.addresses(), self.listed.told());
+        let (listed, advertised) = (self.listed.addresses(), self.listed.advertised());
         let known = lock(&self.known);
-        let all = listed.iter().chain(&self.config.nodes).chain(&known.addresses).chain(&told);
+        let all =
+            listed.iter().chain(&self.config.nodes).chain(&known.addresses).chain(&advertised);
         let mut seen = BTreeSet::new();
         all.filter(|address| seen.insert(*address)).cloned().collect()
     }
 }
 
-/// The connection ended before anything was sent on it.
+/// Returns the error for a connection that closed before the request was sent.
 pub(super) fn closed() -> ClientError {
     ClientError::Unreachable { last: Arc::new(WireError::Closed) }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each critical section leaves its value whole at every step, so a panic elsewhere harms nothing.
+    // The value is consistent at every step of a critical section, so poisoning is harmless.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

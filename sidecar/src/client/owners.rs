@@ -1,10 +1,10 @@
-//! What the client knows of owners: the newest answer for each partition, by epoch. Pure.
+//! The client's cache of owners: the highest epoch seen for each partition. It does no I/O.
 
 use std::collections::HashMap;
 
 use crate::wire::session::{MetadataPoint, PartitionOwner, StreamOwners};
 
-/// The streams the client keeps owners of; the one asked for longest ago goes first.
+/// The maximum number of streams in the cache, which is cleared at this limit.
 pub(super) const STREAMS_MAX: usize = 10_000;
 
 /// The owners of one stream.
@@ -14,12 +14,14 @@ pub(super) struct KnownStream {
     pub(super) partitions: u32,
     at: MetadataPoint,
     owners: HashMap<u32, PartitionOwner>,
-    /// It was deleted, and another stream has its name. There is no way back: who used it must learn of that.
+    /// Whether the stream was deleted and its name reused. This is never reset, because callers
+    /// must learn of the deletion.
     pub(super) is_replaced: bool,
 }
 
 impl KnownStream {
-    /// Takes in an answer. One about another uuid is about another stream of that name, or an old one of it.
+    /// Merges an answer. An answer with another uuid describes a newer or an older stream of the
+    /// same name.
     pub(super) fn merge(&mut self, answer: StreamOwners) {
         if self.stream != 0 && self.stream != answer.stream {
             if answer.at > self.at {
@@ -47,12 +49,12 @@ impl KnownStream {
         }
     }
 
-    /// The owner of a partition, if one is known.
+    /// Returns the owner of a partition, if one is known.
     pub(super) fn owner(&self, partition: u32) -> Option<&PartitionOwner> {
         self.owners.get(&partition)
     }
 
-    /// Everything known, in the form of an answer.
+    /// Returns the cached owners in the form of an answer.
     pub(super) fn owners(&self) -> StreamOwners {
         let mut owners: Vec<_> = self.owners.values().cloned().collect();
         owners.sort_by_key(|owner| owner.index);
@@ -82,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn the_higher_epoch_wins_whoever_said_it_last() {
+    fn higher_epoch_wins_in_any_order() {
         let mut known = KnownStream::default();
 
         known.merge(answer(1, 5, &[(0, 3, "a"), (1, 3, "b")]));
@@ -94,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_given_anew_is_not_the_stream_that_was_known() {
+    fn reused_name_marks_the_cached_stream_as_replaced() {
         let mut known = KnownStream::default();
         known.merge(answer(1, 5, &[(0, 9, "a")]));
 

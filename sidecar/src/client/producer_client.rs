@@ -1,44 +1,49 @@
-//! `ProducerClient`: appends to one partition, each batch once, whatever happens to connections and nodes.
+//! `ProducerClient`: idempotent appends to one partition, despite connection and node failures.
 //!
-//! It counts; that the log knows a batch again is the engine's part. One batch at a time.
+//! The client assigns sequence numbers and sends one batch at a time. The engine deduplicates.
 
 use super::data_client::{AppendOptions, DataClient};
 use super::error::ClientError;
-use super::retry::may_be_done;
+use super::retry::may_have_executed;
 use crate::wire::data::{Appended, DataError, Producer};
 use crate::wire::records::RecordBatch;
 
-/// Appends to one partition as one producer.
+/// An idempotent producer for one partition: retries never duplicate a batch.
 #[derive(Debug)]
 pub struct ProducerClient {
     client: DataClient,
     stream: String,
     partition: u32,
     next: Producer,
-    /// Nobody has sent anything as this producer and run.
+    /// Whether nothing was ever sent with this producer id and epoch.
     is_new: bool,
-    /// Whoever gave the name gives the runs their numbers, too.
+    /// Whether the caller chose the producer id, and therefore also assigns the epochs.
     is_named: bool,
-    /// The fate of the batch sent last is not known.
-    is_in_doubt: bool,
-    /// The later run that has taken this one's place.
+    /// Whether the outcome of the last batch is unknown.
+    is_outcome_unknown: bool,
+    /// The later producer epoch that has fenced this one.
     fenced_by: Option<u32>,
 }
 
 impl ProducerClient {
-    /// Begins a producer nobody has been before.
+    /// Creates a producer with a new random id.
     #[must_use]
     pub fn new(client: DataClient, stream: &str, partition: u32) -> ProducerClient {
         let named = ProducerClient::named(client, stream, partition, fastrand::u64(1..), 0);
         ProducerClient { is_new: true, is_named: false, ..named }
     }
 
-    /// Goes on as a producer that has a name, from its first batch: what it sends again is in the log once.
+    /// Creates a producer with a given `id` and producer epoch `run`, starting at its first batch.
+    /// Batches that it sends again, for example after a restart, are stored once.
     ///
-    /// The batches must be the same ones in the same order. An append that is answered with
-    /// [`DataError::AlreadyAppended`] is done; the next one may follow. [`DataError::ProducerForgotten`] of the first one asks whether
-    /// it was ever sent: [`never_sent`](Self::never_sent). After a batch whose fate is not known, or once the log
-    /// has forgotten the producer, every append is refused with [`ClientError::RunOver`]: `run` has to be a later one then.
+    /// The caller must resend the same batches in the same order.
+    ///
+    /// - [`DataError::AlreadyAppended`] means that the batch is in the log, and the next may
+    ///   follow.
+    /// - [`DataError::ProducerForgotten`] on the first batch means that the log cannot tell whether
+    ///   it has the batch; see [`never_sent`](Self::never_sent).
+    /// - After an unknown outcome, or once the log has evicted the producer's state, every append
+    ///   fails with [`ClientError::RunOver`]. Continue with a higher `run`.
     #[must_use]
     pub fn named(
         client: DataClient,
@@ -54,29 +59,32 @@ impl ProducerClient {
             next: Producer { id, epoch: run, sequence: 0 },
             is_new: false,
             is_named: true,
-            is_in_doubt: false,
+            is_outcome_unknown: false,
             fenced_by: None,
         }
     }
 
-    /// Says that nobody has sent anything as this producer and run yet. A log that has forgotten producers takes a first batch only
-    /// then: it cannot tell whether it had that one.
+    /// Declares that nothing was ever sent with this producer id and epoch.
+    ///
+    /// A log that has evicted producer state accepts a first batch only with this declaration,
+    /// because it cannot tell whether it already has that batch.
     #[must_use]
     pub fn never_sent(self) -> ProducerClient {
         ProducerClient { is_new: true, ..self }
     }
 
-    /// Appends one batch and waits until it is acknowledged. It is sent again until the client's deadline and is in
-    /// the log at most once.
+    /// Appends one batch and waits until it is acknowledged. The batch is retried until the
+    /// client's deadline, and is stored at most once.
     ///
-    /// `options` may name a condition; their producer is not looked at. A batch whose future was dropped, or ended
-    /// with [`ClientError::Unknown`], is given up: unless the producer has a name, the next one begins a new run, which fences
-    /// late copies of it.
+    /// `options` may set an expected offset; its `producer` is ignored. A batch is abandoned if its
+    /// future is dropped or fails with [`ClientError::Unknown`]. Unless the producer is
+    /// [named](Self::named), the next append then starts a new producer epoch, which fences late
+    /// duplicates of the abandoned batch.
     ///
     /// # Errors
     ///
-    /// As [`DataClient::append`]. After [`DataError::ProducerFenced`] every further append is refused like that:
-    /// somebody else goes on under this name.
+    /// As for [`DataClient::append`]. After [`DataError::ProducerFenced`] every append fails with
+    /// that error, because another process has taken over the producer id.
     pub async fn append(
         &mut self,
         batch: RecordBatch,
@@ -86,32 +94,35 @@ impl ProducerClient {
             return Err(DataError::ProducerFenced { epoch }.into());
         }
         loop {
-            if self.is_in_doubt {
+            if self.is_outcome_unknown {
                 if self.is_named {
-                    // The next number may be somebody's who goes on under this name, and each would swallow the other's batches.
+                    // Another process with this id may be using the next epoch. The log would then
+                    // drop each one's batches as duplicates of the other's.
                     return Err(ClientError::RunOver { run: self.next.epoch });
                 }
-                self.begin_run();
+                self.begin_epoch();
             }
             let producer = self.next;
             let is_first_try = self.is_new && producer.sequence == 0;
             let options = AppendOptions { producer: Some(producer), is_first_try, ..options };
-            // Stays in doubt if this future is dropped.
-            self.is_in_doubt = true;
+            // The outcome stays unknown if this future is dropped.
+            self.is_outcome_unknown = true;
             let answer = self.client.append(&self.stream, self.partition, batch.clone(), options);
             let answer = answer.await;
-            self.is_in_doubt = answer.as_ref().is_err_and(is_run_over);
+            self.is_outcome_unknown = answer.as_ref().is_err_and(ends_epoch);
             match &answer {
                 Ok(_) | Err(ClientError::Data(DataError::AlreadyAppended { .. })) => {
                     self.next.sequence += 1;
                 }
-                // The log has forgotten a producer that was silent for long. Nothing of it is in flight.
+                // The log evicted this producer after a long silence. None of its batches is in
+                // flight.
                 Err(ClientError::Data(DataError::OutOfOrder { expected: 0, .. }))
                     if producer.sequence > 0 =>
                 {
                     continue;
                 }
-                // The log has another batch under this sequence: the name was used for other input.
+                // The log has a different batch with this sequence number: the id was reused for
+                // other input.
                 Err(ClientError::Data(DataError::OutOfOrder { expected, got }))
                     if got < expected =>
                 {
@@ -126,7 +137,7 @@ impl ProducerClient {
         }
     }
 
-    fn begin_run(&mut self) {
+    fn begin_epoch(&mut self) {
         self.next = match self.next.epoch.checked_add(1) {
             Some(epoch) => Producer { epoch, sequence: 0, ..self.next },
             None => Producer { id: fastrand::u64(1..), epoch: 0, sequence: 0 },
@@ -134,7 +145,7 @@ impl ProducerClient {
     }
 }
 
-/// Tells whether no further batch can follow in the run.
-fn is_run_over(error: &ClientError) -> bool {
-    may_be_done(error) || matches!(error, ClientError::Data(DataError::OutOfOrder { .. }))
+/// Returns whether the error ends the producer epoch.
+fn ends_epoch(error: &ClientError) -> bool {
+    may_have_executed(error) || matches!(error, ClientError::Data(DataError::OutOfOrder { .. }))
 }

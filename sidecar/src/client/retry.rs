@@ -1,6 +1,7 @@
-//! Decides what a failed attempt means: repeat it, look for the owner again, or give up. Pure.
+//! The retry policy: after a failed attempt, retry, look up the owner, or give up. It does no I/O.
 //!
-//! An append is repeated if nothing of the attempt before can be in the log, or if the log would know it again.
+//! An append is retried only if the previous attempt wrote nothing, or if the log would deduplicate
+//! it.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::wire::data::DataError;
 /// The longest pause between two attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 const PAUSE_MIN: Duration = Duration::from_millis(2);
-/// A partition whose copy has stopped gets another owner within so long, if it has other copies.
+/// The time within which a partition fails over after its owner's replica has stopped.
 const STOPPED_WAIT: Duration = Duration::from_secs(2);
 
 /// What to do after a failed attempt.
@@ -18,30 +19,30 @@ const STOPPED_WAIT: Duration = Duration::from_secs(2);
 pub(super) enum Next {
     /// Try the same owner again after a pause.
     Pause(Duration),
-    /// Ask the same owner until the deadline, then tell the caller this very refusal.
-    Again,
-    /// Ask who owns the partition, then try again.
+    /// Retry the same owner until the deadline, then return this refusal.
+    RetrySameOwner,
+    /// Look up the owner, then retry.
     FindOwner,
-    /// This owner or another will do it once the metadata majority allows: look for the owner and
-    /// ask until the deadline, then tell the caller this very refusal.
-    Outlast,
-    /// This owner will not do it, and another may be named: look for it until the call has taken so long, then tell the
-    /// caller.
+    /// Some owner will serve the request once the metadata majority is back. Look up the owner and
+    /// retry until the deadline, then return this refusal.
+    AwaitMajority,
+    /// This owner cannot serve the request, but another may be elected. Look for one until the call
+    /// is this old, then return the refusal.
     FindOther(Duration),
-    /// Tell the caller.
+    /// Return the error.
     GiveUp,
 }
 
-/// What it does to repeat a request that may have been done.
+/// The effect of retrying a request that may already have been executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Repeat {
-    /// Nothing: a question, or a batch that the log knows again.
-    Harmless,
-    /// It is done twice.
-    Doubles,
+    /// None: the request is a query, or an append that the log deduplicates.
+    Idempotent,
+    /// The request may be executed twice.
+    Duplicates,
 }
 
-/// Judges a node's refusal.
+/// Decides how to react to a node's refusal.
 pub(super) fn after(error: &DataError, repeat: Repeat) -> Next {
     match error {
         DataError::Busy { retry_after_ms } => {
@@ -49,16 +50,16 @@ pub(super) fn after(error: &DataError, repeat: Repeat) -> Next {
         }
         DataError::NotOwner | DataError::Fenced { .. } | DataError::Stopping => Next::FindOwner,
         DataError::Unavailable { .. } => Next::FindOwner,
-        DataError::Unknown if repeat == Repeat::Harmless => Next::FindOwner,
-        DataError::Corrupt { may_be_mended: true, .. } => Next::Again,
-        DataError::LeaseExpired => Next::Outlast,
+        DataError::Unknown if repeat == Repeat::Idempotent => Next::FindOwner,
+        DataError::Corrupt { may_be_mended: true, .. } => Next::RetrySameOwner,
+        DataError::LeaseExpired => Next::AwaitMajority,
         DataError::Stopped { .. } => Next::FindOther(STOPPED_WAIT),
         _ => Next::GiveUp,
     }
 }
 
-/// Tells whether the request of an attempt that came to this may have been done.
-pub(super) fn may_be_done(error: &ClientError) -> bool {
+/// Returns whether a request that failed with `error` may still have been executed.
+pub(super) fn may_have_executed(error: &ClientError) -> bool {
     match error {
         ClientError::Unknown { .. } | ClientError::Wire(_) => true,
         ClientError::Data(error) => matches!(error, DataError::Unknown),
@@ -66,7 +67,8 @@ pub(super) fn may_be_done(error: &ClientError) -> bool {
     }
 }
 
-/// How long to pause before attempt number `attempt` (from 1), with jitter; `random` is uniform in 0..1.
+/// Returns the backoff before attempt number `attempt` (from 1), with jitter. `random` is uniform
+/// in 0..1.
 pub(super) fn pause(attempt: u32, random: f64) -> Duration {
     let doubled = PAUSE_MIN.saturating_mul(1 << attempt.min(10)).min(PAUSE_MAX);
     doubled.mul_f64(0.5 + random.clamp(0.0, 1.0) / 2.0)
@@ -78,30 +80,30 @@ mod tests {
 
     #[test]
     fn an_append_of_unknown_outcome_is_never_repeated() {
-        assert_eq!(after(&DataError::Unknown, Repeat::Doubles), Next::GiveUp);
+        assert_eq!(after(&DataError::Unknown, Repeat::Duplicates), Next::GiveUp);
     }
 
     #[test]
-    fn a_batch_that_the_log_knows_again_is_repeated_when_its_fate_is_unknown() {
-        assert_eq!(after(&DataError::Unknown, Repeat::Harmless), Next::FindOwner);
+    fn idempotent_append_is_retried_after_an_unknown_outcome() {
+        assert_eq!(after(&DataError::Unknown, Repeat::Idempotent), Next::FindOwner);
         let gap = DataError::OutOfOrder { expected: 0, got: 1 };
-        assert_eq!(after(&gap, Repeat::Harmless), Next::GiveUp);
+        assert_eq!(after(&gap, Repeat::Idempotent), Next::GiveUp);
     }
 
     #[test]
     fn a_refusal_before_any_write_is_repeated_where_that_can_help() {
-        assert_eq!(after(&DataError::NotOwner, Repeat::Doubles), Next::FindOwner);
+        assert_eq!(after(&DataError::NotOwner, Repeat::Duplicates), Next::FindOwner);
         assert_eq!(
-            after(&DataError::Busy { retry_after_ms: 5 }, Repeat::Doubles),
+            after(&DataError::Busy { retry_after_ms: 5 }, Repeat::Duplicates),
             Next::Pause(Duration::from_millis(5))
         );
         let stopped = DataError::Stopped { reason: String::new() };
-        assert_eq!(after(&stopped, Repeat::Doubles), Next::FindOther(STOPPED_WAIT));
-        assert_eq!(after(&DataError::LeaseExpired, Repeat::Doubles), Next::Outlast);
+        assert_eq!(after(&stopped, Repeat::Duplicates), Next::FindOther(STOPPED_WAIT));
+        assert_eq!(after(&DataError::LeaseExpired, Repeat::Duplicates), Next::AwaitMajority);
         for refused in [DataError::LeaseExpired, stopped] {
-            assert!(!may_be_done(&refused.into()));
+            assert!(!may_have_executed(&refused.into()));
         }
-        assert_eq!(after(&DataError::EmptyBatch, Repeat::Doubles), Next::GiveUp);
+        assert_eq!(after(&DataError::EmptyBatch, Repeat::Duplicates), Next::GiveUp);
     }
 
     #[test]

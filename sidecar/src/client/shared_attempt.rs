@@ -1,4 +1,4 @@
-//! An attempt that many callers need at once: it is made once, and whoever waited for it takes its outcome.
+//! Request coalescing: concurrent callers share one attempt and its outcome.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::error::ClientError;
 
-/// The last outcome, and when it was there. Locked while an attempt is under way.
+/// The last outcome and its time. The lock is held while an attempt runs.
 #[derive(Debug)]
 pub(super) struct SharedAttempt<T>(tokio::sync::Mutex<Option<Last<T>>>);
 
@@ -24,26 +24,27 @@ impl<T> Default for SharedAttempt<T> {
 }
 
 impl<T: Clone> SharedAttempt<T> {
-    /// Returns what an earlier attempt got if that still serves, or the outcome of one that ended after this was
-    /// called. Otherwise makes an attempt. So a queue of callers waits for one attempt, not for one each.
+    /// Returns an earlier result if `is_reusable` accepts it, or the outcome of an attempt that
+    /// ended after this call began. Otherwise runs `attempt`. A queue of callers therefore waits
+    /// for one attempt, not for one each.
     ///
-    /// One that follows another waits three times as long as that took, and at most `rest_max`: who needs many attempts leaves whoever
-    /// answers them most of the time for other things.
+    /// Before a new attempt it pauses three times as long as the last one took, up to `pause_max`.
+    /// Repeated attempts thus use only a small share of the server's time.
     pub(super) async fn join(
         &self,
-        rest_max: Duration,
-        still_serves: impl Fn(&T) -> bool,
+        pause_max: Duration,
+        is_reusable: impl Fn(&T) -> bool,
         attempt: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, ClientError> {
         let called = Instant::now();
         let mut last = self.0.lock().await;
         match last.as_ref() {
-            Some(Last { outcome: Ok(found), .. }) if still_serves(found) => {
+            Some(Last { outcome: Ok(found), .. }) if is_reusable(found) => {
                 return Ok(found.clone());
             }
             Some(Last { ended, outcome, .. }) if *ended > called => return outcome.clone(),
             Some(Last { ended, took, .. }) => {
-                sleep(rest_max.min(3 * *took).saturating_sub(ended.elapsed())).await;
+                sleep(pause_max.min(3 * *took).saturating_sub(ended.elapsed())).await;
             }
             None => {}
         }
@@ -67,7 +68,7 @@ mod tests {
     async fn a_queue_of_callers_waits_for_one_attempt() {
         let (shared, made) = (SharedAttempt::default(), AtomicU32::new(0));
         let attempt = || async {
-            // All others come meanwhile.
+            // Let all other callers arrive.
             tokio::task::yield_now().await;
             let number = made.fetch_add(1, Ordering::Relaxed);
             if number == 0 { Err(ClientError::Unknown { address: "a".into() }) } else { Ok(number) }
@@ -82,13 +83,13 @@ mod tests {
         assert_eq!(
             shared.join(Duration::ZERO, |_| true, attempt()).await.unwrap(),
             1,
-            "what serves is kept"
+            "a usable result is reused"
         );
         assert_eq!(shared.join(Duration::ZERO, |_| false, attempt()).await.unwrap(), 2);
     }
 
     #[tokio::test]
-    async fn one_attempt_rests_three_times_as_long_as_the_one_before_took() {
+    async fn next_attempt_waits_three_times_as_long_as_the_last_one_took() {
         let shared = SharedAttempt::default();
         let attempt = async || {
             let attempt = async {

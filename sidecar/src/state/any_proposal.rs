@@ -1,11 +1,12 @@
 //! One item of a Raft log entry: a public [`Proposal`], or a command of metadata layout 3.
 //!
-//! [`Command`] is exhaustive and public, so it cannot grow. Both kinds are stored as a pair:
+//! [`Command`] is public and exhaustive, so it cannot gain variants. Both kinds of item are stored
+//! as a pair:
 //!
 //! | first | second | layout |
 //! |---|---|---|
-//! | operation id, 16 bytes behind their length | [`Command`] | 2 |
-//! | no bytes: a length of 0 | [`DirectoryCommand`] | 3 |
+//! | operation id: a length, then 16 bytes | [`Command`] | 2 |
+//! | no id: a length of 0 | [`DirectoryCommand`] | 3 |
 
 use std::fmt;
 
@@ -21,12 +22,12 @@ use super::id::OperationId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AnyProposal {
     Public(Proposal),
-    /// Proposed only once every voter reads layout 3. It repeats harmlessly, so it needs no id.
+    /// Proposed only after every voter can read layout 3. It is idempotent, so it needs no id.
     Directory(DirectoryCommand),
 }
 
 impl AnyProposal {
-    /// Tells whether it counts as a change, unlike what the cluster proposes while it is idle.
+    /// Returns `false` for the background proposals that an idle cluster also makes.
     pub(crate) fn is_change(&self) -> bool {
         match self {
             AnyProposal::Public(proposal) => proposal.command != Command::Noop,

@@ -1,4 +1,5 @@
-//! Properties of the metadata: the same on every voter, ids never reused, one owner an epoch, terms that rise.
+//! Properties of the state machine: it is deterministic, ids are never reused, each epoch has one
+//! owner, and terms only increase.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +41,7 @@ fn proposal(operation: u128, command: Command) -> Proposal {
     Proposal { operation: OperationId(Uuid::from_u128(operation)), command }
 }
 
-/// A view that counts its entries by itself.
+/// A view that assigns log indexes and operation ids itself.
 #[derive(Default)]
 pub(super) struct Log {
     pub(super) view: View,
@@ -61,13 +62,13 @@ impl Log {
         self.view.apply(self.view.index + 1, &[proposal]).remove(0)
     }
 
-    /// How far the work of the last command but `ago` has come.
+    /// Returns the progress of the operation that was applied `ago` commands before the last.
     pub(super) fn progress(&self, ago: u128) -> Option<Progress> {
         let id = OperationId(Uuid::from_u128(self.operation - ago));
         self.view.progress(self.view.operation(id).expect("it was recorded"))
     }
 
-    /// What the node of the last command but `ago` keeps.
+    /// Returns the partitions that block the drain applied `ago` commands before the last.
     pub(super) fn kept(&self, ago: u128) -> Vec<Kept> {
         let id = OperationId(Uuid::from_u128(self.operation - ago));
         self.view.kept_in(self.view.operation(id).expect("it was recorded"))
@@ -96,7 +97,7 @@ impl Log {
 }
 
 #[test]
-fn a_new_run_of_a_node_gets_new_terms_and_the_same_run_keeps_its_epochs() {
+fn new_incarnation_gets_new_terms_and_same_incarnation_keeps_its_epochs() {
     let mut log = Log::formed();
     log.done(register("n1", 10, 1));
     let stream = log.create("s", 2);
@@ -127,7 +128,7 @@ fn a_new_run_of_a_node_gets_new_terms_and_the_same_run_keeps_its_epochs() {
 }
 
 #[test]
-fn a_deleted_stream_leaves_a_tombstone_and_its_name_comes_back_under_another_uuid() {
+fn deleted_stream_leaves_a_tombstone_and_its_name_is_reused_with_a_new_uuid() {
     let mut log = Log::formed();
     log.done(register("n1", 1, 1));
     let first = log.create("s", 3);
@@ -147,9 +148,9 @@ fn a_deleted_stream_leaves_a_tombstone_and_its_name_comes_back_under_another_uui
     assert!(log.view.grants_for(NodeId(1)).iter().all(|grant| grant.partition.stream == second));
 }
 
-// A cluster that creates and deletes streams all day must not come to where it can delete no more.
+// A cluster that constantly creates and deletes streams must always be able to delete.
 #[test]
-fn the_oldest_tombstones_make_room_for_new_ones() {
+fn oldest_tombstones_are_dropped_at_the_limit() {
     let mut log = Log::formed();
     log.done(register("n1", 1, 1));
     log.view.index = TOMBSTONES_MAX;
@@ -198,7 +199,7 @@ fn an_election_names_the_epoch_it_saw_and_a_term_has_one_owner_at_ballot_zero() 
 }
 
 #[test]
-fn a_retry_gets_the_first_answer_and_the_table_of_answers_is_bounded() {
+fn retry_gets_the_original_outcome_and_stored_outcomes_are_bounded() {
     let mut log = Log::formed();
     log.done(register("n1", 1, 1));
     let one = proposal(1 << 100, Command::CreateStream(create("s", 1)));
@@ -215,13 +216,13 @@ fn a_retry_gets_the_first_answer_and_the_table_of_answers_is_bounded() {
 
     assert_eq!(log.view.operations.len(), OPERATIONS_MAX);
     assert_eq!(log.view.derived.operation_by_id.len(), OPERATIONS_MAX);
-    assert!(log.view.operation(one.operation).is_none(), "the oldest went");
+    assert!(log.view.operation(one.operation).is_none(), "the oldest was dropped");
     let last = OperationId(Uuid::from_u128(log.operation));
     assert_eq!(log.view.operation(last).unwrap().id, last);
 }
 
 #[test]
-fn a_dry_run_changes_nothing_and_answers_the_same() {
+fn dry_run_changes_nothing_and_has_the_same_outcome() {
     let mut log = Log::formed();
     log.done(register("n1", 1, 1));
     let before = log.view.clone();
@@ -233,7 +234,7 @@ fn a_dry_run_changes_nothing_and_answers_the_same() {
 }
 
 #[test]
-fn bytes_of_another_version_or_cut_short_are_refused() {
+fn unknown_version_or_truncated_bytes_are_rejected() {
     let mut log = Log::formed();
     log.done(register("n1", 1, 1));
     let mut bytes = log.view.encode();
@@ -247,7 +248,7 @@ fn bytes_of_another_version_or_cut_short_are_refused() {
     assert_eq!(decode::<Proposal>(&command).unwrap(), proposal(7, Command::Noop));
 }
 
-/// Any command, most of them about few things, so that they meet.
+/// Generates any command. The arguments come from small ranges so that commands interact.
 fn command() -> impl Strategy<Value = Command> {
     let partition = || {
         (0u64..6, 0u32..4).prop_map(|(counter, index)| PartitionId {
@@ -318,7 +319,7 @@ proptest! {
     ) {
         let mut log = Log::formed();
         let mut other = Log::formed();
-        // Who owned each epoch of each partition, ever: node and run (I1).
+        // The incarnation that owned each epoch of each partition, over the whole test (I1).
         let mut owners: BTreeMap<(PartitionId, Epoch), u64> = BTreeMap::new();
         let mut last: BTreeMap<PartitionId, Epoch> = BTreeMap::new();
 
@@ -331,22 +332,22 @@ proptest! {
             prop_assert_eq!(&log.view, &other.view);
             for (id, _, partition) in log.view.partitions() {
                 let before = last.insert(id, partition.epoch).unwrap_or(Epoch::NONE);
-                prop_assert!(partition.epoch >= before, "an epoch fell");
+                prop_assert!(partition.epoch >= before, "an epoch decreased");
                 prop_assert_eq!(partition.epoch.term(), partition.descriptor.term);
                 if partition.owner().is_some() {
                     let run = *owners.entry((id, partition.epoch)).or_insert(partition.incarnation);
-                    prop_assert_eq!(run, partition.incarnation, "an epoch changed its run");
+                    prop_assert_eq!(run, partition.incarnation, "an epoch changed its incarnation");
                 }
                 let set = &partition.descriptor.replica_set;
                 prop_assert!((1..=set.len()).contains(&partition.descriptor.ack_quorum.into()));
                 let sealed = partition.descriptor.seal_sets.len();
                 prop_assert!(sealed <= 2, "{sealed} sets wait to be sealed");
-                prop_assert!(log.view.tombstone(id.stream).is_none(), "a deleted uuid lives");
+                prop_assert!(log.view.tombstone(id.stream).is_none(), "a deleted stream still exists");
             }
         }
         let mut rebuilt = log.view.clone();
         rebuilt.derive();
-        prop_assert_eq!(rebuilt, log.view, "what is derived drifted from what is stored");
+        prop_assert_eq!(rebuilt, log.view, "the indexes differ from the stored state");
     }
 }
 
@@ -362,7 +363,7 @@ fn alter(stream: Uuid) -> AlterStream {
 }
 
 #[test]
-fn another_policy_takes_new_terms_and_other_settings_reach_the_owners_in_their_epochs() {
+fn policy_change_starts_new_terms_and_settings_change_keeps_epochs() {
     let mut log = Log::formed();
     log.done(register("n1", 10, 1));
     let stream = log.create("s", 2);
@@ -390,7 +391,7 @@ fn another_policy_takes_new_terms_and_other_settings_reach_the_owners_in_their_e
 }
 
 #[test]
-fn a_stream_grows_behind_its_last_partition_and_never_shrinks() {
+fn stream_grows_by_appending_partitions_and_never_shrinks() {
     let mut log = Log::formed();
     log.done(register("n1", 10, 1));
     log.done(register("n2", 10, 2));
@@ -420,9 +421,10 @@ fn a_stream_grows_behind_its_last_partition_and_never_shrinks() {
     assert!(matches!(log.refused(grow(u32::MAX, None)), Refusal::BadPartitionCount { .. }));
 }
 
-// PROTOCOL 27: a lone replica is owner again only once it has said that it is alone.
+// PROTOCOL 27: a sole replica becomes owner again only after it reports that it is still the only
+// one.
 #[test]
-fn what_replicas_remember_of_lost_terms_is_taken_over_once() {
+fn lost_terms_reported_by_replicas_are_adopted_once() {
     let mut log = Log::formed();
     log.done(register("n1", 1, 1));
     log.done(register("n2", 1, 2));
@@ -464,7 +466,7 @@ fn what_replicas_remember_of_lost_terms_is_taken_over_once() {
         Done::Changed { partitions: 0 }
     );
 
-    // It had got company meanwhile, which may have the newer records.
+    // A second replica was added in a lost term and may hold newer records.
     let storage = |node: u32| StorageId(Uuid::from_u128(node.into()));
     let both = ([1, 2].map(|node| (NodeId(node), storage(node))).to_vec(), 1);
     let operation = OperationId(Uuid::from_u128(99));
@@ -474,9 +476,9 @@ fn what_replicas_remember_of_lost_terms_is_taken_over_once() {
     assert_eq!((taken.owner(), taken.descriptor.seal_sets.len()), (None, 2));
 }
 
-// The lost voters may have given out more than the survivor knows.
+// The lost voters may have assigned terms and ids that the survivor never saw.
 #[test]
-fn a_new_lineage_leaves_room_for_what_the_lost_voters_gave_out() {
+fn new_lineage_skips_the_ids_and_terms_that_lost_voters_may_have_assigned() {
     let mut log = Log::formed();
     log.done(register("n1", 1, 1));
     log.create("s", 3);
@@ -490,13 +492,17 @@ fn a_new_lineage_leaves_room_for_what_the_lost_voters_gave_out() {
         let old = before.partition(id).unwrap();
         assert!(partition.epoch.term() > old.epoch.term() + 1000, "{}", partition.epoch);
         assert_eq!(partition.descriptor.replica_set, old.descriptor.replica_set);
-        assert_eq!((partition.owner(), partition.must_ask), (None, Some(1)), "not even a lone one");
+        assert_eq!(
+            (partition.owner(), partition.must_ask),
+            (None, Some(1)),
+            "a sole replica waits too"
+        );
     }
     assert_eq!(log.view.recoveries().collect::<Vec<_>>(), [&recovery]);
     assert_eq!(View::decode(&log.view.encode()).unwrap(), log.view);
     log.done(register("n2", 1, 2));
     assert!(log.view.node_by_name("n2").unwrap().id.0 > 1000);
-    // n3 and n4 registered with the lost voters; n5 says the same of an id that was given out again.
+    // n3 and n4 registered with the lost voters. n5 claims an id that is already in use again.
     for (name, known_as, expected) in [("n3", 7, Some(7)), ("n4", 8, Some(8)), ("n5", 7, None)] {
         let Command::RegisterNode(register) = register(name, 1, 2) else { panic!() };
         let known_as = Some(NodeId(known_as));

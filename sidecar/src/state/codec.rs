@@ -1,67 +1,68 @@
-//! Values as bytes: one version byte, then postcard. Postcard is not self-describing, so the byte comes first and
-//! another layout gets another version.
+//! The encoding of stored values: one version byte, then postcard. Postcard is not self-describing,
+//! so every layout change needs a new version.
 //!
-//! Layout 2 is released, and golden files hold its bytes. Layout 3 only adds to it: a kind of log item
-//! (`any_proposal.rs`) and a table behind the view (`View::encode`). `version1.rs` reads layout 1.
+//! Layout 2 is released, and golden files pin its bytes. Layout 3 only extends it, with a new kind
+//! of log item (`any_proposal.rs`) and a table after the view (`View::encode`). `version1.rs` reads
+//! layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::version1;
 
-/// The version byte of log entries, and of a view that remembers no data directories.
+/// The version byte of log entries, and of a view that tracks no data directories.
 pub const STATE_VERSION: u8 = 2;
 /// The newest layout that this program reads.
 pub(crate) const NEWEST_LAYOUT: u8 = 3;
 
-/// A value that is kept on disk, and so has older layouts.
+/// A value that is stored on disk, and must therefore be readable in older layouts.
 pub(crate) trait Stored: Serialize + DeserializeOwned {
-    /// Its layout in version 1; itself where nothing has changed.
+    /// The type's layout in version 1, or `Self` if the layout has not changed.
     type Version1: DeserializeOwned + Into<Self>;
 }
 
-/// Why bytes are not a value.
+/// An error from decoding a stored value.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// No bytes at all.
+    /// The input is empty.
     #[error("the value is empty")]
     Empty,
-    /// Written by a newer program.
-    #[error("the value has version {found}; this program knows up to {supported}")]
+    /// A newer build wrote the value.
+    #[error("the value has version {found}; this build supports up to {supported}")]
     NewerVersion {
-        /// Its version.
+        /// The version that was found.
         found: u8,
-        /// What is known.
+        /// The newest version that this build supports.
         supported: u8,
     },
-    /// Not such a value, or cut short, or with bytes behind it.
+    /// The bytes are malformed, truncated or followed by trailing bytes.
     #[error("the value does not decode: {source}")]
     Malformed {
-        /// Why.
+        /// The cause.
         source: postcard::Error,
     },
 }
 
-/// Encodes a value behind its version byte.
+/// Encodes a value after its version byte.
 ///
 /// # Panics
 ///
-/// Never for the types of this crate: they hold nothing postcard cannot encode.
+/// If postcard cannot encode the value, which is never the case for this crate's types.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     encode_as(STATE_VERSION, value)
 }
 
-/// Encodes a value behind the version byte of another layout.
+/// Encodes a value after the version byte `layout`.
 pub(super) fn encode_as<T: Serialize>(layout: u8, value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![layout]).expect("plain values encode")
 }
 
-/// Decodes what [`encode`] made, in this version or an older one.
+/// Decodes the output of [`encode`], from this version or an older one.
 ///
 /// # Errors
 ///
-/// [`DecodeError`] on any other bytes.
+/// [`DecodeError`] for any other input.
 pub(crate) fn decode<T: Stored>(bytes: &[u8]) -> Result<T, DecodeError> {
     let (&found, rest) = bytes.split_first().ok_or(DecodeError::Empty)?;
     match found {

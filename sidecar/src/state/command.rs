@@ -1,5 +1,5 @@
-//! What can be asked of the metadata. Each command names what it expects; a mismatch is refused in
-//! `apply`. `version1.rs` reads those of older entries.
+//! The commands of the metadata state machine. A command names the epoch or version that it
+//! expects, and `apply` rejects a mismatch. `version1.rs` reads the commands in older log entries.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -9,133 +9,139 @@ use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
 use super::node::Duty;
 use super::stream::{LogPoint, Policy, Reason, ReplicaSet, StreamKind, StreamSettings};
 
-/// The most partitions one stream can have.
+/// The maximum number of partitions in one stream.
 pub const STREAM_PARTITIONS_MAX: u32 = 100_000;
 
-/// One command under its operation id; many of them make one entry of the Raft log.
+/// A command and its operation id. One Raft log entry holds a batch of proposals.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// The id a retry repeats.
+    /// The idempotency key: a retry uses the same id.
     pub operation: OperationId,
-    /// What to do.
+    /// The command to apply.
     pub command: Command,
 }
 
 /// One change to the metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Changes nothing: barrier of a new leader, and canary.
+    /// Changes nothing. Used as a new leader's barrier and as the canary.
     Noop,
-    /// The first command of a cluster's life: gives it its identity.
+    /// Gives the cluster its identity. This is the cluster's first command.
     FormCluster {
-        /// Drawn by the voter that initialises the group.
+        /// A random id, chosen by the voter that initialises the Raft group.
         cluster: Uuid,
-        /// The first voters, each with the identity of its directory: a wiped one is recognised.
+        /// The initial voters with their storage ids, so that a wiped voter can be detected.
         voters: Vec<(String, StorageId)>,
     },
-    /// A node's run begins, or registers again.
+    /// Registers a new incarnation of a node, or the same incarnation again.
     RegisterNode(RegisterNode),
-    /// The lease of that run of the node has run out.
+    /// Declares an incarnation of a node gone, because its lease has expired.
     NodeGone {
         /// The node.
         node: NodeId,
-        /// The run that is over; refused if a later one has registered.
+        /// The incarnation that ended. The command is rejected if a later one has registered.
         incarnation: u64,
     },
-    /// Creates a stream and names the owners of its partitions.
+    /// Creates a stream and places its partitions.
     CreateStream(CreateStream),
-    /// Deletes a stream; its uuid stays behind as a tombstone.
+    /// Deletes a stream and leaves a tombstone for its uuid.
     DeleteStream {
-        /// The stream's uuid: a name could have been taken again.
+        /// The stream's uuid. A name would be ambiguous, because names can be reused.
         stream: Uuid,
-        /// The version the caller saw, or `None` for any.
+        /// The version that the caller expects, or `None` to skip the check.
         expected_version: Option<u64>,
     },
-    /// Takes a new term for a partition.
+    /// Starts a new term for a partition.
     ElectOwner(ElectOwner),
-    /// Records who won the election of a term.
+    /// Records the winner of a term's election.
     RecordOwner(RecordOwner),
     /// Sets one key of the cluster's configuration.
     SetConfig {
-        /// The key, from the known set.
+        /// The key, one of [`SETTINGS`](super::SETTINGS).
         key: String,
         /// The value as text.
         value: String,
-        /// The version the caller saw, or `None` for any.
+        /// The version that the caller expects, or `None` to skip the check.
         expected_version: Option<u64>,
     },
-    /// What an entry of version 1 asked for and the program of that time did not serve: refused as it was then.
+    /// A stream creation from a version 1 log entry that version 1 did not support. Replaying the
+    /// entry rejects it in the same way.
     CreateUnserved(CreateStream),
-    /// Takes a new term for each partition; those that have moved on are passed over. One entry carries thousands.
+    /// Starts a new term for each partition, skipping those whose epoch has changed. One log entry
+    /// can carry thousands.
     ElectOwners(Vec<ElectOwner>),
-    /// Records who won, for each partition; those that have moved on are passed over.
+    /// Records the winner for each partition, skipping those whose term has changed.
     RecordOwners(Vec<Won>),
-    /// Notes that the set of each of these terms is settled; a report about an earlier term counts for nothing.
+    /// Marks the replica set of each listed term as settled. Reports about earlier terms are
+    /// ignored.
     SettleTerms(Vec<(PartitionId, u32)>),
-    /// Takes a new term for one partition, to be won by the replica that is named if that can be.
+    /// Transfers ownership: starts a new term, which the named replica wins if it can.
     HandOver {
         /// The partition.
         partition: PartitionId,
-        /// The epoch the caller saw, or `None` for any.
+        /// The epoch that the caller expects, or `None` to skip the check.
         expected_epoch: Option<Epoch>,
-        /// Who is to own it.
+        /// The intended owner.
         to: NodeId,
     },
-    /// Gives a partition another replica set, in a new term that seals the old one. New members are brought up first, by the
-    /// present owner; naming the present set again takes that back.
+    /// Changes a partition's replica set, in a new term that seals the old set. The current owner
+    /// first catches the new members up. Naming the current set again cancels the change.
     ChangeReplicas {
         /// The partition.
         partition: PartitionId,
-        /// The epoch the caller saw, or `None` for any.
+        /// The epoch that the caller expects, or `None` to skip the check.
         expected_epoch: Option<Epoch>,
         /// The nodes of the new set, the preferred owner first.
         replicas: Vec<NodeId>,
     },
-    /// Goes on from one replica and gives up what only the others have (`PROTOCOL.md` 26).
+    /// Performs an unclean election: continues from one replica and discards the records that only
+    /// other replicas have (`PROTOCOL.md` 26).
     AcceptLoss {
         /// The partition.
         partition: PartitionId,
-        /// The epoch the caller saw.
+        /// The epoch that the caller expects.
         expected_epoch: Epoch,
-        /// The replica to go on from.
+        /// The replica to continue from.
         replica: NodeId,
     },
-    /// Says what a node may be given.
+    /// Sets a node's duty, which controls what may be assigned to it.
     SetDuty {
         /// The node.
         node: NodeId,
-        /// Its duty from now on.
+        /// The new duty.
         duty: Duty,
-        /// The version the caller saw, or `None` for any.
+        /// The version that the caller expects, or `None` to skip the check.
         expected_version: Option<u64>,
     },
-    /// Gives a stream another policy or other settings.
+    /// Changes a stream's policy or settings.
     AlterStream(AlterStream),
-    /// Gives a stream more partitions.
+    /// Adds partitions to a stream.
     GrowStream(GrowStream),
-    /// Remembers under its operation how the voters were changed; Raft's own membership did it.
+    /// Records a voter change under its operation id. Raft's membership change has already made it.
     RecordVoterChange {
-        /// What was changed, for people.
+        /// A human-readable description of the change.
         change: String,
     },
-    /// Takes over what replicas remember of terms that a recovery has lost, each in a new term; partitions that have moved
-    /// on are passed over.
+    /// Adopts the replicas' state for terms that were lost in a metadata recovery. Each partition
+    /// gets a new term. Partitions whose epoch has changed are skipped.
     AdoptTerms(Vec<Adopted>),
-    /// Takes the term of the set there is to be, for each partition whose new members follow its owner in that epoch; those
-    /// that have moved on are passed over.
+    /// Starts the term of the target replica set for each partition whose learners have caught up
+    /// with the owner of the given epoch. Partitions whose epoch has changed are skipped.
     JoinReplicas(Vec<(PartitionId, Epoch)>),
-    /// Gives copies of nodes that are being emptied to others; partitions that have moved on are passed over.
+    /// Reassigns replicas away from nodes that are being emptied. Partitions whose epoch has
+    /// changed are skipped.
     MoveReplicas(Vec<Moved>),
-    /// Notes what nodes told of their copies; runs that are over are passed over.
+    /// Records the nodes' replica health reports. Reports from old incarnations are skipped.
     NoteCopies(Vec<CopiesTold>),
-    /// Adds self-elected epochs that were found in an owner's log to the histories. Those that are there, too old to be kept
-    /// or not followed by a recorded owner are passed over.
+    /// Adds self-elected epochs that were found in an owner's log to the election histories. An
+    /// epoch is skipped if it is already listed, too old to keep, or not followed by a recorded
+    /// owner.
     RecordUnseen(Vec<(PartitionId, Epoch)>),
 }
 
 impl Command {
-    /// Tells whether its first answer is kept for retries. The others repeat harmlessly, because they name an
-    /// incarnation or an epoch.
+    /// Returns whether the command's outcome is stored to deduplicate retries. The other commands
+    /// are idempotent, because they name an incarnation or an epoch.
     #[must_use]
     pub fn is_recorded(&self) -> bool {
         matches!(
@@ -156,7 +162,7 @@ impl Command {
 }
 
 impl Proposal {
-    /// Tells whether repeating it under the same id can only give the first answer again.
+    /// Returns whether a retry with the same id always gets the original outcome.
     #[must_use]
     pub fn repeats_safely(&self) -> bool {
         self.command.is_recorded()
@@ -167,38 +173,40 @@ impl Proposal {
 /// See [`Command::RegisterNode`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterNode {
-    /// The node's name; it keeps its id for ever.
+    /// The node's name, which is permanently bound to its id.
     pub name: String,
-    /// Its failure domain; may be empty.
+    /// The node's failure domain. May be empty.
     pub rack: String,
-    /// One run of the node. Higher than that of every run before; equal when the same run registers again.
+    /// Identifies one run of the node's process. It increases with every restart, and stays the
+    /// same when the process registers again.
     pub incarnation: u64,
-    /// The identity of its data directory.
+    /// The id of the node's data directory.
     pub storage: StorageId,
-    /// Where records are served, `host:port`; a hint, resolved again at each use.
+    /// The `host:port` of the node's data port. The name is resolved again on each use.
     pub data_address: String,
-    /// Where its admin API listens, `host:port`.
+    /// The `host:port` of the node's admin API.
     pub admin_address: String,
-    /// The id it had before. The metadata may have lost it in a recovery; replicas know the node by it.
+    /// The node's previous id. Replicas know the node by this id, even if a recovery has removed it
+    /// from the metadata.
     pub known_as: Option<NodeId>,
 }
 
 /// See [`Command::CreateStream`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateStream {
-    /// The stream's name: the rule of `palisade_engine::id::StreamName`.
+    /// The stream's name, which follows the rules of `palisade_engine::id::StreamName`.
     pub name: String,
     /// `log` or `queue`.
     pub kind: StreamKind,
-    /// How many partitions, from 1.
+    /// The number of partitions, at least 1.
     pub partitions: u32,
-    /// Copies of each partition.
+    /// The number of replicas of each partition.
     pub replicas: u8,
-    /// How many of them must have synced before an acknowledgement.
+    /// The number of replicas that must sync a batch before it is acknowledged.
     pub ack_quorum: u8,
-    /// What goes on when the majority is lost.
+    /// The behaviour while the voters have no majority.
     pub policy: Policy,
-    /// Sizes and retention.
+    /// Segment size and retention.
     pub settings: StreamSettings,
 }
 
@@ -207,15 +215,15 @@ pub struct CreateStream {
 pub struct AlterStream {
     /// The stream's uuid.
     pub stream: Uuid,
-    /// The version the caller saw, or `None` for any.
+    /// The version that the caller expects, or `None` to skip the check.
     pub expected_version: Option<u64>,
-    /// Its new policy; `None` leaves it.
+    /// The new policy, or `None` to keep the current one.
     pub policy: Option<Policy>,
-    /// Its largest segment from here on; `None` leaves it.
+    /// The new maximum segment size, or `None` to keep the current one.
     pub segment_bytes: Option<u64>,
-    /// What it keeps by size; `None` leaves it.
+    /// The new retention size, or `None` to keep the current one.
     pub retention_bytes: Option<u64>,
-    /// What it keeps by age; `None` leaves it.
+    /// The new retention time, or `None` to keep the current one.
     pub retention_ms: Option<u64>,
 }
 
@@ -224,9 +232,9 @@ pub struct AlterStream {
 pub struct GrowStream {
     /// The stream's uuid.
     pub stream: Uuid,
-    /// The version the caller saw, or `None` for any.
+    /// The version that the caller expects, or `None` to skip the check.
     pub expected_version: Option<u64>,
-    /// How many it is to have: more than it has.
+    /// The new partition count, which must exceed the current one.
     pub partitions: u32,
 }
 
@@ -235,9 +243,9 @@ pub struct GrowStream {
 pub struct ElectOwner {
     /// The partition.
     pub partition: PartitionId,
-    /// The epoch the caller saw.
+    /// The epoch that the caller expects.
     pub expected_epoch: Epoch,
-    /// Why.
+    /// The cause.
     pub reason: Reason,
 }
 
@@ -246,28 +254,28 @@ pub struct ElectOwner {
 pub struct RecordOwner {
     /// The partition.
     pub partition: PartitionId,
-    /// The epoch the caller saw: the one of the election.
+    /// The epoch that the caller expects: that of the election.
     pub expected_epoch: Epoch,
-    /// The winner's epoch, of the same term.
+    /// The winner's epoch, in the same term.
     pub epoch: Epoch,
-    /// The run of the node that won.
+    /// The winner's incarnation.
     pub incarnation: u64,
-    /// The answers that decided, as text for people.
+    /// A human-readable summary of the promises that decided the election.
     pub evidence: String,
 }
 
-/// One owner of [`Command::RecordOwners`].
+/// One election result in [`Command::RecordOwners`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Won {
     /// The partition.
     pub partition: PartitionId,
-    /// The winner's epoch, of the partition's present term.
+    /// The winner's epoch, in the partition's current term.
     pub epoch: Epoch,
-    /// The run of the node that won.
+    /// The winner's incarnation.
     pub incarnation: u64,
-    /// Where it starts from: the highest answer of the seal.
+    /// The point from which the winner starts: the highest log end reported in the seal.
     pub start: Option<LogPoint>,
-    /// The answers that decided, as text for people.
+    /// A human-readable summary of the promises that decided the election.
     pub evidence: String,
 }
 
@@ -276,27 +284,27 @@ pub struct Won {
 pub struct Adopted {
     /// The partition.
     pub partition: PartitionId,
-    /// The epoch in which its replicas were asked.
+    /// The epoch in which the replicas were queried.
     pub expected_epoch: Epoch,
-    /// The set of the newest term that any of them has.
+    /// The replica set of the newest term that any replica reported.
     pub replica_set: ReplicaSet,
-    /// How often records had been given up by then.
+    /// The number of unclean elections up to that term.
     pub loss_generation: u32,
-    /// Every set that could have committed.
+    /// Every replica set that may have committed records.
     pub seal_sets: Vec<ReplicaSet>,
-    /// The highest term that was promised.
+    /// The highest term that any replica has promised.
     pub promised: u32,
 }
 
-/// One copy of [`Command::MoveReplicas`].
+/// One reassignment in [`Command::MoveReplicas`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moved {
     /// The partition.
     pub partition: PartitionId,
-    /// The epoch in which that was decided.
+    /// The epoch in which the move was planned.
     pub expected_epoch: Epoch,
-    /// Whose copy it is.
+    /// The node that holds the replica.
     pub from: NodeId,
-    /// Who gets it.
+    /// The node that receives the replica.
     pub to: NodeId,
 }

@@ -1,6 +1,7 @@
-//! Copies that take no part in their partition, as their nodes tell: they neither acknowledge nor are elected.
+//! Offline replicas, as reported by their nodes. An offline replica neither acknowledges appends
+//! nor becomes owner.
 //!
-//! Nothing is decided by them that could cost a record: promises decide who has what.
+//! These reports never affect safety: only promises decide which replica has which records.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,29 +14,29 @@ use super::outcome::Done;
 use super::stream::Partition;
 use super::view::View;
 
-/// How many copies and partitions a list for people names.
+/// The maximum length of a human-readable list of replicas or partitions.
 const LISTED_MAX: usize = 16;
 
-/// Why a copy takes no part.
+/// The reason why a replica is offline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CopyFault {
-    /// It was set aside when its node started.
+    /// The replica could not be opened when its node started.
     SetAside,
-    /// Its files are gone.
+    /// The replica's files are gone.
     Missing,
-    /// Its device failed.
+    /// The replica's device failed.
     Stopped,
-    /// It was asked to give up what is committed, and has halted.
+    /// The replica halted because it was asked to truncate committed records.
     Halted,
-    /// A batch of its owner is longer than its node's memory.
+    /// A batch from the owner does not fit in the node's memory.
     TooLittleMemory,
-    /// Its disk is full: it can be read, and takes no appends until there is room.
+    /// The disk is full. The replica serves reads, but rejects appends until space is freed.
     DiskFull,
 }
 
 impl CopyFault {
-    /// Whether the copy may promise all the same, so that it counts for an election.
+    /// Returns whether the replica can still make promises, and so counts in an election.
     #[must_use]
     pub fn may_promise(self) -> bool {
         matches!(self, CopyFault::TooLittleMemory | CopyFault::DiskFull)
@@ -45,89 +46,90 @@ impl CopyFault {
 impl fmt::Display for CopyFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            CopyFault::SetAside => "was set aside when its node started",
+            CopyFault::SetAside => "could not be opened when its node started",
             CopyFault::Missing => "is missing: its files are gone",
             CopyFault::Stopped => "has stopped: its device failed",
-            CopyFault::Halted => "has halted: it was asked to give up committed records",
-            CopyFault::TooLittleMemory => "follows no longer: its node has too little memory",
-            CopyFault::DiskFull => "takes no appends: its disk is full",
+            CopyFault::Halted => "has halted: it was asked to truncate committed records",
+            CopyFault::TooLittleMemory => "has stopped replicating: its node has too little memory",
+            CopyFault::DiskFull => "rejects appends: its disk is full",
         })
     }
 }
 
-/// What has changed of the copies of one run of a node since it was last noted.
+/// The changes in replica health that one incarnation of a node has seen since its last report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopiesTold {
     /// The node.
     pub node: NodeId,
-    /// The run that tells.
+    /// The reporting incarnation.
     pub incarnation: u64,
-    /// Copies that have failed.
+    /// Replicas that have failed.
     pub failed: Vec<(PartitionId, CopyFault)>,
-    /// Copies that had, and are well or gone.
+    /// Previously failed replicas that have recovered or been removed.
     pub well: Vec<PartitionId>,
 }
 
-/// A copy that takes no part in its partition, by names.
+/// An offline replica, identified by names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedCopy {
     /// `STREAM/NUMBER`.
     pub partition: String,
-    /// Whose copy it is.
+    /// The node that holds the replica.
     pub node: String,
-    /// Why.
+    /// The cause.
     pub fault: CopyFault,
 }
 
 impl fmt::Display for FailedCopy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: the copy of {} {}", self.partition, self.node, self.fault)
+        write!(f, "{}: the replica on {} {}", self.partition, self.node, self.fault)
     }
 }
 
-/// The copies that take no part.
+/// A summary of the offline replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedCopies {
-    /// How many.
+    /// The total number.
     pub count: u64,
-    /// The first of them.
+    /// The first few offline replicas.
     pub first: Vec<FailedCopy>,
 }
 
-/// A partition that a drained node goes on owning, or whose copy an emptied one keeps.
+/// A partition that blocks a drain: the drained node still owns it, or an emptying node still holds
+/// its replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept {
     /// `STREAM/NUMBER`.
     pub partition: String,
-    /// Why no other copy takes over.
+    /// The reason why no other replica takes over.
     #[serde(flatten)]
     pub reason: KeptBecause,
 }
 
-/// Why no other copy takes over from a drained node, or why its copy stays.
+/// The reason why a partition or replica cannot leave a drained node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "reason", rename_all = "snake_case")]
 pub enum KeptBecause {
-    /// There is no other.
+    /// The partition has no other replica.
     OnlyCopy,
-    /// One takes no part.
+    /// Another replica is offline.
     CopyFailed {
-        /// Whose copy it is.
+        /// The node that holds the replica.
         copy: String,
-        /// What is wrong with it.
+        /// The replica's fault.
         fault: CopyFault,
     },
-    /// The node of one is away, or has not opened its copies yet.
+    /// Another replica's node is down, or has not opened its replicas yet.
     NodeAway {
-        /// That node.
+        /// The name of that node.
         copy: String,
     },
-    /// The node of one is drained, too.
+    /// Another replica's node is also drained.
     NodeDrained {
-        /// That node.
+        /// The name of that node.
         copy: String,
     },
-    /// Every other node that serves has a copy already: of a node that is emptied this one can go nowhere.
+    /// The node is being emptied, but every other serving node already has a replica.
     NoOtherNode,
 }
 
@@ -135,27 +137,28 @@ impl fmt::Display for Kept {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.partition)?;
         match &self.reason {
-            KeptBecause::OnlyCopy => f.write_str("there is no other copy"),
-            KeptBecause::CopyFailed { copy, fault } => write!(f, "the copy of {copy} {fault}"),
-            KeptBecause::NodeAway { copy } => write!(f, "{copy}, which has a copy, is away"),
+            KeptBecause::OnlyCopy => f.write_str("there is no other replica"),
+            KeptBecause::CopyFailed { copy, fault } => write!(f, "the replica on {copy} {fault}"),
+            KeptBecause::NodeAway { copy } => write!(f, "{copy}, which has a replica, is down"),
             KeptBecause::NodeDrained { copy } => {
-                write!(f, "{copy}, which has a copy, is drained, too")
+                write!(f, "{copy}, which has a replica, is also drained")
             }
-            KeptBecause::NoOtherNode => f.write_str("no other node can take its copy"),
+            KeptBecause::NoOtherNode => f.write_str("no other node can take its replica"),
         }
     }
 }
 
 impl View {
-    /// Whether a node takes part with its copy of a partition: its run has opened its copies, and this one has not failed.
+    /// Returns whether the node's replica of a partition is online: the node's current incarnation
+    /// has opened its replicas, and this one has not failed.
     #[must_use]
     pub fn serves(&self, node: NodeId, partition: PartitionId) -> bool {
         self.node(node).is_some_and(|node| !node.gone && node.opened == node.incarnation)
             && self.copy_fault(node, partition).is_none()
     }
 
-    /// Why a copy does not count: its node's present run has said so, or has another directory
-    /// than the set names.
+    /// Returns why a replica is offline: the node's current incarnation reported a fault, or the
+    /// node's storage id differs from the one in the replica set.
     #[must_use]
     pub fn copy_fault(&self, node: NodeId, partition: PartitionId) -> Option<CopyFault> {
         if self.is_replaced(node, partition) {
@@ -165,7 +168,8 @@ impl View {
         self.node(node).is_some_and(|node| node.opened == node.incarnation).then_some(fault)
     }
 
-    /// What a drained node keeps because no other copy can take over, or no other node can take its copy, as far as it fits.
+    /// Lists the first partitions that cannot leave a drained node, because no other replica can
+    /// take over or no other node can receive the replica.
     #[must_use]
     pub fn kept_by(&self, node: &Node) -> Vec<Kept> {
         if !matches!(node.duty, Duty::Drained | Duty::Emptying) || node.gone {
@@ -187,7 +191,7 @@ impl View {
         kept
     }
 
-    /// Whether a copy has to leave its node and there is none to go to.
+    /// Returns whether the replica must leave `node` but no other node can receive it.
     fn is_stuck(&self, partition: &Partition, node: NodeId) -> bool {
         let can_take = |other: &Node| {
             !other.gone && other.duty == Duty::Serving && !partition.has_replica(other.id)
@@ -200,7 +204,7 @@ impl View {
         let set = partition.descriptor.replica_set.iter().filter(|(node, _)| *node != owner.id);
         let others: Vec<&Node> = set.filter_map(|(node, _)| self.node(*node)).collect();
         if others.is_empty() {
-            // Of a node that is emptied it goes to another.
+            // An emptying node moves its sole replica to another node instead.
             return (owner.duty == Duty::Drained).then_some(KeptBecause::OnlyCopy);
         }
         let is_live = |node: NodeId| node != owner.id && self.serves(node, id);
@@ -219,10 +223,11 @@ impl View {
         })
     }
 
-    /// The copies that take no part, for people.
+    /// Summarises the offline replicas by name.
     #[must_use]
     pub fn name_failed_copies(&self) -> FailedCopies {
-        let failed = || self.failed_copies().filter(|(node, id, _)| self.is_missed(*node, *id));
+        let failed =
+            || self.failed_copies().filter(|(node, id, _)| self.is_failed_member(*node, *id));
         let named = failed().take(LISTED_MAX).map(|(node, id, fault)| FailedCopy {
             partition: self.partition_name(id),
             node: self.node_name(node),
@@ -231,8 +236,8 @@ impl View {
         FailedCopies { first: named.collect(), count: failed().count() as u64 }
     }
 
-    /// Whether a set counts on a copy that has failed in the present run of its node.
-    fn is_missed(&self, node: NodeId, id: PartitionId) -> bool {
+    /// Returns whether a member of the replica set has failed in its node's current incarnation.
+    fn is_failed_member(&self, node: NodeId, id: PartitionId) -> bool {
         self.copy_fault(node, id).is_some()
             && self.partition(id).is_some_and(|partition| partition.has_replica(node))
     }
@@ -242,13 +247,13 @@ impl View {
         format!("{stream}/{}", id.index)
     }
 
-    /// All copies that take no part, by node.
+    /// Returns all offline replicas, ordered by node.
     pub fn failed_copies(&self) -> impl Iterator<Item = (NodeId, PartitionId, CopyFault)> + '_ {
         self.failed_copies.iter().map(|((node, partition), fault)| (*node, *partition, *fault))
     }
 
-    pub(super) fn note_copies(&mut self, told: &[CopiesTold]) -> Done {
-        for CopiesTold { node, incarnation, failed, well } in told {
+    pub(super) fn record_replica_health(&mut self, reports: &[CopiesTold]) -> Done {
+        for CopiesTold { node, incarnation, failed, well } in reports {
             let Some(found) = self.nodes.get_mut(node).filter(|it| it.incarnation == *incarnation)
             else {
                 continue;

@@ -1,7 +1,7 @@
-//! What the metadata remembers of the nodes' data directories (metadata layout 3).
+//! The metadata's record of the nodes' data directories (metadata layout 3).
 //!
-//! A directory that is behind its remembered stamp must never count under its old storage id: it
-//! has forgotten records and promises that others rely on.
+//! A directory that is behind its recorded stamp must never count under its old storage id, because
+//! it has lost records and promises that other replicas rely on.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,21 +11,21 @@ use super::id::{NodeId, PartitionId, StorageId};
 use super::shared_map::SharedMap;
 use super::view::View;
 
-/// How many storage ids of one node are remembered.
+/// The maximum number of storage ids that are tracked per node.
 const STORAGES_MAX: usize = 16;
 
-/// A change to what is remembered of data directories.
+/// A change to the record of data directories.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DirectoryCommand {
-    /// Registers a node that shows the history of its directory. The metadata assigns the
-    /// incarnation, and accepts another storage id for the node once its last run is gone.
+    /// Registers a node together with its directory's history. The state machine assigns the
+    /// incarnation, and accepts a new storage id only after the node's last incarnation is gone.
     Register(RegisterNode, DirectoryHistory),
-    /// Notes the newest stamp of each of these runs: node, incarnation, stamp.
+    /// Records the newest stamp of each listed incarnation, as `(node, incarnation, stamp)`.
     NoteStamps(Vec<(NodeId, u64, Stamp)>),
 }
 
-/// The last stamp of each storage id of each node, the most recently used id last.
+/// The last stamp of each storage id of each node. The most recently used id comes last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Directories(SharedMap<NodeId, Vec<(StorageId, Stamp)>>);
 
@@ -39,7 +39,7 @@ impl Directories {
         known.map(|(_, stamp)| *stamp)
     }
 
-    /// Remembers a stamp, unless a later one of the same start is known.
+    /// Records a stamp, unless a later stamp from the same start is already known.
     pub(super) fn note(&mut self, node: NodeId, storage: StorageId, stamp: Stamp) {
         if self.stamp(node, storage).is_some_and(|known| !stamp.supersedes(known)) {
             return;
@@ -55,18 +55,18 @@ impl Directories {
 }
 
 impl View {
-    /// Tells whether the metadata has layout 3 already, so that every voter must read it.
+    /// Returns whether the metadata already uses layout 3, which every voter must then support.
     pub(crate) fn has_directories(&self) -> bool {
         !self.directories.is_empty()
     }
 
-    /// Tells whether any node has ever had another storage id.
+    /// Returns whether any node has ever changed its storage id.
     pub(crate) fn has_replaced_directories(&self) -> bool {
         self.directories.0.values().any(|storages| storages.len() > 1)
     }
 
-    /// Tells whether the directory that a node named `name` starts from is an old copy.
-    /// `incarnation` is the one that the directory's own counter gives.
+    /// Returns whether the node `name` is starting from a stale copy of its directory.
+    /// `incarnation` comes from the directory's own counter.
     pub(crate) fn is_behind(
         &self,
         name: &str,
@@ -76,7 +76,7 @@ impl View {
         let Some(node) = self.node_by_name(name) else { return false };
         match self.directories.stamp(node.id, history.storage()) {
             Some(remembered) => !history.contains(remembered),
-            // A build without stamps registered the node. Only its counter can tell.
+            // A build without stamps registered the node, so only the counter is available.
             None => {
                 node.storage == history.storage()
                     && !history.is_admitted()
@@ -85,7 +85,7 @@ impl View {
         }
     }
 
-    /// Tells whether the process with this history is the one that registered last as `name`.
+    /// Returns whether the process with this history is the last one that registered as `name`.
     pub(crate) fn is_registered_start(&self, name: &str, history: &DirectoryHistory) -> bool {
         let node = self.node_by_name(name).filter(|node| node.storage == history.storage());
         node.is_some_and(|node| match self.directories.stamp(node.id, node.storage) {
@@ -94,8 +94,8 @@ impl View {
         })
     }
 
-    /// Tells whether the partition's set names the node under a storage id that it no longer has.
-    /// Such a replica counts for nothing until the node has joined the set again.
+    /// Returns whether the replica set names the node under a storage id that it no longer has.
+    /// Such a replica does not count until the node has rejoined the set.
     pub(crate) fn is_replaced(&self, node: NodeId, partition: PartitionId) -> bool {
         self.node(node).zip(self.partition(partition)).is_some_and(|(node, partition)| {
             let mut members = partition.descriptor.replica_set.iter();
@@ -103,7 +103,7 @@ impl View {
         })
     }
 
-    /// Tells whether a member of a set is its node's present storage.
+    /// Returns whether a replica set member has its node's current storage id.
     pub(crate) fn is_present(&self, (node, storage): (NodeId, StorageId)) -> bool {
         self.node(node).is_some_and(|node| node.storage == storage)
     }

@@ -1,20 +1,20 @@
-//! What a node's data directory remembers of its own past, so that an old copy of it is recognised.
+//! The history that a node's data directory keeps, so that a stale copy of it can be detected.
 //!
-//! A counter alone proves nothing: it is restored along with the data, and overtakes its old value
-//! after enough restarts. So each generation is paired with the random id of the process that wrote
-//! it, as a Raft index is paired with a term. Pure.
+//! A counter alone is not enough: it is restored along with the data, and passes its old value
+//! after enough restarts. Each generation is therefore paired with the random id of the process
+//! that wrote it, as a Raft index is paired with a term. This module does no I/O.
 
 use serde::{Deserialize, Serialize};
 
 use super::id::StorageId;
 
-/// How many starts a history lists.
+/// The maximum number of starts in a history.
 const STARTS_MAX: usize = 64;
 
-/// A moment in the life of a data directory.
+/// A point in the history of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
-    /// Rises with every start, and about once a second while a node runs.
+    /// Increases with every start, and about once a second while the node runs.
     generation: u64,
     /// The random id of the start that wrote this generation.
     start: u128,
@@ -24,13 +24,13 @@ impl Stamp {
     /// A stamp that no history contains.
     pub(super) const UNREACHABLE: Stamp = Stamp { generation: u64::MAX, start: 0 };
 
-    /// Tells whether one process wrote both stamps.
+    /// Returns whether the same process wrote both stamps.
     #[must_use]
     pub fn is_same_start(self, other: Stamp) -> bool {
         self.start == other.start
     }
 
-    /// Tells whether this stamp says more than `known`: it is later, or of another start.
+    /// Returns whether this stamp replaces `known`: it is later, or from a different start.
     pub(super) fn supersedes(self, known: Stamp) -> bool {
         !self.is_same_start(known) || self.generation > known.generation
     }
@@ -42,16 +42,17 @@ pub struct DirectoryHistory {
     storage: StorageId,
     /// The last stamp of each earlier start, oldest first.
     earlier: Vec<Stamp>,
-    /// The last stamp of the present start.
+    /// The last stamp of the current start.
     current: Stamp,
-    /// Generations below this one are no longer listed. A later start was admitted, so they passed.
+    /// Generations below this one are no longer listed. They count as contained, because a later
+    /// start was admitted.
     floor: u64,
     /// The generation at which the metadata leader last admitted the directory; 0 if it never did.
     admitted: u64,
 }
 
 impl DirectoryHistory {
-    /// Begins the history of a storage id with the start that has the random id `start`.
+    /// Creates the history of a storage id. `start` is the random id of its first start.
     #[must_use]
     pub fn new(storage: StorageId, start: u128) -> DirectoryHistory {
         let current = Stamp { generation: 1, start };
@@ -70,7 +71,7 @@ impl DirectoryHistory {
         self.current
     }
 
-    /// Records that a process with the random id `start` has taken the directory.
+    /// Records that a process with the random id `start` has opened the directory.
     pub fn begin(&mut self, start: u128) {
         self.earlier.push(self.current);
         self.current.start = start;
@@ -81,29 +82,30 @@ impl DirectoryHistory {
         if self.earlier[0].generation < self.admitted {
             self.floor = self.earlier.remove(0).generation + 1;
         } else {
-            // The voters remember the oldest start. Raising the floor here would let a crash loop
-            // wash out a restore; forgetting a start can only make the directory look old.
+            // The voters remember the oldest start, so keep it. Raising the floor here would let a
+            // crash loop hide a restore. Dropping another start can only make the directory look
+            // stale.
             self.earlier.remove(1);
         }
     }
 
-    /// Moves on to the next generation.
+    /// Advances to the next generation.
     pub fn advance(&mut self) {
         self.current.generation += 1;
     }
 
-    /// Records that the metadata leader has admitted the present start.
+    /// Records that the metadata leader has admitted the current start.
     pub fn admit(&mut self) {
         self.admitted = self.current.generation;
     }
 
-    /// Tells whether the metadata leader has admitted the present start.
+    /// Returns whether the metadata leader has admitted the current start.
     pub(super) fn is_admitted(&self) -> bool {
         self.admitted > self.earlier.last().map_or(0, |stamp| stamp.generation)
     }
 
-    /// Tells whether the directory has passed through a stamp that another process remembers of it.
-    /// If it has not, it is an old copy.
+    /// Returns whether the history includes a stamp that another process remembers. If it does not,
+    /// the directory is a stale copy.
     #[must_use]
     pub fn contains(&self, stamp: Stamp) -> bool {
         let reaches =
@@ -125,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn history_contains_every_stamp_that_it_gave_out() {
+    fn history_contains_every_stamp_that_it_issued() {
         let mut history = admitted_history();
         let mut stamps = Vec::new();
 

@@ -1,4 +1,4 @@
-//! Which data directories the metadata admits, and what a replaced one still counts for.
+//! Tests which data directories the metadata admits, and how a replaced directory is counted.
 
 use uuid::Uuid;
 
@@ -21,7 +21,7 @@ fn restarted(history: &DirectoryHistory, start: u128) -> DirectoryHistory {
     history
 }
 
-/// The registration of n1 by a process whose own counter says `incarnation`.
+/// Returns the registration of n1 by a process whose own counter is `incarnation`.
 fn registration(incarnation: u64, known_as: Option<NodeId>) -> RegisterNode {
     let Command::RegisterNode(register) = register("n1", incarnation, 0) else { unreachable!() };
     RegisterNode { known_as, ..register }
@@ -102,7 +102,7 @@ fn each_start_gets_its_own_incarnation_and_keeps_it() {
 }
 
 #[test]
-fn directory_registered_by_an_older_build_is_judged_by_its_counter() {
+fn directory_registered_by_an_older_build_is_checked_by_its_counter() {
     let mut log = Log::formed();
     log.done(register("n1", 3, 1));
     let mut running = directory(1);
@@ -118,7 +118,7 @@ fn directory_registered_by_an_older_build_is_judged_by_its_counter() {
 }
 
 #[test]
-fn lone_replica_waits_for_its_directory_or_for_an_operator() {
+fn sole_replica_waits_for_its_directory_or_for_an_operator() {
     let original = directory(1);
     let mut log = with_n1(&original);
     let id = stream(&mut log, 1);
@@ -162,7 +162,7 @@ fn new_directory_joins_as_a_learner_and_the_old_set_is_sealed() {
     let moved = Moved { partition: id, expected_epoch: epoch, from: N1, to: N1 };
     log.done(Command::MoveReplicas(vec![moved]));
 
-    // The disk is replaced once more while it catches up.
+    // The disk is replaced again while it catches up.
     declare_gone(&mut log);
     start_empty(&mut log, 3).unwrap();
     assert!(log.view.is_replaced(N1, id));

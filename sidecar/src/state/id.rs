@@ -1,11 +1,11 @@
-//! The numbers and names of the metadata. Assigned in `apply` only, never reused.
+//! Identifiers in the metadata. Only `apply` assigns node ids and epochs, and it never reuses them.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// A node, from 1; fits the 24 bits it has in an [`Epoch`].
+/// The id of a node. Ids start at 1 and fit in the 24 bits that an [`Epoch`] has for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u32);
 
@@ -20,22 +20,23 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// The identity of one data directory: a wiped disk gets another.
+/// The id of one data directory. A wiped disk gets a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct StorageId(pub Uuid);
 
-/// Names one change for good, so that a retry gets the first answer.
+/// The idempotency key of a change: a retry with the same id gets the original outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct OperationId(pub Uuid);
 
 impl OperationId {
-    /// Makes a fresh id. For callers only: nothing in `apply` draws random numbers.
+    /// Returns a new random id. Only callers use this, because `apply` must be deterministic.
     #[must_use]
     pub fn random() -> OperationId {
         OperationId(Uuid::new_v4())
     }
 
-    /// The id under which it is noted that the operation has begun, where its effect and its record are two entries.
+    /// Returns the id that records the start of the operation, for operations whose effect and
+    /// outcome are separate log entries.
     pub(crate) fn begun(self) -> OperationId {
         OperationId(Uuid::from_u128(!self.0.as_u128()))
     }
@@ -47,12 +48,12 @@ impl fmt::Display for OperationId {
     }
 }
 
-/// One partition of one stream.
+/// The id of one partition of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PartitionId {
     /// The stream's uuid.
     pub stream: Uuid,
-    /// The partition's number in it, from 0.
+    /// The partition's index in the stream, from 0.
     pub index: u32,
 }
 
@@ -62,35 +63,38 @@ impl fmt::Display for PartitionId {
     }
 }
 
-/// `(term, ballot, node)` in that order, packed in a `u64` exactly as the engine packs it
-/// (32/8/24 bits; `PROTOCOL.md` 1). Node 0: nobody yet.
+/// A fencing token: `(term, ballot, node)`, ordered by those fields.
+///
+/// It is packed into a `u64` in the same way as the engine's epoch (32/8/24 bits; `PROTOCOL.md` 1).
+/// Node 0 means that the term has no owner yet.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Epoch(pub u64);
 
 impl Epoch {
-    /// Below every epoch that was ever granted.
+    /// An epoch below every epoch that was ever granted.
     pub const NONE: Epoch = Epoch(0);
 
-    /// The epoch in which the sidecar names `node` the owner of `term`.
+    /// Returns the epoch in which the voters appoint `node` as the owner of `term`.
     ///
     /// # Panics
     ///
-    /// Above [`NodeId::MAX`], which `apply` never assigns.
+    /// If `node` is above [`NodeId::MAX`]. The metadata never assigns such an id.
     #[must_use]
     pub fn named(term: u32, node: NodeId) -> Epoch {
         assert!(node <= NodeId::MAX, "node ids fit 24 bits");
         Epoch(u64::from(term) << 32 | u64::from(node.0))
     }
 
-    /// The promise asked for in `term`, below every owner of that term.
+    /// Returns the epoch that replicas promise in `term`. It is below every owner's epoch in that
+    /// term.
     #[must_use]
     pub fn promise_of(term: u32) -> Epoch {
         Epoch(u64::from(term) << 32)
     }
 
-    /// Reads `TERM.BALLOT.NODE`, as it is shown.
+    /// Parses the display form, `TERM.BALLOT.NODE`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Epoch> {
         let mut parts = text.split('.');
@@ -102,7 +106,7 @@ impl Epoch {
         is_whole.then_some(Epoch(packed))
     }
 
-    /// Returns the packed form; its order is the order of epochs.
+    /// Returns the packed form, which sorts in epoch order.
     #[must_use]
     pub fn packed(self) -> u64 {
         self.0
@@ -115,13 +119,13 @@ impl Epoch {
         u32::from_be_bytes([a, b, c, d])
     }
 
-    /// Returns the ballot: 0 for an owner the sidecar named.
+    /// Returns the ballot, which is 0 for an owner that the voters appointed.
     #[must_use]
     pub fn ballot(self) -> u8 {
         self.0.to_be_bytes()[4]
     }
 
-    /// Returns the node, or `None` in `(term, ballot, 0)`.
+    /// Returns the owner, or `None` if the node field is 0.
     #[must_use]
     pub fn node(self) -> Option<NodeId> {
         let [.., a, b, c] = self.0.to_be_bytes();

@@ -1,6 +1,8 @@
-//! The metadata state machine: plain values and functions, the same on every voter.
+//! The metadata state machine: plain values and deterministic functions.
 //!
-//! No I/O, no clock, no randomness: every id, term and uuid comes from a counter in the state.
+//! It does no I/O and uses no clock or randomness. Every id, term and uuid comes from a counter in
+//! the state. Text that `apply` writes into the state (election evidence, the fields of a refusal)
+//! is replicated data: rewording it would make voters of different builds diverge.
 
 mod any_proposal;
 mod apply;
@@ -40,7 +42,7 @@ pub use command::{
     RecordOwner, RegisterNode, STREAM_PARTITIONS_MAX, Won,
 };
 pub use copies::{CopiesTold, CopyFault, FailedCopies, FailedCopy, Kept, KeptBecause};
-// For the simulator, which runs the real state machine.
+// Exported for the simulator, which runs the real state machine.
 #[doc(hidden)]
 pub use directories::DirectoryCommand;
 #[doc(hidden)]

@@ -1,17 +1,17 @@
-//! The rules for names, addresses and settings that people choose.
+//! Validation of user-supplied names, addresses and durations.
 
 use std::time::Duration;
 
 use super::refusal::Refusal;
 
-/// The longest stream name, in bytes; the engine's rule.
+/// The maximum length of a stream name. The engine has the same limit.
 const STREAM_NAME_BYTES_MAX: usize = 200;
-/// The longest name of a node, rack or voter.
+/// The maximum length of a node, rack or voter name.
 const NODE_NAME_BYTES_MAX: usize = 63;
-/// The longest address: 255 of a host name, a colon and a port.
+/// The maximum length of an address: a 255-byte host name, a colon and a port.
 const ADDRESS_BYTES_MAX: usize = 261;
-/// How much of a refused text is repeated.
-const REPEATED_BYTES_MAX: usize = 200;
+/// The maximum length of user input that is echoed in an error.
+const ECHOED_BYTES_MAX: usize = 200;
 
 /// Checks a stream's name: 1 to 200 of `a-z A-Z 0-9 . _ -`, no leading dot.
 pub(crate) fn check_stream_name(name: &str) -> Result<(), Refusal> {
@@ -23,7 +23,7 @@ pub(crate) fn check_node_name(name: &str) -> Result<(), Refusal> {
     check(name, NODE_NAME_BYTES_MAX)
 }
 
-/// Checks a rack: empty, or the rule of node names.
+/// Checks a rack name, which is empty or follows the rules for node names.
 pub(crate) fn check_rack(rack: &str) -> Result<(), Refusal> {
     if rack.is_empty() { Ok(()) } else { check(rack, NODE_NAME_BYTES_MAX) }
 }
@@ -38,7 +38,7 @@ pub(crate) fn check_address(address: &str) -> Result<(), Refusal> {
     if is_host && port.parse::<u16>().is_ok() { Ok(()) } else { Err(refused()) }
 }
 
-/// Reads `250ms` or `2s`.
+/// Parses a duration such as `250ms` or `2s`.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     if let Some(millis) = text.strip_suffix("ms") {
         return millis.parse().ok().map(Duration::from_millis);
@@ -63,9 +63,9 @@ fn check(name: &str, bytes_max: usize) -> Result<(), Refusal> {
     }
 }
 
-/// Cuts a text that is repeated in an answer at a character.
+/// Truncates text for use in an error or a history, at a character boundary.
 pub(crate) fn shorten(text: &str) -> String {
-    let mut end = text.len().min(REPEATED_BYTES_MAX);
+    let mut end = text.len().min(ECHOED_BYTES_MAX);
     while !text.is_char_boundary(end) {
         end -= 1;
     }

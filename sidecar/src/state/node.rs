@@ -1,57 +1,60 @@
-//! A node as the metadata knows it.
+//! The metadata's record of a node.
 
 use serde::{Deserialize, Serialize};
 
 use super::id::{NodeId, StorageId};
 
-/// What a node may be given.
+/// A node's administrative state, which controls what may be assigned to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Duty {
-    /// Anything.
+    /// The node may receive replicas and own partitions.
     #[default]
     Serving,
-    /// Nothing new, and what it owns goes to other replicas. Its copies stay and follow.
+    /// The node receives nothing new and hands its partitions to other replicas. Its own replicas
+    /// stay, as followers.
     Drained,
-    /// Nothing, for ever. Only a drained node without replicas is retired.
+    /// The node is permanently out of service. Only a drained node without replicas can be retired.
     Retired,
-    /// Nothing new, and all its copies move to other nodes: afterwards it can be retired.
+    /// The node receives nothing new, and all its replicas move to other nodes, after which it can
+    /// be retired.
     Emptying,
-    /// Nothing yet: it has registered where nodes are admitted by hand, and gets no session before that.
+    /// The node has registered under manual admission. It gets no session until it is admitted.
     Waiting,
 }
 
-/// One node, known by name for ever.
+/// One node. Its name is never unregistered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Its id.
+    /// The id.
     pub id: NodeId,
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Its failure domain; may be empty.
+    /// The node's failure domain. May be empty.
     pub rack: String,
-    /// Its latest run.
+    /// The node's latest incarnation.
     pub incarnation: u64,
-    /// Its data directory.
+    /// The id of the node's data directory.
     pub storage: StorageId,
-    /// Where records are served, `host:port`.
+    /// The `host:port` of the node's data port.
     pub data_address: String,
-    /// Where its admin API listens, `host:port`.
+    /// The `host:port` of the node's admin API.
     pub admin_address: String,
-    /// Whether that run was declared gone.
+    /// Whether the latest incarnation was declared gone.
     pub gone: bool,
-    /// Index of the last change of this record.
+    /// The log index of the last change to this record.
     pub version: u64,
-    /// Index of the last change of what [`View::grants_for`](super::View::grants_for) answers for it: push when it rises.
+    /// The log index of the last change to the node's [`grants_for`](super::View::grants_for). The
+    /// leader pushes the grants when it increases.
     pub grants_index: u64,
-    /// What it may be given.
+    /// The node's administrative state.
     pub duty: Duty,
-    /// The latest run that has opened its copies and told which of them have failed.
+    /// The latest incarnation that has opened its replicas and reported the failed ones.
     pub opened: u64,
 }
 
 impl Node {
-    /// Whether a run is over: it was declared gone, or another one has followed.
+    /// Returns whether an incarnation has ended: it was declared gone, or a later one registered.
     #[must_use]
     pub fn is_over(&self, incarnation: u64) -> bool {
         self.incarnation > incarnation || (self.gone && self.incarnation == incarnation)

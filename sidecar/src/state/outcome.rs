@@ -1,4 +1,4 @@
-//! What `apply` answers: the same on every voter.
+//! The results of `apply`, which are identical on every voter.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -7,57 +7,59 @@ use super::id::{Epoch, NodeId, OperationId};
 use super::refusal::Refusal;
 use super::work::Work;
 
-/// The answer of the state machine to one proposal.
+/// The state machine's result for one proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// The command took effect.
     Done(Done),
-    /// It changed nothing.
+    /// The command was rejected and changed nothing.
     Refused(Refusal),
 }
 
-/// What a command that took effect made. Variants are only appended, and never altered: answers are kept.
+/// The result of a command that took effect.
+///
+/// Results are stored, so variants may be appended but never changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Done {
-    /// Nothing to tell.
+    /// The command has no result value.
     Nothing,
-    /// The node has this id; its grants are those of the view at this index.
+    /// The node is registered. The view at this log index holds its grants.
     NodeRegistered {
-        /// Its id.
+        /// The id.
         node: NodeId,
-        /// The cluster it is in.
+        /// The cluster's id.
         cluster: Uuid,
     },
-    /// The stream exists.
+    /// The stream was created.
     StreamCreated {
-        /// Its uuid.
+        /// The stream's uuid.
         stream: Uuid,
     },
     /// The partition has a new term.
     OwnerElected {
-        /// `(term, 0, 0)` while electing, else the owner's.
+        /// The owner's epoch, or `(term, 0, 0)` during the election.
         epoch: Epoch,
     },
-    /// So many partitions of a command about many were changed; the others had moved on.
+    /// A batched command changed some partitions and skipped the rest as out of date.
     Changed {
-        /// How many.
+        /// The total number.
         partitions: u32,
     },
 }
 
-/// The kept first answer of an operation.
+/// The stored outcome of an operation, which retries receive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// Counts recorded operations.
+    /// The operation's position among the stored operations.
     pub sequence: u64,
-    /// Its id.
+    /// The id.
     pub id: OperationId,
-    /// Checksum of the command, to tell a retry from a reused id.
+    /// The command's checksum, which distinguishes a retry from a reused id.
     pub command_crc: u32,
-    /// Index of the first attempt.
+    /// The log index of the first attempt.
     pub index: u64,
-    /// The first answer.
+    /// The outcome of the first attempt.
     pub outcome: Outcome,
-    /// What was left to do then.
+    /// The background work that the command started.
     pub work: Option<Work>,
 }

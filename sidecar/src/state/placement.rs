@@ -1,4 +1,4 @@
-//! Chooses owners: pure, and the same on every voter.
+//! Deterministic placement of owners and replicas.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -7,8 +7,9 @@ use super::id::NodeId;
 use super::node::Duty;
 use super::view::View;
 
-/// Spreads `partitions` over `nodes` (each with how many it owns already): always the one with the fewest, the
-/// lowest id on a tie. Empty without nodes.
+/// Chooses an owner for each of `partitions`. `nodes` yields each node with the number of
+/// partitions that it already owns. The least loaded node wins, then the lowest id. The result is
+/// empty if there are no nodes.
 pub(crate) fn spread(partitions: u32, nodes: impl Iterator<Item = (NodeId, usize)>) -> Vec<NodeId> {
     let mut by_load: BinaryHeap<_> = nodes.map(|(node, owned)| Reverse((owned, node))).collect();
     (0..partitions)
@@ -21,28 +22,30 @@ pub(crate) fn spread(partitions: u32, nodes: impl Iterator<Item = (NodeId, usize
         .collect()
 }
 
-/// A node that may be given replicas.
+/// A node that may receive replicas.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate<'r> {
     pub(crate) node: NodeId,
-    /// Its failure domain; a node without one is a domain of its own.
+    /// The node's failure domain. A node without a rack is its own domain.
     pub(crate) rack: &'r str,
-    /// Partitions it owns.
+    /// The number of partitions that the node owns.
     pub(crate) owned: usize,
-    /// Replicas it has.
+    /// The number of replicas on the node.
     pub(crate) replicas: u32,
 }
 
-/// Chooses the replica set of each new partition: first its owner, as [`spread`] does, then whoever shares a rack with
-/// the fewest chosen ones and has the fewest replicas. Ties fall differently for each partition, so that what one node
-/// owns fails over to many.
+/// Chooses the replica set of each new partition. [`spread`] picks the owner. Each further replica
+/// goes to the node that shares a rack with the fewest chosen nodes, then to the one with the
+/// fewest replicas. Ties break differently for each partition, so that one node's partitions fail
+/// over to many nodes.
 ///
-/// Sets are shorter than `replicas` only where there are fewer candidates.
+/// A set is shorter than `replicas` only if there are too few candidates.
 pub(crate) fn place(partitions: u32, replicas: u8, candidates: &[Candidate]) -> Vec<Vec<NodeId>> {
-    let owners = spread(partitions, candidates.iter().map(|able| (able.node, able.owned)));
+    let owners =
+        spread(partitions, candidates.iter().map(|eligible| (eligible.node, eligible.owned)));
     let places: BTreeMap<NodeId, usize> =
-        candidates.iter().enumerate().map(|(place, able)| (able.node, place)).collect();
-    let mut load: Vec<u32> = candidates.iter().map(|able| able.replicas).collect();
+        candidates.iter().enumerate().map(|(place, eligible)| (eligible.node, place)).collect();
+    let mut load: Vec<u32> = candidates.iter().map(|eligible| eligible.replicas).collect();
     let mut sets = Vec::with_capacity(owners.len());
     for (number, owner) in (0u64..).zip(owners) {
         let mut chosen = vec![places[&owner]];
@@ -50,10 +53,11 @@ pub(crate) fn place(partitions: u32, replicas: u8, candidates: &[Candidate]) -> 
         while chosen.len() < usize::from(replicas) {
             let free = (0..candidates.len()).filter(|place| !chosen.contains(place));
             let best = free.min_by_key(|place| {
-                let able = &candidates[*place];
-                let shares =
-                    |other: &&usize| !able.rack.is_empty() && candidates[**other].rack == able.rack;
-                let tie = mix64(number << 32 | u64::from(able.node.0));
+                let eligible = &candidates[*place];
+                let shares = |other: &&usize| {
+                    !eligible.rack.is_empty() && candidates[**other].rack == eligible.rack
+                };
+                let tie = mix64(number << 32 | u64::from(eligible.node.0));
                 (chosen.iter().filter(shares).count(), load[*place], tie)
             });
             let Some(best) = best else { break };
@@ -65,8 +69,8 @@ pub(crate) fn place(partitions: u32, replicas: u8, candidates: &[Candidate]) -> 
     sets
 }
 
-/// Chooses who gets the copy that `leaving` gives up, beside `staying`: whoever shares a rack with the fewest of them and has
-/// the fewest replicas.
+/// Chooses the node that replaces `leaving` in a replica set: the one that shares a rack with the
+/// fewest of `staying`, then the one with the fewest replicas.
 pub(crate) fn replacement(
     view: &View,
     staying: &[NodeId],
@@ -74,11 +78,11 @@ pub(crate) fn replacement(
     has_room: impl Fn(NodeId) -> bool,
 ) -> Option<NodeId> {
     let rack_of = |id: &NodeId| view.node(*id).map_or("", |node| node.rack.as_str());
-    let able = view.nodes().filter(|node| {
+    let eligible = view.nodes().filter(|node| {
         let is_free = node.id != leaving && !staying.contains(&node.id);
         is_free && !node.gone && node.duty == Duty::Serving && has_room(node.id)
     });
-    let best = able.min_by_key(|node| {
+    let best = eligible.min_by_key(|node| {
         let shares = |other: &&NodeId| !node.rack.is_empty() && rack_of(other) == node.rack;
         (staying.iter().filter(shares).count(), view.replica_count(node.id), node.id)
     });
@@ -115,7 +119,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn sets_are_of_distinct_nodes_in_as_many_racks_as_can_be(
+        fn sets_have_distinct_nodes_in_as_many_racks_as_possible(
             partitions in 1u32..60,
             replicas in 1u8..6,
             racks in prop::collection::vec(0usize..4, 5..12),
@@ -125,12 +129,12 @@ mod tests {
                 .zip(&racks)
                 .map(|(id, rack)| Candidate { node: NodeId(id), rack: names[*rack], owned: 0, replicas: 0 })
                 .collect();
-            // A node without a rack is a domain of its own.
+            // A node without a rack is its own failure domain.
             let domain = |node: &NodeId| match racks[node.0 as usize - 1] {
                 0 => 10 + node.0 as usize,
                 rack => rack,
             };
-            let domains: BTreeSet<_> = candidates.iter().map(|able| domain(&able.node)).collect();
+            let domains: BTreeSet<_> = candidates.iter().map(|eligible| domain(&eligible.node)).collect();
 
             let sets = place(partitions, replicas, &candidates);
 
@@ -141,15 +145,15 @@ mod tests {
                 prop_assert_eq!(reached.len(), usize::from(replicas).min(domains.len()));
             }
             let owned = |node: &NodeId| sets.iter().filter(|set| set[0] == *node).count();
-            let owned: Vec<_> = candidates.iter().map(|able| owned(&able.node)).collect();
+            let owned: Vec<_> = candidates.iter().map(|eligible| owned(&eligible.node)).collect();
             prop_assert!(owned.iter().max().unwrap() - owned.iter().min().unwrap() <= 1);
         }
     }
 
     #[test]
-    fn what_one_node_owns_fails_over_to_all_others() {
-        let able = |id| Candidate { node: NodeId(id), rack: "", owned: 0, replicas: 0 };
-        let candidates: Vec<_> = (1..=6).map(able).collect();
+    fn partitions_of_one_node_fail_over_to_all_other_nodes() {
+        let eligible = |id| Candidate { node: NodeId(id), rack: "", owned: 0, replicas: 0 };
+        let candidates: Vec<_> = (1..=6).map(eligible).collect();
 
         let sets = place(120, 3, &candidates);
 
@@ -168,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_chosen_without_nodes() {
+    fn no_owner_is_chosen_without_nodes() {
         assert!(spread(3, std::iter::empty()).is_empty());
     }
 }

@@ -1,29 +1,31 @@
-//! Why a command was refused: by the state machine, or before it got there.
+//! The reasons for rejecting a command, in the state machine or before it.
 
 use serde::{Deserialize, Serialize};
 
 use super::id::Epoch;
 
-/// Why a command changed nothing. [`code`](Refusal::code) is what scripts read; keep it stable. Variants are only
-/// appended, and never altered: answers are kept.
+/// The reason why a command was rejected. A rejected command changes nothing.
+///
+/// Scripts should match on [`code`](Refusal::code), which is stable. Refusals are stored, so
+/// variants may be appended but never changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// No majority of the voters can be reached; nothing can be admitted until one is back.
+    /// No majority of the voters is reachable. No change can commit until a majority returns.
     #[error("no majority of the voters is reachable")]
     NoMajority,
-    /// A majority is live and has no leader yet; try again.
+    /// A majority is up but has not elected a leader yet. Retry.
     #[error(
-        "the voters have no leader; if that lasts, `palisade status` tells what each of them sees"
+        "the voters have no leader; if this persists, check each voter's view with `palisade status`"
     )]
     NoLeader,
-    /// As many proposals wait as may wait; try again.
+    /// The proposal queue is full. Retry.
     #[error("too many changes are waiting; try again")]
     Busy,
-    /// The command is larger than one entry may be.
+    /// The command exceeds the size limit of a log entry.
     #[error("the change has {bytes} bytes; at most {bytes_max} are allowed")]
     TooLarge {
-        /// Its size.
+        /// The command's size.
         bytes: u64,
         /// The limit.
         bytes_max: u64,
@@ -31,97 +33,97 @@ pub enum Refusal {
     /// This voter is stopping.
     #[error("this voter is stopping")]
     Stopping,
-    /// The cluster has its identity already.
-    #[error("the cluster is formed already")]
+    /// The cluster has already been formed.
+    #[error("the cluster is already formed")]
     AlreadyFormed,
-    /// A name breaks the rule.
+    /// A name is invalid.
     #[error("the name {name:?} is not allowed: {rule}")]
     BadName {
-        /// The name, cut to 200 bytes.
+        /// The name, truncated to 200 bytes.
         name: String,
-        /// The rule it breaks.
+        /// The rule that the name breaks.
         rule: String,
     },
-    /// An address breaks the rule.
+    /// An address is not of the form `host:port`.
     #[error("the address {address:?} is not host:port")]
     BadAddress {
-        /// The address, cut to 200 bytes.
+        /// The address, truncated to 200 bytes.
         address: String,
     },
-    /// A live stream has that name.
-    #[error("the stream {name:?} exists already")]
+    /// A stream with this name already exists.
+    #[error("the stream {name:?} already exists")]
     StreamExists {
-        /// Its name.
+        /// The name.
         name: String,
     },
-    /// No live stream is called so.
+    /// The stream does not exist.
     #[error("there is no stream {name:?}")]
     StreamNotFound {
-        /// Name or uuid.
+        /// The stream's name or uuid.
         name: String,
     },
-    /// No such partition.
+    /// The partition does not exist.
     #[error("there is no partition {partition}")]
     PartitionNotFound {
-        /// Which.
+        /// The partition.
         partition: String,
     },
-    /// No such node.
+    /// The node does not exist.
     #[error("there is no node {name:?}")]
     NodeNotFound {
-        /// Name or id.
+        /// The node's name or id.
         name: String,
     },
-    /// Queues come later.
+    /// Queue streams are not supported.
     #[error("the engine does not serve queues yet")]
     QueueNotServed,
-    /// More than one copy comes later.
-    #[error("{replicas} replicas were asked for; replicas come with the replica protocol, use 1")]
+    /// A version 1 log entry asked for more than one replica, which version 1 did not support.
+    #[error("{replicas} replicas were requested, but metadata version 1 supports only 1")]
     ReplicasNotServed {
-        /// How many were asked for.
+        /// The requested number of replicas.
         replicas: u8,
     },
-    /// `ack_quorum` must be between 1 and the replicas.
+    /// `ack_quorum` must be between 1 and the number of replicas.
     #[error("ack-quorum {ack_quorum} is not between 1 and {replicas}")]
     BadAckQuorum {
-        /// What was asked for.
+        /// The requested value.
         ack_quorum: u8,
-        /// The copies.
+        /// The number of replicas.
         replicas: u8,
     },
-    /// `self-elect` needs enough replicas left after a loss (`PROTOCOL.md` 24).
+    /// `self-elect` requires that enough replicas remain after one is lost (`PROTOCOL.md` 24).
     #[error("self-elect is not allowed with {replicas} replicas and ack-quorum {ack_quorum}")]
     SelfElectNotAllowed {
-        /// The copies.
+        /// The number of replicas.
         replicas: u8,
-        /// What was asked for.
+        /// The requested value.
         ack_quorum: u8,
     },
-    /// Between 1 and the limit.
-    #[error("{partitions} partitions were asked for; between 1 and {partitions_max} are allowed")]
+    /// The partition count must be between 1 and the limit.
+    #[error("{partitions} partitions were requested; between 1 and {partitions_max} are allowed")]
     BadPartitionCount {
-        /// What was asked for.
+        /// The requested value.
         partitions: u32,
         /// The limit.
         partitions_max: u32,
     },
-    /// Fewer nodes are live than copies were asked for.
+    /// Too few nodes are up for the change.
     #[error("{needed} live nodes are needed and {live} are registered")]
     TooFewNodes {
-        /// How many are needed.
+        /// The number of nodes required.
         needed: u32,
-        /// How many are live.
+        /// The number of nodes that are up.
         live: u32,
     },
-    /// A newer run of the node has registered.
-    #[error("incarnation {given} of the node is over; the latest is {found}")]
+    /// A newer incarnation of the node has registered.
+    #[error("incarnation {given} of the node has ended; the latest is {found}")]
     StaleIncarnation {
-        /// What the command named.
+        /// The incarnation in the command.
         given: u64,
-        /// What is recorded.
+        /// The current value.
         found: u64,
     },
-    /// The node came back with another data directory.
+    /// The node restarted with a different data directory.
     #[error(
         "the node {name:?} is known with another data directory; upgrade it and all voters so that \
          it can return with a new one, or register it under a new name"
@@ -130,34 +132,34 @@ pub enum Refusal {
         /// The node.
         name: String,
     },
-    /// The partition moved on.
+    /// The partition's epoch has changed.
     #[error("the partition is in epoch {found}, not {expected}")]
     EpochMismatch {
-        /// What the command expected.
+        /// The value that the command expected.
         expected: Epoch,
-        /// What is recorded.
+        /// The current value.
         found: Epoch,
     },
-    /// The record was changed in between.
+    /// The record was changed concurrently.
     #[error("the version is {found}, not {expected}")]
     VersionMismatch {
-        /// What the command expected.
+        /// The value that the command expected.
         expected: u64,
-        /// What is recorded.
+        /// The current value.
         found: u64,
     },
-    /// No term can be taken: 2^32 were.
+    /// The partition has used all 2^32 terms.
     #[error("the partition has used up its terms")]
     TermsExhausted,
-    /// A limit of the metadata.
+    /// A limit of the metadata was reached.
     #[error("the limit {limit} of {value} is reached")]
     LimitReached {
-        /// Its name.
+        /// The name.
         limit: String,
-        /// Its value.
+        /// The limit's value.
         value: u64,
     },
-    /// Not a key of the configuration, or not a value of it.
+    /// The configuration key is unknown, or the value is invalid for it.
     #[error("{key:?} = {value:?} is not allowed: {}", super::setting::rule_of(key))]
     BadConfig {
         /// The key.
@@ -165,149 +167,154 @@ pub enum Refusal {
         /// The value.
         value: String,
     },
-    /// The operation id was used for another command.
+    /// The operation id was already used for a different command.
     #[error("the operation id was used for another change")]
     OperationReused,
-    /// The entry came from a newer version of the program.
-    #[error("the change has version {found}; this voter knows up to {supported}")]
+    /// A newer build wrote the log entry.
+    #[error("the change has version {found}; this voter supports up to {supported}")]
     NewerVersion {
-        /// Its version.
+        /// The version that was found.
         found: u8,
-        /// What is known.
+        /// The newest version that this build supports.
         supported: u8,
     },
-    /// The node is no replica of the partition, or not one that could own it now.
-    #[error("{node} has no live copy of the partition")]
+    /// The node is not a replica of the partition, or cannot own it now.
+    #[error("{node} has no live replica of the partition")]
     NotAReplica {
-        /// Its name or id.
+        /// The node's name or id.
         node: String,
     },
-    /// A change of the set waits for a majority of the new one; one change at a time.
+    /// The previous replica set change has not settled. Only one change may run at a time.
     #[error("the partition's last change of replicas has not settled yet")]
     ChangeUnderWay,
-    /// Not a set of replicas: empty, too long, somebody twice, or fewer than acknowledge.
-    #[error("{replicas} distinct nodes make no replica set; between {least} and {most} do")]
+    /// The replica set is invalid: it is empty, too large, smaller than the ack quorum, or lists a
+    /// node twice.
+    #[error(
+        "{replicas} distinct nodes were named; a replica set needs between {least} and {most}, each named once"
+    )]
     BadReplicas {
-        /// How many different nodes were named.
+        /// The number of distinct nodes that were named.
         replicas: u32,
-        /// The fewest.
+        /// The minimum.
         least: u32,
-        /// The most.
+        /// The maximum.
         most: u32,
     },
-    /// The node was retired, for good.
+    /// The node is permanently retired.
     #[error("the node {name:?} is retired; start it on an empty directory under a new name")]
     NodeRetired {
-        /// Its name.
+        /// The name.
         name: String,
     },
     /// Only a drained node without replicas can be retired.
     #[error("the node {name:?} {}", why_in_use(name, *replicas))]
     NodeInUse {
-        /// Its name.
+        /// The name.
         name: String,
-        /// How many replicas it has.
+        /// The number of replicas on the node.
         replicas: u32,
     },
-    /// A stream's partitions are never taken away: records would go with them.
-    #[error("the stream has {found} partitions; {partitions} would be no more than that")]
+    /// A stream's partition count can only grow, because removing a partition would lose records.
+    #[error("the stream has {found} partitions; it can only grow, so {partitions} is too few")]
     OnlyGrows {
-        /// What was asked for.
+        /// The requested value.
         partitions: u32,
-        /// What it has.
+        /// The current partition count.
         found: u32,
     },
-    /// A setting of a stream outside its limits.
+    /// A stream setting is out of range.
     #[error("{setting} = {value} is not between {min} and {max}")]
     OutOfBounds {
-        /// Its name.
+        /// The name.
         setting: String,
-        /// What was asked for.
+        /// The requested value.
         value: u64,
-        /// The least.
+        /// The minimum.
         min: u64,
-        /// The most.
+        /// The maximum.
         max: u64,
     },
-    /// No such voter.
+    /// The voter does not exist.
     #[error("there is no voter {name:?}")]
     VoterNotFound {
-        /// Its name.
+        /// The name.
         name: String,
     },
-    /// A voter has that name.
-    #[error("the voter {name:?} exists already; remove it first")]
+    /// A voter with this name already exists.
+    #[error("the voter {name:?} already exists; remove it first")]
     VoterExists {
-        /// Its name.
+        /// The name.
         name: String,
     },
-    /// A voter that is needed for the change does not answer.
+    /// A voter that the change needs does not respond.
     #[error("voter {name:?} cannot be reached: {why}")]
     VoterUnreachable {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// The process there is not one that can be added.
-    #[error("voter {name:?} does not wait to be added; start it with --join on an empty directory")]
+    /// The process at the address is not waiting to join.
+    #[error(
+        "voter {name:?} is not waiting to be added; start it with --join on an empty directory"
+    )]
     VoterNotWaiting {
-        /// Its name.
+        /// The name.
         name: String,
     },
-    /// Another change of the voters is not done yet.
-    #[error("another change of the voters is under way; see `palisade voter list`")]
+    /// Another voter change is still in progress.
+    #[error("another voter change is in progress; see `palisade voter list`")]
     VoterChangeRunning,
-    /// The rest would be no majority.
-    #[error("without {name:?}, {left} voters could be counted on, and {needed} are needed")]
+    /// The remaining voters would not form a majority.
+    #[error("without {name:?}, {left} voters would be available, and {needed} are needed")]
     EndangersMajority {
-        /// Who was to go.
+        /// The voter to be removed or stopped.
         name: String,
-        /// Voters that could be counted on afterwards.
+        /// The number of voters that would remain available.
         left: usize,
-        /// Voters a majority needs afterwards.
+        /// The size of a majority after the change.
         needed: usize,
     },
-    /// The rest would survive no further failure, and now one is survived.
+    /// The voters tolerate a failure now, but would not after the change.
     #[error(
         "without {name:?}, the voters would survive no further failure; `--force` accepts that"
     )]
     LeavesNoMargin {
-        /// Who was to go.
+        /// The voter to be removed or stopped.
         name: String,
     },
-    /// Partitions would stop.
+    /// Some partitions would become unavailable.
     #[error("{first} would stop without {name:?}; partitions that would stop: {partitions}")]
     StopsPartitions {
-        /// Who was to stop.
+        /// The node or voter to be stopped.
         name: String,
-        /// How many.
+        /// The total number.
         partitions: u64,
-        /// One of them, `STREAM/NUMBER`.
+        /// One of the partitions, as `STREAM/NUMBER`.
         first: String,
     },
-    /// Whether it is safe cannot be told from here.
+    /// This process cannot determine whether the change is safe.
     #[error("it is not known {what}")]
     CannotKnow {
-        /// What is not known.
+        /// The missing information.
         what: String,
     },
-    /// The other voters do not let this one in.
-    #[error("the other voters keep this one out: {why}")]
+    /// The other voters reject this voter.
+    #[error("the other voters reject this voter: {why}")]
     KeptOut {
-        /// What they say, and what to do.
+        /// Their reason, and the remedy.
         why: String,
     },
-    /// A node that was let in does not wait again.
+    /// An admitted node cannot return to the waiting state.
     #[error("the node {name:?} has been admitted; drain it instead")]
     NodeAdmitted {
-        /// Its name.
+        /// The name.
         name: String,
     },
-    /// Records are given up only where nothing else helps.
+    /// The partition is available, so an unclean election is not needed.
     #[error("{partition} has an owner, and enough of its replicas are live: nothing is lost")]
     NothingLost {
-        /// Which.
+        /// The partition.
         partition: String,
     },
     /// The node's data directory lacks a generation that the metadata remembers.
@@ -316,17 +323,17 @@ pub enum Refusal {
         /// The node's name.
         name: String,
     },
-    /// A node gets another data directory only after its last run was declared gone.
+    /// A node may change its data directory only after its last incarnation was declared gone.
     #[error("node {name:?} ran at {address} with another data directory and is not gone yet")]
     NodeRunning {
         /// The node's name.
         name: String,
-        /// Where its last run served.
+        /// The data address of the last incarnation.
         address: String,
     },
 }
 
-/// Why a node cannot be retired, and what to do.
+/// Explains why a node cannot be retired, and what to do about it.
 fn why_in_use(name: &str, replicas: u32) -> String {
     match replicas {
         0 => format!("is not drained; run `palisade node drain {name}` first"),
@@ -338,7 +345,7 @@ fn why_in_use(name: &str, replicas: u32) -> String {
 }
 
 impl Refusal {
-    /// The word scripts read, in `reason` of the JSON answer.
+    /// Returns the stable code that appears as `reason` in JSON responses.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {

@@ -1,4 +1,5 @@
-//! Rules of replica sets: what a term seals, when a change has settled, what is never forgotten.
+//! Tests of replica set changes: which sets a term seals, when a change settles, and what the
+//! history keeps.
 
 use super::apply_tests::{Log, create, register};
 use super::{
@@ -19,7 +20,7 @@ fn replicated(replicas: u8, ack_quorum: u8, policy: Policy) -> CreateStream {
     CreateStream { replicas, ack_quorum, policy, ..create("s", 1) }
 }
 
-/// Creates a stream of one partition and returns it with the nodes of its set.
+/// Creates a stream with one partition, and returns the partition and its replicas.
 fn one(log: &mut Log, replicas: u8, ack_quorum: u8) -> (PartitionId, Vec<NodeId>) {
     let create = Command::CreateStream(replicated(replicas, ack_quorum, Policy::ServeSettled));
     let Done::StreamCreated { stream } = log.done(create) else { panic!() };
@@ -38,11 +39,15 @@ fn change(partition: PartitionId, replicas: &[NodeId]) -> Command {
     Command::ChangeReplicas { partition, expected_epoch: None, replicas }
 }
 
-/// Changes the replicas, and has new ones follow the owner at once.
+/// Changes the replica set and reports the learners as caught up at once.
 fn change_now(log: &mut Log, id: PartitionId, replicas: &[NodeId]) {
     let before = log.view.partition(id).unwrap().epoch;
     log.done(change(id, replicas));
-    assert_eq!(log.view.partition(id).unwrap().epoch, before, "nothing waits for them yet");
+    assert_eq!(
+        log.view.partition(id).unwrap().epoch,
+        before,
+        "no new term before the learners catch up"
+    );
     assert_eq!(log.done(Command::JoinReplicas(vec![(id, before)])), CHANGED);
 }
 
@@ -83,8 +88,8 @@ fn a_new_stream_names_replicas_and_successors_and_elects_its_first_owner() {
 fn a_change_of_replicas_is_sealed_with_the_old_set_until_it_has_settled() {
     let mut log = with_nodes(4);
     let (id, old) = one(&mut log, 3, 2);
-    let stranger = NodeId((1..=4).find(|node| !old.contains(&NodeId(*node))).unwrap());
-    let new = vec![old[1], old[2], stranger];
+    let outsider = NodeId((1..=4).find(|node| !old.contains(&NodeId(*node))).unwrap());
+    let new = vec![old[1], old[2], outsider];
 
     change_now(&mut log, id, &new);
     let partition = log.view.partition(id).unwrap();
@@ -105,18 +110,18 @@ fn a_change_of_replicas_is_sealed_with_the_old_set_until_it_has_settled() {
     log.done(change(id, &[old[1], old[2]]));
     let partition = log.view.partition(id).unwrap();
     assert!(partition.descriptor.seal_sets[0].0.iter().map(|(node, _)| node).eq(&new));
-    assert_eq!(log.view.replica_count(stranger), 1, "its promise is still needed");
+    assert_eq!(log.view.replica_count(outsider), 1, "its promise is still needed");
     let last = win(&mut log, id, old[1]);
     log.done(Command::SettleTerms(vec![(id, last.term())]));
-    assert_eq!(log.view.replica_count(stranger), 0);
+    assert_eq!(log.view.replica_count(outsider), 0);
 }
 
 #[test]
 fn a_change_that_cannot_settle_is_withdrawn_and_seals_both_sets() {
     let mut log = with_nodes(4);
     let (id, old) = one(&mut log, 3, 2);
-    let stranger = NodeId((1..=4).find(|node| !old.contains(&NodeId(*node))).unwrap());
-    change_now(&mut log, id, &[old[0], old[1], stranger]);
+    let outsider = NodeId((1..=4).find(|node| !old.contains(&NodeId(*node))).unwrap());
+    change_now(&mut log, id, &[old[0], old[1], outsider]);
 
     log.done(change(id, &old));
 
@@ -126,26 +131,26 @@ fn a_change_that_cannot_settle_is_withdrawn_and_seals_both_sets() {
 }
 
 #[test]
-fn a_set_keeps_enough_of_the_old_one_and_names_only_who_can_serve() {
+fn new_set_keeps_enough_old_members_and_names_only_serving_nodes() {
     let mut log = with_nodes(5);
     let (id, old) = one(&mut log, 3, 2);
-    let strangers: Vec<_> = (1..=5).map(NodeId).filter(|node| !old.contains(node)).collect();
+    let outsiders: Vec<_> = (1..=5).map(NodeId).filter(|node| !old.contains(node)).collect();
 
     let expected_epoch = log.view.partition(id).unwrap().epoch;
     let reason = Reason::OwnerGone;
     log.done(Command::ElectOwner(ElectOwner { partition: id, expected_epoch, reason }));
-    // Nobody is there to bring the new ones up.
-    let too_new = log.refused(change(id, &[old[0], strangers[0], strangers[1]]));
+    // There is no owner to catch the new replicas up.
+    let too_new = log.refused(change(id, &[old[0], outsiders[0], outsiders[1]]));
     assert_eq!(too_new, Refusal::TooFewNodes { needed: 2, live: 1 });
     let twice = log.refused(change(id, &[old[0], old[0], old[1]]));
     assert_eq!(twice, Refusal::BadReplicas { replicas: 2, least: 2, most: 16 });
-    log.done(Command::NodeGone { node: strangers[0], incarnation: 1 });
-    let gone = log.refused(change(id, &[old[0], old[1], strangers[0]]));
+    log.done(Command::NodeGone { node: outsiders[0], incarnation: 1 });
+    let gone = log.refused(change(id, &[old[0], old[1], outsiders[0]]));
     assert!(matches!(gone, Refusal::NotAReplica { .. }));
 }
 
 #[test]
-fn an_accepted_loss_raises_the_generation_and_stays_in_the_history() {
+fn unclean_election_raises_the_loss_generation_and_stays_in_the_history() {
     let mut log = with_nodes(3);
     let (id, set) = one(&mut log, 3, 2);
     let epoch = log.view.partition(id).unwrap().epoch;
@@ -171,7 +176,7 @@ fn an_accepted_loss_raises_the_generation_and_stays_in_the_history() {
     for node in [set[0], set[1]] {
         log.done(register(&format!("n{}", node.0), 2, node.0.into()));
     }
-    // The survivor goes on alone until both others have its records.
+    // The survivor acknowledges alone until both other replicas have its records.
     log.done(change(id, &[set[2], set[0], set[1]]));
     let partition = log.view.partition(id).unwrap();
     assert_eq!((nodes(partition), partition.descriptor.ack_quorum), (vec![set[2], set[0]], 1));
@@ -185,38 +190,38 @@ fn an_accepted_loss_raises_the_generation_and_stays_in_the_history() {
 }
 
 #[test]
-fn a_change_that_brings_new_copies_up_is_one_and_can_be_withdrawn() {
+fn change_with_learners_is_exclusive_and_can_be_cancelled() {
     let mut log = with_nodes(4);
     let (id, old) = one(&mut log, 3, 2);
-    let stranger = NodeId((1..=4).find(|node| !old.contains(&NodeId(*node))).unwrap());
-    let new = [old[0], old[1], stranger];
+    let outsider = NodeId((1..=4).find(|node| !old.contains(&NodeId(*node))).unwrap());
+    let new = [old[0], old[1], outsider];
 
     log.done(change(id, &new));
     log.done(change(id, &new));
-    assert_eq!(log.refused(change(id, &[old[0], stranger])), Refusal::ChangeUnderWay);
+    assert_eq!(log.refused(change(id, &[old[0], outsider])), Refusal::ChangeUnderWay);
     let grant = log.view.grant(id).unwrap();
     assert!(grant.joining.unwrap().0.iter().map(|(node, _)| node).eq(&new));
-    assert_eq!(log.view.replica_count(stranger), 1);
+    assert_eq!(log.view.replica_count(outsider), 1);
 
     log.done(change(id, &old));
 
     let partition = log.view.partition(id).unwrap();
     assert_eq!((partition.epoch.term(), &partition.joining), (1, &None));
-    assert_eq!(log.view.replica_count(stranger), 0);
+    assert_eq!(log.view.replica_count(outsider), 0);
 }
 
 #[test]
-fn no_command_takes_a_partition_from_an_owner_whom_nobody_could_follow() {
+fn no_command_deposes_an_owner_if_no_successor_can_be_elected() {
     let mut log = with_nodes(4);
-    // One acknowledges, so that all three must promise the next term.
+    // With an ack quorum of 1, all three replicas must promise the next term.
     let (id, set) = one(&mut log, 3, 1);
-    let stranger = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
     log.done(Command::NodeGone { node: set[2], incarnation: 1 });
     let few = Refusal::TooFewNodes { needed: 3, live: 2 };
 
     let to = Command::HandOver { partition: id, expected_epoch: None, to: set[1] };
     assert_eq!(log.refused(to.clone()), few);
-    assert_eq!(log.refused(change(id, &[set[0], set[1], stranger])), few);
+    assert_eq!(log.refused(change(id, &[set[0], set[1], outsider])), few);
     let alter = Command::AlterStream(AlterStream {
         stream: id.stream,
         expected_version: None,
@@ -257,13 +262,13 @@ fn a_drained_node_gets_nothing_new_and_only_an_empty_one_is_retired() {
 }
 
 #[test]
-fn a_hand_over_names_who_is_wanted_among_the_replicas() {
+fn hand_over_target_must_be_a_replica() {
     let mut log = with_nodes(4);
     let (partition, set) = one(&mut log, 3, 2);
-    let stranger = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
     let to = |to| Command::HandOver { partition, expected_epoch: None, to };
 
-    assert!(matches!(log.refused(to(stranger)), Refusal::NotAReplica { .. }));
+    assert!(matches!(log.refused(to(outsider)), Refusal::NotAReplica { .. }));
     log.done(to(set[0]));
     assert_eq!(log.view.partition(partition).unwrap().epoch.term(), 1, "it owns it already");
     log.done(to(set[2]));
@@ -275,28 +280,28 @@ fn a_hand_over_names_who_is_wanted_among_the_replicas() {
 }
 
 #[test]
-fn what_takes_longer_than_its_answer_tells_how_far_it_has_come() {
+fn background_work_reports_its_progress() {
     let mut log = with_nodes(4);
     let (id, set) = one(&mut log, 3, 2);
-    let stranger = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
     let epoch = log.view.partition(id).unwrap().epoch;
     let under_way = |left, all| Some(Progress { stage: Stage::UnderWay, left, all });
     let finished = |all| Some(Progress { stage: Stage::Finished, left: 0, all });
 
-    log.done(change(id, &[stranger, set[1], set[2]]));
+    log.done(change(id, &[outsider, set[1], set[2]]));
     assert_eq!(log.progress(0), under_way(1, 1));
     log.done(Command::JoinReplicas(vec![(id, epoch)]));
-    assert_eq!(log.progress(1), under_way(1, 1), "nobody has been elected yet");
-    let won = win(&mut log, id, stranger);
+    assert_eq!(log.progress(1), under_way(1, 1), "no owner is elected yet");
+    let won = win(&mut log, id, outsider);
     log.done(Command::SettleTerms(vec![(id, won.term())]));
     assert_eq!(log.progress(3), finished(1));
 
-    let duty = |duty| Command::SetDuty { node: stranger, duty, expected_version: None };
+    let duty = |duty| Command::SetDuty { node: outsider, duty, expected_version: None };
     log.done(duty(Duty::Emptying));
     assert_eq!(log.progress(0), under_way(1, 1));
     log.done(duty(Duty::Serving));
     assert_eq!(log.progress(1).map(|progress| progress.stage), Some(Stage::Replaced));
-    assert_eq!(log.progress(0), None, "that was all there is to it");
+    assert_eq!(log.progress(0), None, "the command starts no background work");
 
     log.done(Command::HandOver { partition: id, expected_epoch: None, to: set[1] });
     assert_eq!(log.progress(0), under_way(1, 1));
@@ -305,10 +310,10 @@ fn what_takes_longer_than_its_answer_tells_how_far_it_has_come() {
 }
 
 #[test]
-fn who_is_preferred_is_what_an_operator_said_last() {
+fn preferred_owner_follows_the_last_operator_command() {
     let mut log = with_nodes(4);
     let (partition, set) = one(&mut log, 3, 2);
-    let stranger = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
+    let outsider = NodeId((1..=4).find(|node| !set.contains(&NodeId(*node))).unwrap());
     let preferred = |log: &Log| log.view.partition(partition).unwrap().preferred_owner();
     let to = |to| Command::HandOver { partition, expected_epoch: None, to };
     let expected_epoch = log.view.partition(partition).unwrap().epoch;
@@ -320,26 +325,27 @@ fn who_is_preferred_is_what_an_operator_said_last() {
     log.done(to(set[1]));
     assert_eq!(log.view.partition(partition).unwrap().epoch, epoch, "it owns it already");
     assert_eq!(preferred(&log), Some(set[1]));
-    assert!(!log.view.is_away(partition), "there it stays");
+    assert!(!log.view.is_away(partition), "the owner is now the preferred one");
 
-    change_now(&mut log, partition, &[set[2], set[1], stranger]);
+    change_now(&mut log, partition, &[set[2], set[1], outsider]);
     assert_eq!(preferred(&log), Some(set[2]), "the first that was named");
     let epoch = win(&mut log, partition, set[2]);
     log.done(Command::SettleTerms(vec![(partition, epoch.term())]));
 
-    // What goes elsewhere by itself is no word of an operator.
-    log.done(to(stranger));
-    let expected_epoch = win(&mut log, partition, stranger);
+    // An automatic reassignment does not change the operator's preference.
+    log.done(to(outsider));
+    let expected_epoch = win(&mut log, partition, outsider);
     let moved = Moved { partition, expected_epoch, from: set[1], to: set[0] };
     log.done(Command::SettleTerms(vec![(partition, expected_epoch.term())]));
     assert_eq!(log.done(Command::MoveReplicas(vec![moved])), CHANGED);
     assert_eq!(log.done(Command::JoinReplicas(vec![(partition, expected_epoch)])), CHANGED);
-    assert_eq!(preferred(&log), Some(stranger));
+    assert_eq!(preferred(&log), Some(outsider));
 }
 
-/// Whoever elected itself while the majority was lost, and was gone when it came back, is in the history all the same.
+/// An owner that elected itself during a majority loss appears in the history, even if it was gone
+/// before the majority returned.
 #[test]
-fn the_history_tells_of_an_owner_that_nobody_saw() {
+fn history_lists_a_self_elected_owner_that_the_voters_never_saw() {
     let mut log = with_nodes(3);
     let (id, set) = one(&mut log, 3, 2);
     let unseen = Epoch(Epoch::named(1, set[1]).0 | 1 << 24);
@@ -366,9 +372,9 @@ fn the_history_tells_of_an_owner_that_nobody_saw() {
     assert_eq!(seen[0].reason, Reason::SelfElected);
 }
 
-// Of two copies that acknowledge alone, no other could ever take over without both.
+// With two replicas and an ack quorum of 1, no fail-over would be possible without both.
 #[test]
-fn copies_that_join_a_lone_one_acknowledge_by_a_majority() {
+fn set_grown_from_a_sole_replica_acknowledges_by_majority() {
     let mut log = with_nodes(3);
     let create = Command::CreateStream(replicated(1, 1, Policy::ServeSettled));
     let Done::StreamCreated { stream } = log.done(create) else { panic!() };
@@ -383,7 +389,7 @@ fn copies_that_join_a_lone_one_acknowledge_by_a_majority() {
 }
 
 #[test]
-fn an_emptied_node_tells_which_copies_can_go_nowhere() {
+fn emptying_node_lists_replicas_without_a_destination() {
     let mut log = with_nodes(3);
     let (_, set) = one(&mut log, 3, 2);
     let node = set[0];
@@ -405,7 +411,7 @@ fn an_emptied_node_tells_which_copies_can_go_nowhere() {
 }
 
 #[test]
-fn an_operation_tells_what_holds_its_drain_up() {
+fn drain_operation_lists_the_partitions_that_block_it() {
     let mut log = with_nodes(3);
     let (_, set) = one(&mut log, 3, 2);
     let duty = |duty| Command::SetDuty { node: set[0], duty, expected_version: None };
@@ -413,7 +419,7 @@ fn an_operation_tells_what_holds_its_drain_up() {
     log.done(duty(Duty::Drained));
 
     let kept = log.kept(0);
-    // The others have not told yet that their copies are open.
+    // The other nodes have not yet reported that their replicas are open.
     assert!(matches!(&kept[..], [Kept { reason: KeptBecause::NodeAway { .. }, .. }]), "{kept:?}");
     let opened = |node| CopiesTold { node, incarnation: 1, failed: Vec::new(), well: Vec::new() };
     log.done(Command::NoteCopies(vec![opened(set[1]), opened(set[2])]));

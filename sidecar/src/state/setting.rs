@@ -1,59 +1,58 @@
-//! The settings of the cluster: `palisade config`. A key that is not here is refused.
+//! The cluster settings behind `palisade config`. Unknown keys are rejected.
 
 use std::time::Duration;
 
 use super::name::{check_node_name, parse_duration, shorten};
 use super::refusal::Refusal;
 
-/// How often a canary may be sent.
+/// The shortest canary interval.
 const CANARY_MIN: Duration = Duration::from_millis(50);
-/// How seldom.
+/// The longest canary interval.
 const CANARY_MAX: Duration = Duration::from_secs(60);
 
-/// The setting that says how often the leader proposes a no-op; by default a timing.
+/// The setting for how often the leader proposes a no-op. It defaults to the `canary` timing.
 pub(crate) const CANARY_INTERVAL: &str = "canary.interval";
 
-/// The setting that says whether new nodes wait.
+/// The setting for whether new nodes wait for admission.
 pub(crate) const ADMISSION: &str = "admission";
-/// The value of it with which they do.
+/// The value of [`ADMISSION`] that makes new nodes wait.
 pub(crate) const MANUAL: &str = "manual";
 
-/// The setting that says when partitions return to their preferred owners.
+/// The setting for when partitions return to their preferred owners.
 pub(super) const OWNERS_RETURN: &str = "owners.return";
-/// The value of it with which they stay where they are.
+/// The value of [`OWNERS_RETURN`] that disables the return.
 pub(super) const NEVER: &str = "never";
-/// What holds while it is not set.
+/// The default of [`OWNERS_RETURN`].
 pub(super) const RETURN_AFTER: Duration = Duration::from_secs(60);
-/// The least there is.
+/// The minimum of [`OWNERS_RETURN`].
 const RETURN_MIN: Duration = Duration::from_secs(1);
 
-/// One setting of the cluster.
+/// One cluster setting.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
-    /// Its name.
+    /// The name.
     pub key: &'static str,
-    /// What it does, and what holds while it is not set.
+    /// A description of the setting and its default.
     pub help: &'static str,
-    /// What holds while it is not set; empty also where something else says it.
+    /// The default value. It is also empty if the default is configured elsewhere.
     pub default: &'static str,
-    /// What a value must be, for people.
+    /// A human-readable description of the valid values.
     pub rule: &'static str,
     is_allowed: fn(&str) -> bool,
 }
 
-/// Every setting there is.
+/// All cluster settings.
 pub const SETTINGS: &[Setting] = &[
     Setting {
         key: ADMISSION,
-        help: "whether nodes that register for the first time serve at once, or wait for `palisade node admit`; `manual` from the \
-               start where voters are reached by other machines",
+        help: "whether new nodes serve at once or wait for `palisade node admit`; starts as `manual` if other machines can reach the voters",
         default: "open",
         rule: "open or manual",
         is_allowed: |value| matches!(value, "open" | MANUAL),
     },
     Setting {
         key: CANARY_INTERVAL,
-        help: "how often the leader proposes a no-op to see that changes are admitted; by default the timing `canary`",
+        help: "how often the leader proposes a no-op to check that changes commit; defaults to the `canary` timing",
         default: "",
         rule: "a time from 50ms to 60s",
         is_allowed: |value| {
@@ -62,14 +61,14 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         key: "node.replicas",
-        help: "how many replicas new streams may bring one node to; without a limit by default",
+        help: "the most replicas that new streams may leave on one node; no limit by default",
         default: "no limit",
         rule: "a whole number from 1",
         is_allowed: |value| value.parse::<u64>().is_ok_and(|most| most > 0),
     },
     Setting {
         key: OWNERS_RETURN,
-        help: "how long a preferred owner has to be back before its partitions return to it; 60s by default",
+        help: "how long a preferred owner must be up before its partitions return to it; 60s by default",
         default: "60s",
         rule: "a time from 1s, or never",
         is_allowed: |value| {
@@ -78,9 +77,9 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         key: "voters.maintenance",
-        help: "the voters that are about to stop for a while; `palisade voter maintenance` sets it if the rest can go on",
+        help: "the voters that are about to stop for a while; `palisade voter maintenance` sets it if the others keep a majority",
         default: "",
-        rule: "names of voters with commas between them, or nothing",
+        rule: "a comma-separated list of voter names, or nothing",
         is_allowed: |value| {
             value.is_empty() || value.split(',').all(|name| check_node_name(name).is_ok())
         },
@@ -95,7 +94,7 @@ pub(crate) fn check_setting(key: &str, value: &str) -> Result<(), Refusal> {
     }
 }
 
-/// What would have been allowed, for people.
+/// Describes the valid values of `key`, or the valid keys if `key` is unknown.
 pub(super) fn rule_of(key: &str) -> String {
     match find(key) {
         Some(setting) => format!("it takes {}", setting.rule),
@@ -115,14 +114,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_told_as_the_default_is_what_holds() {
+    fn documented_default_is_the_real_default() {
         let default = find(OWNERS_RETURN).unwrap().default;
 
         assert_eq!(parse_duration(default), Some(RETURN_AFTER));
     }
 
     #[test]
-    fn only_known_settings_within_their_range_are_taken() {
+    fn only_known_settings_within_their_range_are_accepted() {
         assert!(check_setting("canary.interval", "250ms").is_ok());
         for (key, value) in
             [("canary.interval", "0ms"), ("canary.interval", "soon"), ("no.such", "1")]

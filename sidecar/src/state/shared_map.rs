@@ -1,7 +1,8 @@
-//! A sorted map whose clones share what neither of them changes.
+//! A sorted copy-on-write map.
 //!
-//! Each applied entry makes a new view while readers keep theirs. With a hundred thousand streams a plain map would be copied
-//! whole for every entry; of this one a clone copies a list of leaves, and a change copies one leaf.
+//! Each applied entry creates a new view while readers keep the old one. With 100,000 streams, a
+//! plain map would be copied in full for every entry. Here a clone copies only the list of leaves,
+//! and a change copies one leaf.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -10,13 +11,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A leaf over this length is split in two.
+/// A leaf longer than this is split in two.
 const LEAF_MAX: usize = 128;
 
-/// See the module. Encoded like any other map.
+/// A sorted map whose clones share unchanged leaves. It serialises like any other map.
 #[derive(Clone)]
 pub(super) struct SharedMap<K, V> {
-    /// Sorted, none of them empty.
+    /// Sorted by key. No leaf is empty.
     leaves: Vec<Arc<Vec<(K, V)>>>,
     count: usize,
 }
@@ -38,7 +39,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         Some(&self.leaves[leaf][place].1)
     }
 
-    /// What the map holds for `key`, to be changed. Copies its leaf if a clone still shares it.
+    /// Returns the value for `key` mutably, after copying its leaf if a clone shares it.
     pub(super) fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -47,7 +48,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         Some(&mut Arc::make_mut(&mut self.leaves[leaf])[place].1)
     }
 
-    /// Returns what was there before.
+    /// Inserts a value and returns the previous one.
     pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let (leaf, place) = match self.find(&key) {
             Ok((leaf, place)) => {
@@ -64,7 +65,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         let entries = Arc::make_mut(&mut self.leaves[leaf]);
         entries.insert(place, (key, value));
         if entries.len() > LEAF_MAX {
-            // Keys that only rise fill their leaves: nothing is ever put into the left one again.
+            // With ascending keys nothing is inserted into the left leaf again, so leave it full.
             let is_last = place + 1 == entries.len();
             let right = entries.split_off(if is_last { LEAF_MAX } else { LEAF_MAX / 2 });
             self.leaves.insert(leaf + 1, Arc::new(right));
@@ -72,7 +73,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         None
     }
 
-    /// Returns what was there.
+    /// Removes a key and returns its value.
     pub(super) fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
@@ -99,7 +100,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         self.iter().map(|(_, value)| value)
     }
 
-    /// Leaf and place of a key, or where it belongs.
+    /// Returns the leaf and slot of a key, or those at which it would be inserted.
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<(usize, usize), (usize, usize)>
     where
         K: Borrow<Q>,
@@ -175,7 +176,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_sorted_map_and_clones_keep_what_they_were(
+        fn behaves_like_a_sorted_map_and_clones_are_unaffected(
             steps in proptest::collection::vec((any::<bool>(), 0u16..600, any::<u8>()), 0..2000),
         ) {
             let (mut map, mut model) = (SharedMap::default(), BTreeMap::new());

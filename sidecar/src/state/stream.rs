@@ -1,4 +1,4 @@
-//! Streams, their partitions, and the elections of each.
+//! Streams, their partitions, and each partition's election history.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -9,80 +9,80 @@ use uuid::Uuid;
 
 use super::id::{Epoch, NodeId, StorageId};
 
-/// How many elections of a partition are remembered.
+/// The number of elections kept in a partition's history.
 pub const HISTORY_MAX: usize = 16;
-/// The evidence of the line that every history begins with, until older lines are dropped.
+/// The evidence of the first entry in every history, until that entry is dropped.
 pub const FIRST_EVIDENCE: &str = "first term of a new partition";
 
-/// What a stream is read as.
+/// The way in which a stream is consumed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StreamKind {
-    /// Read by offset, by everybody.
+    /// Every reader reads all records, by offset.
     Log,
-    /// Each record to one reader. Refused until the engine serves it.
+    /// Each record goes to one reader. The engine does not support this yet, so it is rejected.
     Queue,
 }
 
-/// What an owner does without the majority (docs/FENCING.md).
+/// The behaviour of a partition while the voters have no majority (`docs/FENCING.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Policy {
-    /// Stops when the lease ends.
+    /// The owner stops when its lease expires.
     FailClosed,
-    /// Goes on; the default.
+    /// The owner continues to serve. This is the default.
     ServeSettled,
-    /// Goes on, and a successor may elect itself.
+    /// The owner continues to serve, and a successor may elect itself if the owner fails.
     SelfElect,
 }
 
-/// Sizes and retention of a stream. 0 stands for "the engine's default" or "no limit".
+/// The segment size and retention of a stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamSettings {
-    /// Largest segment, in bytes; 0: the engine's default.
+    /// The maximum segment size in bytes, or 0 for the engine's default.
     pub segment_bytes: u64,
-    /// Keep at most so many bytes a partition; 0: no limit.
+    /// The maximum bytes retained per partition, or 0 for no limit.
     pub retention_bytes: u64,
-    /// Keep records at most so long, in milliseconds of server append time; 0: no limit.
+    /// The maximum age of a record in milliseconds, by server append time, or 0 for no limit.
     pub retention_ms: u64,
 }
 
 /// One stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stream {
-    /// Its uuid; never reused.
+    /// The stream's uuid, which is never reused.
     pub uuid: Uuid,
-    /// Its name; free again once it is deleted.
+    /// The stream's name, which can be reused after the stream is deleted.
     pub name: String,
-    /// What it is.
+    /// The kind of stream.
     pub kind: StreamKind,
-    /// Copies of each partition.
+    /// The number of replicas of each partition.
     pub replicas: u8,
-    /// How many of them acknowledge.
+    /// The number of replicas that must sync a batch before it is acknowledged.
     pub ack_quorum: u8,
-    /// What goes on without the majority.
+    /// The behaviour while the voters have no majority.
     pub policy: Policy,
-    /// Sizes and retention.
+    /// Segment size and retention.
     pub settings: StreamSettings,
-    /// Index of the last change of the stream itself.
+    /// The log index of the last change to the stream, excluding changes to its partitions.
     pub version: u64,
-    /// Index at which it was created.
+    /// The log index at which the stream was created.
     pub created_index: u64,
-    /// Its partitions by number.
+    /// The partitions, by index.
     pub partitions: Vec<Arc<Partition>>,
 }
 
-/// The members of a set, each with its storage, and how many of them acknowledge.
+/// The members of a replica set, each with its storage id, and the set's ack quorum.
 pub type ReplicaSet = (Vec<(NodeId, StorageId)>, u8);
 
-/// A place in a log: the epoch of the entry before it, and the offset that comes next. Ordered in that order.
+/// A position in a partition's log, ordered by epoch and then by offset.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct LogPoint {
-    /// The epoch of the last entry before it.
+    /// The epoch of the last entry before the position.
     pub epoch: Epoch,
-    /// The offset behind that entry.
+    /// The offset that follows that entry.
     pub end: u64,
 }
 
@@ -92,33 +92,33 @@ impl fmt::Display for LogPoint {
     }
 }
 
-/// What is fixed when a term is committed (`PROTOCOL.md` 1.2).
+/// The configuration that is fixed when a term is committed (`PROTOCOL.md` 1.2).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Descriptor {
-    /// The term it belongs to.
+    /// The term.
     pub term: u32,
     /// The replica set.
     pub replica_set: Vec<(NodeId, StorageId)>,
-    /// How many of it acknowledge.
+    /// The number of replicas that must sync a batch before it is acknowledged.
     pub ack_quorum: u8,
     /// The sets to seal before this term, each with its own `ack_quorum`.
     pub seal_sets: Vec<ReplicaSet>,
-    /// What goes on without the majority.
+    /// The behaviour while the voters have no majority.
     pub policy: Policy,
-    /// Raised by every unclean recovery.
+    /// Increases with every unclean election.
     pub loss_generation: u32,
-    /// Who may elect itself, in order.
+    /// The replicas that may elect themselves, in order.
     pub successors: Vec<NodeId>,
 }
 
-/// The owner that a term was taken from.
+/// The owner of the previous term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deposed {
-    /// Its node.
+    /// The owner's node.
     pub node: NodeId,
-    /// The run of it that was owner.
+    /// The owner's incarnation.
     pub incarnation: u64,
-    /// What it does without the majority.
+    /// The policy under which the owner served.
     pub policy: Policy,
 }
 
@@ -127,60 +127,64 @@ pub struct Deposed {
 pub struct Partition {
     /// The descriptor of the current term.
     pub descriptor: Descriptor,
-    /// `(term, 0, 0)` while electing, then the owner's epoch.
+    /// The owner's epoch, or `(term, 0, 0)` during an election.
     pub epoch: Epoch,
-    /// The run of the owner that the epoch belongs to.
+    /// The owner's incarnation, to which the epoch is bound.
     pub incarnation: u64,
-    /// Index of the last change of this record.
+    /// The log index of the last change to this record.
     pub version: u64,
-    /// The latest elections, oldest first, at most [`HISTORY_MAX`] beside those that accepted a loss.
+    /// The latest elections, oldest first: at most [`HISTORY_MAX`], except that unclean elections
+    /// are never dropped.
     pub history: VecDeque<Election>,
-    /// Whether the marker of an epoch of this term is durable on `ack_quorum` of its own set (`PROTOCOL.md` 19).
+    /// Whether the marker of one of this term's epochs is durable on `ack_quorum` members of the
+    /// term's own replica set (`PROTOCOL.md` 19).
     pub is_settled: bool,
-    /// The highest answer of the seal, from which the owner starts. `None` in a first term and for a lone replica.
+    /// The highest log end reported in the seal, from which the owner starts. It is `None` in the
+    /// first term and for a sole replica.
     pub start: Option<LogPoint>,
-    /// While a term is being decided: who was owner last.
+    /// During an election: the previous owner.
     pub deposed: Option<Deposed>,
-    /// While a term is being decided: who is to win it if that can be.
+    /// During an election: the replica that should win if it can.
     pub wanted: Option<NodeId>,
-    /// Since a recovery: the last term that is known. The lost voters may have taken later ones, so the replicas are asked
-    /// for theirs before anything is promised (`PROTOCOL.md` 27).
+    /// After a metadata recovery: the last known term. The lost voters may have started later
+    /// terms, so the replicas are queried before any promise is requested (`PROTOCOL.md` 27).
     pub must_ask: Option<u32>,
-    /// Who is to own it whenever that can be, if an operator named one; otherwise it is the first of the set.
+    /// The preferred owner, if an operator named one. The default is the set's first replica.
     pub preferred: Option<NodeId>,
-    /// The set there is to be. Its new members are brought up by the owner before a term names them.
+    /// The target replica set. The owner catches its new members up before a term includes them.
     pub joining: Option<ReplicaSet>,
 }
 
 impl Partition {
-    /// The owner, or `None` while a term is being decided.
+    /// Returns the owner, or `None` during an election.
     #[must_use]
     pub fn owner(&self) -> Option<NodeId> {
         self.epoch.node()
     }
 
-    /// Who is to own it whenever that can be.
+    /// Returns the replica that should own the partition whenever it can.
     #[must_use]
     pub fn preferred_owner(&self) -> Option<NodeId> {
         let first = self.descriptor.replica_set.first().map(|(node, _)| *node);
         self.preferred.filter(|node| self.has_replica(*node)).or(first)
     }
 
-    /// How many replicas must be there to elect an owner: enough to seal and to acknowledge (`PROTOCOL.md` 7 and 24).
+    /// Returns the number of replicas needed to elect an owner: enough to seal and to acknowledge
+    /// (`PROTOCOL.md` 7 and 24).
     #[must_use]
     pub fn replicas_to_elect(&self) -> usize {
         let acknowledge = usize::from(self.descriptor.ack_quorum);
         acknowledge.max((self.descriptor.replica_set.len() + 1).saturating_sub(acknowledge))
     }
 
-    /// Whether it is owned by another replica than the preferred one.
+    /// Returns whether a replica other than the preferred one owns the partition.
     #[must_use]
     pub fn is_away(&self) -> bool {
         self.owner().is_some() && self.owner() != self.preferred_owner()
     }
 
-    /// The sets that could still commit. Each later term seals them all; a change that has not settled leaves two
-    /// (`PROTOCOL.md` 20). The term's own set comes last.
+    /// Returns the replica sets that could still commit, with the term's own set last. Every later
+    /// term seals them all. An unsettled change leaves two (`PROTOCOL.md` 20).
     #[must_use]
     pub fn open_sets(&self) -> Vec<ReplicaSet> {
         let own = (self.descriptor.replica_set.clone(), self.descriptor.ack_quorum);
@@ -193,8 +197,11 @@ impl Partition {
         open
     }
 
-    /// Whether the live nodes can seal what is open and then acknowledge: otherwise a new term only takes away what there
-    /// is. An owner that is not lost may still promise, so it counts for the seal; `live` is about the others.
+    /// Returns whether the live replicas can seal every open set and then acknowledge. If they
+    /// cannot, a new term would only depose the current owner.
+    ///
+    /// `live` covers the replicas other than the owner. The owner can still promise, and so counts
+    /// too, unless `is_lost` is set.
     #[must_use]
     pub fn can_go_on(&self, live: impl Fn(NodeId) -> bool, is_lost: bool) -> bool {
         let count =
@@ -209,8 +216,8 @@ impl Partition {
             && self.open_sets().iter().all(is_sealable)
     }
 
-    /// While a term is being decided: the owner before, if it may still answer by its lease. Its own policy says so, not
-    /// only the one that is to be.
+    /// During an election: returns the previous owner if its lease must expire first. That is so if
+    /// either the previous policy or the new one is fail-closed.
     #[must_use]
     pub fn awaited_lease(&self) -> Option<Deposed> {
         let is_bounded = |policy| policy == Policy::FailClosed;
@@ -219,8 +226,8 @@ impl Partition {
         self.deposed.filter(is_awaited)
     }
 
-    /// The nodes that have a copy: those of the set, of sets that have not settled, and of the set there is to be. Each
-    /// once.
+    /// Returns each node that holds a replica, once: the members of the current set, of unsettled
+    /// sets, and of the target set.
     #[must_use]
     pub fn holders(&self) -> Vec<NodeId> {
         let mut nodes: Vec<_> = self.descriptor.replica_set.iter().map(|(node, _)| *node).collect();
@@ -239,66 +246,68 @@ impl Partition {
         nodes
     }
 
-    /// Whether this is a self-elected epoch that is not in the history and would be kept there. Lines go oldest first, but
-    /// for accepted losses: without an older one it has been dropped, or would be at once.
+    /// Returns whether `epoch` is a self-elected epoch that is missing from the history and recent
+    /// enough to be kept. The oldest entries are dropped first, except unclean elections. So an
+    /// epoch that is older than every droppable entry has been dropped, or would be at once.
     pub(crate) fn history_lacks(&self, epoch: Epoch) -> bool {
-        let goes_first =
+        let is_dropped_first =
             |past: &Election| past.epoch < epoch && past.reason != Reason::LossAccepted;
         epoch.ballot() > 0
             && epoch.node().is_some()
-            && self.history.iter().any(goes_first)
+            && self.history.iter().any(is_dropped_first)
             && self.history.iter().all(|past| past.epoch != epoch)
     }
 
-    /// Whether the history has an owner of a later epoch.
+    /// Returns whether the history lists an owner with a later epoch.
     pub(crate) fn has_owner_after(&self, epoch: Epoch) -> bool {
         self.history.iter().any(|past| past.epoch > epoch && past.epoch.node().is_some())
     }
 
-    /// Tells whether a node is a member under its present storage.
+    /// Returns whether the node is a member of the current replica set, under any storage id.
     #[must_use]
     pub fn has_replica(&self, node: NodeId) -> bool {
         self.descriptor.replica_set.iter().any(|(member, _)| *member == node)
     }
 }
 
-/// Why a term was taken.
+/// The reason why a term was started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reason {
     /// The stream was created.
     Created,
-    /// The owner came back as a new run.
+    /// The owner restarted.
     NewIncarnation,
     /// The owner was declared gone.
     OwnerGone,
-    /// An operator asked.
+    /// An operator requested it.
     Requested,
     /// A successor elected itself while the majority was lost.
     SelfElected,
-    /// The owner could not begin or go on: its device failed, it found a higher promise, or nobody had the records.
+    /// The owner could not start or continue: its device failed, it saw a higher promise, or no
+    /// replica had the records.
     OwnerFailed,
-    /// The owner's node is to own nothing.
+    /// The owner's node was drained.
     Drained,
     /// The replica set changed.
     ReplicasChanged,
-    /// An operator accepted the loss of what the other replicas may have.
+    /// An operator forced an unclean election.
     LossAccepted,
-    /// The metadata went on from one voter, in a new lineage.
+    /// The metadata was recovered from one voter, in a new lineage.
     MetadataRecovered,
-    /// The preferred owner has been back for a while.
+    /// The preferred owner has been back long enough to take over.
     Returned,
 }
 
-/// One line of a partition's history.
+/// One entry of a partition's election history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Election {
-    /// The epoch it led to.
+    /// The resulting epoch.
     pub epoch: Epoch,
-    /// Why the term was taken.
+    /// The reason why the term was started.
     pub reason: Reason,
-    /// What decided it.
+    /// A human-readable summary of what decided the election.
     pub evidence: String,
-    /// Metadata index at which it was recorded.
+    /// The metadata log index at which the election was recorded.
     pub index: u64,
 }

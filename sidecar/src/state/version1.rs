@@ -1,8 +1,9 @@
-//! The metadata as version 1 laid it out, and how it becomes today's. Never changed: old snapshots and old entries of
-//! the log are read through it for good.
+//! The version 1 layout of the metadata, and its conversion to the current types. This file must
+//! never change, because old snapshots and log entries are read through it.
 //!
-//! What is shared with today's types may only grow: ids, and enums whose variants are appended and never altered
-//! ([`Refusal`], [`Done`](super::Done), [`Reason`], [`Policy`], [`StreamKind`]).
+//! The types that it shares with the current layout may only be extended: ids, and enums whose
+//! variants are appended and never changed ([`Refusal`], [`Done`](super::Done), [`Reason`],
+//! [`Policy`], [`StreamKind`]).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use super::shared_map::SharedMap;
 use super::stream::{Policy, Reason, StreamKind};
 use super::{node, outcome, stream, view};
 
-/// The number of this layout.
+/// The version byte of this layout.
 pub(super) const VERSION: u8 = 1;
 
 impl Stored for command::Proposal {
@@ -111,7 +112,7 @@ impl From<Command> for command::Command {
             Command::NodeGone { node, incarnation } => {
                 command::Command::NodeGone { node, incarnation }
             }
-            // Version 1 refused more than one replica; applied again, its entries must do no more than then.
+            // Version 1 rejected more than one replica, and a replay must have the same result.
             Command::CreateStream(old) if old.replicas != 1 => {
                 command::Command::CreateUnserved(old.into())
             }
@@ -152,10 +153,10 @@ impl From<CreateStream> for command::CreateStream {
     }
 }
 
-/// Encodes a command as version 1 did, if it says nothing that version 1 could not.
+/// Encodes a command in the version 1 layout, if that layout can express it.
 ///
-/// Kept answers are found by a checksum of these bytes: a voter that applies an old entry again must come to what the
-/// others have in their snapshots.
+/// Stored outcomes include a checksum of these bytes. A voter that replays an old entry must
+/// compute the same checksum as the other voters have in their snapshots.
 pub(super) fn encode_recorded(command: &command::Command) -> Option<Vec<u8>> {
     let old = match command.clone() {
         command::Command::CreateStream(new) | command::Command::CreateUnserved(new) => {

@@ -1,4 +1,5 @@
-//! The metadata as of one index. `apply` makes the next from it; readers hold it as long as they like.
+//! The metadata at one log index. `apply` derives the next view, while readers may keep an old one
+//! for as long as they need.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -24,83 +25,83 @@ use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream,
 pub struct ConfigEntry {
     /// The value as text.
     pub value: String,
-    /// Index at which it was set.
+    /// The log index at which the value was set.
     pub version: u64,
 }
 
-/// The whole metadata. Cloning copies pointers, not partitions.
+/// The complete metadata. A clone copies pointers, not partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
-    /// Index of the last applied entry.
+    /// The log index of the last applied entry.
     pub index: u64,
-    /// Raised by `recover apply` only; orders grants before the index does (I8).
+    /// Increases only with `recover apply`. Grants are ordered by lineage, then by index (I8).
     pub lineage: u64,
-    /// The cluster's identity, once formed.
+    /// The cluster's id, once the cluster is formed.
     pub cluster: Option<Uuid>,
     pub(super) voters: BTreeMap<String, StorageId>,
     pub(super) node_id_last: u32,
     pub(super) stream_count: u64,
     pub(super) nodes: SharedMap<NodeId, Arc<Node>>,
     pub(super) streams: SharedMap<Uuid, Arc<Stream>>,
-    /// Tombstones: uuid and the index of the deletion.
+    /// Tombstones: the uuid of each deleted stream and the log index of its deletion.
     pub(super) deleted: SharedMap<Uuid, u64>,
     pub(super) config: BTreeMap<String, ConfigEntry>,
     pub(super) operations: VecDeque<Arc<Operation>>,
-    /// Every new lineage and how it began.
+    /// The recoveries, each of which started a lineage.
     pub(super) recoveries: Vec<Recovery>,
-    /// Copies that take no part in their partition.
+    /// The offline replicas.
     pub(super) failed_copies: SharedMap<(NodeId, PartitionId), CopyFault>,
-    /// Stored behind the fields of layout 2; see [`View::encode`].
+    /// Stored after the fields of layout 2; see [`View::encode`].
     #[serde(skip)]
     pub(super) directories: Directories,
     #[serde(skip)]
     pub(super) derived: Derived,
 }
 
-/// Look-up tables derived from the rest; rebuilt after loading, never stored.
+/// Indexes over the stored fields. They are rebuilt after loading and never stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Derived {
     pub(super) node_by_name: SharedMap<String, NodeId>,
     pub(super) stream_by_name: SharedMap<String, Uuid>,
     pub(super) owned: SharedMap<NodeId, SharedMap<PartitionId, ()>>,
-    /// The nodes that can be given something, who owns least first.
+    /// The nodes that may receive partitions, ordered by how many they own.
     pub(super) by_load: SharedMap<(usize, NodeId), ()>,
     /// Partitions whose term has no owner yet.
     pub(super) electing: SharedMap<PartitionId, ()>,
-    /// Partitions that another replica owns than the preferred one.
+    /// Partitions whose owner is not the preferred one.
     pub(super) away: SharedMap<PartitionId, ()>,
-    /// Partitions with more than one replica.
+    /// The number of partitions with more than one replica.
     pub(super) replicated: u64,
-    /// Index of the last change of any node's record.
+    /// The log index of the last change to any node's record.
     pub(super) nodes_index: u64,
-    /// How many replicas each node has.
+    /// The number of replicas on each node.
     pub(super) replicas: SharedMap<NodeId, u32>,
     pub(super) operation_by_id: SharedMap<OperationId, u64>,
     pub(super) partition_count: u64,
 }
 
-/// What one node is to be granted for one partition.
+/// The grant that a node receives for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantView {
     /// The partition.
     pub partition: PartitionId,
-    /// Its stream's name.
+    /// The stream's name.
     pub stream_name: String,
     /// The owner's epoch.
     pub epoch: Epoch,
-    /// The run of the node that the epoch belongs to.
+    /// The owner's incarnation, to which the epoch is bound.
     pub incarnation: u64,
     /// The descriptor of the term.
     pub descriptor: Descriptor,
-    /// Where the owner starts from, if its log is not all there is.
+    /// The point from which the owner starts, if other replicas may have more than its own log.
     pub start: Option<LogPoint>,
-    /// The set there is to be, if the owner is to bring new members up first.
+    /// The target replica set, if the owner must catch new members up.
     pub joining: Option<ReplicaSet>,
-    /// What goes on without the majority.
+    /// The behaviour while the voters have no majority.
     pub policy: Policy,
-    /// Sizes and retention.
+    /// Segment size and retention.
     pub settings: StreamSettings,
-    /// Index at which this grant was admitted.
+    /// The log index at which this grant was committed.
     pub index: u64,
 }
 
@@ -108,18 +109,19 @@ impl View {
     /// Encodes the stored part, for a snapshot.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        // Voters that read layout 2 only can take snapshots until all have been upgraded.
+        // Keep to layout 2 while possible, so that voters can install snapshots before they are
+        // upgraded.
         match self.directories.is_empty() {
             true => codec::encode(self),
             false => codec::encode_as(NEWEST_LAYOUT, &(self, &self.directories)),
         }
     }
 
-    /// Decodes what [`View::encode`] made and rebuilds what is derived.
+    /// Decodes the output of [`View::encode`] and rebuilds the indexes.
     ///
     /// # Errors
     ///
-    /// [`DecodeError`]: the bytes are no view of a version this program knows.
+    /// [`DecodeError`] if the bytes are not a view in a supported version.
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
             Some((&NEWEST_LAYOUT, rest)) => {
@@ -132,60 +134,60 @@ impl View {
         Ok(view)
     }
 
-    /// The identity of a voter's directory, once the cluster is formed.
+    /// Returns the storage id of a voter, once the cluster is formed.
     #[must_use]
     pub fn voter_storage(&self, name: &str) -> Option<StorageId> {
         self.voters.get(name).copied()
     }
 
-    /// All nodes ever registered, by id.
+    /// Returns every node that has ever registered, ordered by id.
     pub fn nodes(&self) -> impl Iterator<Item = &Node> {
         self.nodes.values().map(Arc::as_ref)
     }
 
-    /// One node by id.
+    /// Looks up a node by id.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&Node> {
         self.nodes.get(&id).map(Arc::as_ref)
     }
 
-    /// What people call a node: its name, and its id where that is not known.
+    /// Returns a node's name for display, or its id if the node is unknown.
     #[must_use]
     pub fn node_name(&self, id: NodeId) -> String {
         self.node(id).map_or_else(|| id.to_string(), |node| node.name.clone())
     }
 
-    /// One node by name.
+    /// Looks up a node by name.
     #[must_use]
     pub fn node_by_name(&self, name: &str) -> Option<&Node> {
         self.node(*self.derived.node_by_name.get(name)?)
     }
 
-    /// All live streams.
+    /// Returns all streams.
     pub fn streams(&self) -> impl Iterator<Item = &Stream> {
         self.streams.values().map(Arc::as_ref)
     }
 
-    /// One live stream by uuid.
+    /// Looks up a stream by uuid.
     #[must_use]
     pub fn stream(&self, uuid: Uuid) -> Option<&Stream> {
         self.streams.get(&uuid).map(Arc::as_ref)
     }
 
-    /// One live stream by name.
+    /// Looks up a stream by name.
     #[must_use]
     pub fn stream_by_name(&self, name: &str) -> Option<&Stream> {
         self.stream(*self.derived.stream_by_name.get(name)?)
     }
 
-    /// One partition of a live stream.
+    /// Looks up a partition.
     #[must_use]
     pub fn partition(&self, id: PartitionId) -> Option<&Partition> {
         let index = usize::try_from(id.index).ok()?;
         self.stream(id.stream)?.partitions.get(index).map(Arc::as_ref)
     }
 
-    /// All partitions of live streams.
+    /// Returns all partitions of all streams.
     pub fn partitions(&self) -> impl Iterator<Item = (PartitionId, &Stream, &Partition)> {
         self.streams().flat_map(|stream| {
             (0u32..).zip(&stream.partitions).map(move |(index, partition)| {
@@ -194,7 +196,8 @@ impl View {
         })
     }
 
-    /// What the latest run of `node` owns. Complete: what is not in it, it does not own (which never deletes data).
+    /// Returns the grants of the node's latest incarnation. The list is complete: the node owns no
+    /// other partition. A missing grant never causes data to be deleted.
     #[must_use]
     pub fn grants_for(&self, node: NodeId) -> Vec<GrantView> {
         let Some(owned) = self.derived.owned.get(&node) else { return Vec::new() };
@@ -203,28 +206,29 @@ impl View {
         grants.filter(|grant| grant.incarnation == run).collect()
     }
 
-    /// The partitions a node owns.
+    /// Returns the partitions that a node owns.
     pub fn owned(&self, node: NodeId) -> impl Iterator<Item = PartitionId> + '_ {
         self.derived.owned.get(&node).into_iter().flat_map(|owned| owned.keys().copied())
     }
 
-    /// The partitions whose term has no owner yet.
+    /// Returns the partitions whose term has no owner yet.
     pub fn electing(&self) -> impl Iterator<Item = PartitionId> + '_ {
         self.derived.electing.keys().copied()
     }
 
-    /// The partitions that another replica owns than the preferred one.
+    /// Returns the partitions whose owner is not the preferred one.
     pub fn away(&self) -> impl Iterator<Item = PartitionId> + '_ {
         self.derived.away.keys().copied()
     }
 
-    /// Tells whether a partition is one of [`away`](View::away).
+    /// Returns whether [`away`](View::away) includes the partition.
     #[must_use]
     pub fn is_away(&self, id: PartitionId) -> bool {
         self.derived.away.get(&id).is_some()
     }
 
-    /// How long a preferred owner has to be back before its partitions return; `None`: they do not.
+    /// Returns how long a preferred owner must be up before its partitions return to it, or `None`
+    /// if they never return.
     #[must_use]
     pub fn owners_return_after(&self) -> Option<Duration> {
         match self.config.get(OWNERS_RETURN) {
@@ -234,44 +238,46 @@ impl View {
         }
     }
 
-    /// Tells whether any partition has more than one replica.
+    /// Returns whether any partition has more than one replica.
     #[must_use]
     pub fn is_replicated(&self) -> bool {
         self.derived.replicated > 0
     }
 
-    /// Index of the last change of any node's record.
+    /// The log index of the last change to any node's record.
     #[must_use]
     pub fn nodes_index(&self) -> u64 {
         self.derived.nodes_index
     }
 
-    /// How many replicas a node has, those included that a change has taken from it and that has not settled.
+    /// Returns the number of replicas on a node, including those that an unsettled change is
+    /// removing.
     #[must_use]
     pub fn replica_count(&self, node: NodeId) -> u32 {
         self.derived.replicas.get(&node).copied().unwrap_or(0)
     }
 
-    /// How many partitions a node owns.
+    /// Returns the number of partitions that a node owns.
     #[must_use]
     pub fn owned_count(&self, node: NodeId) -> usize {
         self.derived.owned.get(&node).map_or(0, |owned| owned.len())
     }
 
-    /// How many partitions the live streams have.
+    /// Returns the total number of partitions.
     #[must_use]
     pub fn partition_count(&self) -> u64 {
         self.derived.partition_count
     }
 
-    /// The grant of one partition, or `None` while it has no owner.
+    /// Returns a partition's grant, or `None` while it has no owner.
     #[must_use]
     pub fn grant(&self, id: PartitionId) -> Option<GrantView> {
         self.partition(id)?.owner()?;
         self.term(id)
     }
 
-    /// What a replica is told with the request to promise the present term; `(term, 0, 0)` while it is electing.
+    /// Returns the description of the current term that accompanies a promise request. During an
+    /// election its epoch is `(term, 0, 0)`.
     #[must_use]
     pub fn term(&self, id: PartitionId) -> Option<GrantView> {
         let stream = self.stream(id.stream)?;
@@ -290,18 +296,18 @@ impl View {
         })
     }
 
-    /// The index at which the stream of that uuid was deleted, if it was.
+    /// Returns the log index at which the stream was deleted, if it was.
     #[must_use]
     pub fn tombstone(&self, uuid: Uuid) -> Option<u64> {
         self.deleted.get(&uuid).copied()
     }
 
-    /// The configuration that was set.
+    /// Returns the settings that were set explicitly.
     pub fn config(&self) -> impl Iterator<Item = (&str, &ConfigEntry)> {
         self.config.iter().map(|(key, entry)| (key.as_str(), entry))
     }
 
-    /// The kept first answer of an operation.
+    /// The stored outcome of an operation, which retries receive.
     #[must_use]
     pub fn operation(&self, id: OperationId) -> Option<&Operation> {
         let sequence = self.derived.operation_by_id.get(&id)?;

@@ -1,5 +1,5 @@
-//! Work that goes on after its change was admitted, and how far it has come. Nobody keeps a list of it: what is left is found in
-//! the metadata, by whichever voter leads.
+//! Background work that continues after its change has committed, and its progress. There is no
+//! task list: the current leader derives the remaining work from the metadata.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,63 +10,63 @@ use super::node::Duty;
 use super::outcome::Operation;
 use super::view::View;
 
-/// What a change leaves to do.
+/// The background work that a change starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Work {
-    /// A node gives up what it owns, or all its copies.
+    /// A node hands over its partitions, or all its replicas.
     Leave {
         /// The node.
         node: NodeId,
-        /// What it was told.
+        /// The duty that the node was given.
         duty: Duty,
-        /// How much there was to give up.
+        /// The number of partitions or replicas to move at the start.
         all: u32,
     },
-    /// A partition gets another owner.
+    /// A partition changes its owner.
     HandOver {
         /// The partition.
         partition: PartitionId,
-        /// Who is to own it.
+        /// The intended owner.
         to: NodeId,
     },
-    /// A partition gets other replicas.
+    /// A partition changes its replica set.
     Replace {
         /// The partition.
         partition: PartitionId,
-        /// Who is to have it.
+        /// The target replica set.
         replicas: Vec<NodeId>,
     },
 }
 
-/// How far work has come.
+/// The progress of an operation's background work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
-    /// Where it stands.
+    /// The state of the work.
     pub stage: Stage,
-    /// Partitions or copies that are still to go.
+    /// The number of partitions or replicas still to move.
     pub left: u32,
-    /// How many there were.
+    /// The total number to move.
     pub all: u32,
 }
 
-/// Where work stands.
+/// The state of an operation's background work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// It goes on by itself.
+    /// The work is in progress and needs no further action.
     UnderWay,
-    /// Nothing is left to do.
+    /// The work is complete.
     Finished,
-    /// A later change has taken its place.
+    /// A later change has superseded the work.
     Replaced,
 }
 
 impl View {
-    /// What a command that has just taken effect leaves to do.
+    /// Returns the background work of a command that has just been applied.
     pub(super) fn work_of(&self, command: &Command) -> Option<Work> {
         match command {
             Command::SetDuty { node, duty: duty @ (Duty::Drained | Duty::Emptying), .. } => {
-                let all = self.left_to_give_up(*node, *duty);
+                let all = self.left_to_move(*node, *duty);
                 Some(Work::Leave { node: *node, duty: *duty, all })
             }
             Command::HandOver { partition, to, .. } => {
@@ -79,14 +79,14 @@ impl View {
         }
     }
 
-    /// How far the work of an operation has come; `None` if its answer was all there was to it.
+    /// Returns the progress of an operation, or `None` if it started no background work.
     #[must_use]
     pub fn progress(&self, operation: &Operation) -> Option<Progress> {
         Some(match operation.work.as_ref()? {
             Work::Leave { node, duty, all } => {
                 let now = self.node(*node)?.duty;
-                let left = self.left_to_give_up(*node, *duty);
-                // Who is to give up its copies gives up what it owns, too.
+                let left = self.left_to_move(*node, *duty);
+                // Emptying or retiring a node includes draining it.
                 let is_in_force = now == *duty || matches!(now, Duty::Emptying | Duty::Retired);
                 let stage = match left {
                     _ if !is_in_force => Stage::Replaced,
@@ -100,7 +100,7 @@ impl View {
         })
     }
 
-    /// What the node of a drain goes on owning, or keeps copies of, because nobody can take it; see [`kept_by`](Self::kept_by).
+    /// Returns the partitions that block a drain operation; see [`kept_by`](Self::kept_by).
     #[must_use]
     pub fn kept_in(&self, operation: &Operation) -> Vec<Kept> {
         let progress = self.progress(operation);
@@ -113,8 +113,9 @@ impl View {
         }
     }
 
-    /// Copies of a node that is to have none; else the partitions it owns that another replica could.
-    fn left_to_give_up(&self, node: NodeId, duty: Duty) -> u32 {
+    /// Counts the replicas of an emptying node. For a drained node, counts the partitions that it
+    /// owns and that have another replica.
+    fn left_to_move(&self, node: NodeId, duty: Duty) -> u32 {
         if duty == Duty::Emptying {
             return self.replica_count(node);
         }
@@ -126,7 +127,8 @@ impl View {
     fn handed_over(&self, id: PartitionId, to: NodeId) -> Stage {
         match self.partition(id) {
             Some(partition) if partition.owner() == Some(to) => Stage::Finished,
-            // Elected without it, the partition goes to it later: it is the preferred owner.
+            // Another replica may win first. The target is the preferred owner, so it takes over
+            // later.
             Some(partition) if partition.preferred_owner() == Some(to) => Stage::UnderWay,
             _ => Stage::Replaced,
         }

@@ -1,11 +1,11 @@
-//! The data port's requests and answers, and the frame that carries them.
+//! The data port's requests and responses, and their frame.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
 //! | 1 | [`WIRE_VERSION`] |
 //! | 4 | length of the head, little endian |
-//! | n | the head: request number and message, postcard |
-//! | rest | payload bytes, as they lie in batches; never re-encoded record by record |
+//! | n | the head: request number and message, in postcard |
+//! | rest | the payload, in the format of stored batches; records are never re-encoded |
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -15,22 +15,22 @@ use super::hello::{Hello, HelloAnswer};
 use super::session::{MetadataPoint, PartitionKey, StreamOwners};
 use super::{WIRE_VERSION, WireError};
 
-/// The longest head, in bytes.
+/// The maximum size of a frame's head.
 pub const HEAD_BYTES_MAX: usize = 4 << 20;
 
 const PREFIX_BYTES: usize = 5;
 
-/// Encodes the head of a frame; its payload, if any, follows as further parts.
+/// Encodes the head of a frame. The payload, if any, follows as further parts.
 ///
 /// # Panics
 ///
-/// If the message is over [`HEAD_BYTES_MAX`]: its lists are bounded where they are made.
+/// If the message exceeds [`HEAD_BYTES_MAX`]. Its lists are bounded where they are built.
 #[must_use]
 pub fn head<T: Serialize>(request: u64, message: &T) -> Bytes {
     let mut bytes = Vec::with_capacity(128);
     bytes.extend_from_slice(&[WIRE_VERSION, 0, 0, 0, 0]);
-    let mut bytes = postcard::to_extend(&(request, message), bytes)
-        .expect("every wire type has a postcard form");
+    let mut bytes =
+        postcard::to_extend(&(request, message), bytes).expect("every wire type can be encoded");
     let head_bytes = bytes.len() - PREFIX_BYTES;
     assert!(head_bytes <= HEAD_BYTES_MAX, "a head of {head_bytes} bytes");
     let length = u32::try_from(head_bytes).expect("bounded just above");
@@ -38,11 +38,11 @@ pub fn head<T: Serialize>(request: u64, message: &T) -> Bytes {
     bytes.into()
 }
 
-/// Takes a frame apart into its request number, message and payload.
+/// Splits a frame into its request number, message and payload.
 ///
 /// # Errors
 ///
-/// [`WireError`]: another version, or no such message.
+/// [`WireError`] if the version is unsupported or the message is malformed.
 pub fn split<T: DeserializeOwned>(frame: Bytes) -> Result<(u64, T, Bytes), WireError> {
     let &version = frame.first().ok_or(WireError::Empty)?;
     if version != WIRE_VERSION {
@@ -66,282 +66,287 @@ pub fn split<T: DeserializeOwned>(frame: Bytes) -> Result<(u64, T, Bytes), WireE
     Ok((request, message, frame.slice(end..)))
 }
 
-/// What a client asks of a node.
+/// A request from a client to a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Request {
     /// The first message of a connection.
     Hello(Hello),
-    /// Append the payload as one batch.
+    /// Appends the payload as one batch.
     Append(AppendRequest),
-    /// Read committed batches.
+    /// Reads committed batches.
     Read(ReadRequest),
-    /// Where a partition starts and ends.
+    /// Asks for a partition's watermarks.
     Watermarks(PartitionKey),
-    /// Who owns the partitions of a stream.
+    /// The owners of a stream's partitions.
     Owners {
         /// The stream's name.
         stream: String,
     },
 }
 
-/// Append the payload as one batch.
+/// Appends the payload as one batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendRequest {
     /// The partition.
     pub partition: PartitionKey,
-    /// The records in the payload.
+    /// The number of records in the payload.
     pub records: u32,
-    /// CRC-32 of the payload, from the client's thread.
+    /// The CRC-32 of the payload, computed by the client.
     pub payload_crc: u32,
-    /// When to answer.
+    /// When the append is acknowledged.
     pub durability: Durability,
-    /// Append only if this is the log end.
+    /// Append only if this is the log's end offset.
     pub expected_offset: Option<u64>,
-    /// What the client's clock says, in microseconds since 1970; 0 is unknown. Informational only.
+    /// The client's timestamp in microseconds since the Unix epoch, or 0 if unknown. It is
+    /// informational only.
     pub client_time_us: u64,
-    /// Who sends it, for telling a repeated batch.
+    /// The producer and sequence number, for deduplication.
     pub producer: Option<Producer>,
-    /// The batch was never sent before, by anybody.
+    /// Whether the batch has never been sent before, by any process.
     pub is_first_try: bool,
 }
 
-/// Who sends a batch, and which of its batches it is.
+/// Identifies a batch for deduplication: producer id, producer epoch and sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Producer {
-    /// The producer; random, so that no two have the same. Not 0.
+    /// The producer id. It must be unique and not 0, so choose it at random.
     pub id: u64,
-    /// Which run of it; a later one fences those before.
+    /// The producer epoch. A later epoch fences the earlier ones.
     pub epoch: u32,
-    /// The number of the batch in its run, from 0.
+    /// The batch's sequence number within the producer epoch, from 0.
     pub sequence: u64,
 }
 
-/// When an append is answered.
+/// The point at which an append is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Durability {
-    /// In memory.
+    /// The batch is in the owner's memory.
     Accepted,
-    /// Synced by the owner.
+    /// The owner has synced the batch.
     Local,
-    /// Synced by `w` replicas, the lease checked again.
+    /// The ack quorum of replicas has synced the batch, and the lease was checked again.
     #[default]
     Committed,
 }
 
-/// Read committed batches.
+/// Reads committed batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadRequest {
     /// The partition.
     pub partition: PartitionKey,
-    /// The first offset wanted; the first batch may begin below it.
+    /// The first offset to read. The first batch may start below it.
     pub from: u64,
-    /// Stop at about so many bytes; one batch at least comes, if there is any.
+    /// The approximate size limit. At least one batch is returned, if there is one.
     pub bytes_max: u32,
-    /// How long to wait for a record to come, in milliseconds; 0 does not wait.
+    /// How long to wait for a record, in milliseconds, or 0 to return at once.
     pub wait_ms: u32,
 }
 
-/// What a node answers.
+/// A response from a node to a client.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Response {
-    /// The connection may be used, or ends here.
+    /// The result of the handshake.
     Hello(HelloAnswer),
-    /// The batch is as durable as was asked.
+    /// The batch has reached the requested durability.
     Appended(Appended),
-    /// The batches of the payload.
+    /// The batches, whose records are in the frame's payload.
     Read(ReadAnswer),
-    /// Where the partition starts and ends.
+    /// The partition's watermarks.
     Watermarks(Watermarks),
-    /// Who owns the partitions.
+    /// The owners of the stream's partitions.
     Owners(StreamOwners),
-    /// It was not done.
+    /// The request failed.
     Failed(DataError),
 }
 
-/// An appended batch.
+/// The acknowledgement of an appended batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Appended {
-    /// The offset of its first record.
+    /// The offset of the batch's first record.
     pub base_offset: u64,
-    /// Its records.
+    /// The number of records in the batch.
     pub records: u32,
-    /// The epoch it was appended in, packed.
+    /// The packed epoch in which the batch was appended.
     pub epoch: u64,
-    /// The server's time, in microseconds since 1970.
+    /// The server's append time, in microseconds since the Unix epoch.
     pub append_time_us: u64,
 }
 
-/// Batches, whose payloads follow the head back to back.
+/// The response to a read. The batches' payloads follow the head back to back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadAnswer {
-    /// One entry a batch.
+    /// One entry per batch.
     pub batches: Vec<BatchHead>,
-    /// Where to go on.
+    /// The offset at which to continue reading.
     pub next_offset: u64,
-    /// The partition's watermarks at the time of the answer.
+    /// The partition's watermarks at the time of the response.
     pub watermarks: Watermarks,
-    /// How old the node's last word from the metadata majority is, in milliseconds.
+    /// The time since the node last heard from the metadata majority, in milliseconds.
     pub metadata_age_ms: u64,
 }
 
-/// One batch of a [`ReadAnswer`].
+/// The header of a batch that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchHead {
-    /// The offset of its first record.
+    /// The offset of the batch's first record.
     pub base_offset: u64,
-    /// Its records.
+    /// The number of records in the batch.
     pub records: u32,
-    /// The epoch it was appended in, packed.
+    /// The packed epoch in which the batch was appended.
     pub epoch: u64,
-    /// When the server appended it, in microseconds since 1970.
+    /// The server's append time, in microseconds since the Unix epoch.
     pub append_time_us: u64,
-    /// The length of its payload.
+    /// The length of the batch's payload.
     pub payload_bytes: u32,
-    /// CRC-32 of its payload.
+    /// The CRC-32 of the batch's payload.
     pub payload_crc: u32,
 }
 
-/// The four watermarks of a partition, exclusive ends.
+/// The four watermarks of a partition. The ends are exclusive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watermarks {
-    /// The first offset that is still there.
+    /// The first offset that is still retained.
     pub log_start: u64,
-    /// The end of what the owner has synced.
+    /// The end of the records that the owner has synced.
     pub durable: u64,
-    /// The end of what readers may see.
+    /// The end of the records that readers can see: the high watermark.
     pub committed: u64,
-    /// The end of what was accepted.
+    /// The end of the records that the owner has accepted.
     pub log_end: u64,
 }
 
-/// Why a request was not done. Unless a variant says otherwise, nothing was written.
+/// A node's reason for refusing a request. Nothing was written, unless the variant says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum DataError {
-    /// Another node owns the partition, or nobody does; ask for owners again.
+    /// The partition has another owner, or none. Look up the owner again.
     #[error("this node does not own the partition")]
     NotOwner,
-    /// The node's lease has run out and the stream is `fail-closed`.
-    #[error("the lease of the owner has run out")]
+    /// The node's lease has expired, and the stream is `fail-closed`.
+    #[error("the owner's lease has expired")]
     LeaseExpired,
-    /// The epoch has ended; another owner was named.
+    /// The owner's epoch has ended, because a higher epoch was promised.
     #[error("fenced: epoch {promised:x} is promised")]
     Fenced {
-        /// The promise, packed.
+        /// The packed epoch that was promised.
         promised: u64,
     },
-    /// A limit is reached; try again.
+    /// The node is applying backpressure. Retry later.
     #[error("busy; retry in {retry_after_ms} ms")]
     Busy {
-        /// When.
+        /// The suggested delay.
         retry_after_ms: u64,
     },
-    /// Split the batch.
-    #[error("a batch of {bytes} bytes; at most {bytes_max} are allowed")]
+    /// The batch is too large. Split it.
+    #[error("the batch has {bytes} bytes; at most {bytes_max} are allowed")]
     BatchTooLarge {
-        /// How large it was.
+        /// The actual size.
         bytes: u64,
-        /// How large it may be.
+        /// The maximum size.
         bytes_max: u64,
     },
-    /// A batch holds at least one record.
-    #[error("a batch without records")]
+    /// The batch has no records.
+    #[error("the batch has no records")]
     EmptyBatch,
-    /// The payload does not have the shape or the checksum its head promises.
+    /// The payload does not match the record count or the checksum in its header.
     #[error("malformed: {reason}")]
     Malformed {
-        /// What is wrong, for people.
+        /// A human-readable description.
         reason: String,
     },
-    /// The append was conditional and the condition does not hold.
+    /// The log does not end at the append's expected offset.
     #[error("expected offset {expected}; the log ends at {log_end}")]
     OffsetMismatch {
-        /// What was expected.
+        /// The expected offset.
         expected: u64,
-        /// Where the log ends.
+        /// The log's end offset.
         log_end: u64,
     },
-    /// The owner's disk has no room; retry once it has.
+    /// The owner's disk is full. Retry after space is freed.
     #[error("the disk is full: {available_bytes} bytes left")]
     DiskFull {
-        /// What is left.
+        /// The free space.
         available_bytes: u64,
     },
-    /// The partition takes no appends here until it was reopened and verified; another replica may become its owner.
+    /// The replica rejects appends until it is reopened and verified. Another replica may become
+    /// the owner.
     #[error("the partition has stopped: {reason}")]
     Stopped {
-        /// Which device error stopped it, for people.
+        /// A description of the device error that stopped the replica.
         reason: String,
     },
-    /// The append was written, but not acknowledged in its epoch: it may or may not be in the log.
+    /// The batch was written, but its epoch ended before the acknowledgement. It may or may not be
+    /// in the log.
     #[error("unknown outcome")]
     Unknown,
-    /// The records before `log_start` were dropped.
+    /// The records below `log_start` have been deleted.
     #[error("the log starts at {log_start}")]
     BelowLogStart {
-        /// Read from here.
+        /// The first offset that can be read.
         log_start: u64,
     },
-    /// No committed record has that offset yet.
-    #[error("committed ends at {committed}")]
+    /// The offset is beyond the committed end of the log.
+    #[error("the committed records end at {committed}")]
     BeyondEnd {
-        /// Where it ends.
+        /// The committed end.
         committed: u64,
     },
-    /// Stored bytes are damaged.
+    /// The stored records are damaged.
     #[error("corrupt: {reason}; the next readable offset is {next_offset}")]
     Corrupt {
-        /// File and position, for people.
+        /// A description with the file and position.
         reason: String,
-        /// Read on from here.
+        /// The next readable offset.
         next_offset: u64,
-        /// Other copies may have what is damaged here: it is fetched from them, mostly within a second.
+        /// Whether other replicas may have the records. If so, they are being repaired, which
+        /// usually takes under a second.
         may_be_mended: bool,
     },
-    /// No such stream, as of `at`.
+    /// The stream does not exist as of `at`.
     #[error("no such stream as of index {}", at.index)]
     UnknownStream {
-        /// The state that has none.
+        /// The metadata position at which the stream does not exist.
         at: MetadataPoint,
     },
-    /// Nobody who knows could be reached; try another node.
+    /// The node could not reach any process that knows the answer. Try another node.
     #[error("unavailable: {reason}")]
     Unavailable {
-        /// What was tried, for people.
+        /// A description of what the node tried.
         reason: String,
     },
-    /// The node is stopping; another answer will come from its next run.
+    /// The node is shutting down. Retry after it restarts or fails over.
     #[error("the node is stopping")]
     Stopping,
-    /// Batches of the producer before this one are missing. If `got` is below `expected`, the log
-    /// has another batch under that sequence instead, and `expected` is only a lower bound.
-    #[error("the producer's sequence {expected} is due, not {got}")]
+    /// Earlier batches of the producer are missing. If `got` is below `expected`, the log instead
+    /// has a different batch with that sequence number, and `expected` is only a lower bound.
+    #[error("expected the producer's sequence {expected}, not {got}")]
     OutOfOrder {
-        /// The sequence that is due; 0 if the producer is not known, or not any more.
+        /// The expected sequence number, or 0 if the log has no state for the producer.
         expected: u64,
-        /// What was sent.
+        /// The sequence number that was sent.
         got: u64,
     },
-    /// A later run of the producer has appended.
-    #[error("run {epoch} of the producer has begun")]
+    /// A later epoch of the producer has appended.
+    #[error("the producer is fenced by its later epoch {epoch}")]
     ProducerFenced {
-        /// The later run.
+        /// The later producer epoch.
         epoch: u32,
     },
-    /// The batch is in the log, appended too long ago to know at which offset.
+    /// The batch is in the log, but was appended too long ago for its offset to be known.
     #[error("sequence {got} was appended before; the oldest one remembered is {oldest}")]
     AlreadyAppended {
-        /// The oldest sequence that is remembered.
+        /// The oldest sequence number whose offset is known.
         oldest: u64,
-        /// What was sent.
+        /// The sequence number that was sent.
         got: u64,
     },
-    /// The log has forgotten producers, perhaps this one: an earlier try of the batch may be in it. This one is not.
+    /// The log has evicted the state of some producers, possibly this one. This attempt was not
+    /// appended, but an earlier attempt may have been.
     #[error(
-        "the log has forgotten producers that appended below {below}; this batch may be there already"
+        "the log has forgotten producers that appended below {below}; this batch may already be in the log"
     )]
     ProducerForgotten {
-        /// They appended below it.
+        /// The evicted producers last appended below this offset.
         below: u64,
     },
 }

@@ -1,4 +1,4 @@
-//! The messages of wire version 10 by which a node shows that its data directory is no old copy.
+//! The messages of wire version 10 with which a node proves that its data directory is not stale.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,55 +6,55 @@ use super::session::{FromNode, FromVoter, Registered, Registration};
 use super::version::Versioned;
 use crate::state::{DirectoryHistory, Stamp, StorageId};
 
-/// Anything that a node says on the control lane.
+/// Any message from a node on the control connection.
 pub(crate) type NodeMessage = Versioned<FromNode, DirectoryRequest>;
-/// Anything that a voter answers to the first message on the control lane.
+/// Any response of a voter to the first message on the control connection.
 pub(crate) type VoterMessage = Versioned<FromVoter, DirectoryAnswer>;
 
-/// What a node says of its directory on the control lane.
+/// A node's message about its data directory, on the control connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum DirectoryRequest {
-    /// Asks any voter, leader or not, whether it remembers a later stamp. It begins no session.
+    /// Asks any voter, leader or not, whether it knows a later stamp. This starts no session.
     Check(DirectoryHistory),
-    /// Takes the place of [`FromNode::Register`].
+    /// Replaces [`FromNode::Register`].
     Register(Registration, DirectoryHistory),
     /// The directory has made this stamp durable.
     Advanced(Stamp),
 }
 
-/// What a voter answers to [`DirectoryRequest`].
+/// A voter's response to a [`DirectoryRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum DirectoryAnswer {
-    /// This voter remembers nothing that the directory lacks.
+    /// The directory contains every stamp that this voter knows.
     NotBehind,
-    /// The directory is an old copy, and must take a new storage id.
+    /// The directory is a stale copy, and must take a new storage id.
     Behind,
     /// Another process has a live session under this name, and serves at `address`.
     InUse { address: String },
-    /// The registration is admitted, and the run has this incarnation.
+    /// The registration has committed, and assigned this incarnation.
     Admitted { registered: Registered, incarnation: u64 },
 }
 
-/// The only frame of a connection on which one node compares stamps with another at its data port.
+/// The only request on a data port connection on which two nodes compare stamps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerRequest {
     Compare {
         cluster: u128,
-        /// The node that asks.
+        /// The requesting node.
         from: u32,
-        /// What it remembers of the node that it means to reach.
+        /// The stamps that the requester knows of the node that it intends to reach.
         remembered: Vec<Remembered>,
     },
 }
 
-/// The answer to [`PeerRequest`].
+/// The response to a [`PeerRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerAnswer {
     Compared {
-        /// The node that answers.
+        /// The responding node.
         node: u32,
         history: DirectoryHistory,
-        /// What it remembers of the node that asked.
+        /// The stamps that the responder knows of the requester.
         remembered: Vec<Remembered>,
     },
 }
@@ -67,12 +67,12 @@ pub(crate) struct Remembered {
 }
 
 impl Remembered {
-    /// Tells whether this was seen of the process that has `history` now.
+    /// Returns whether this stamp came from the process that now has `history`.
     pub(crate) fn is_start_of(&self, history: &DirectoryHistory) -> bool {
         self.storage == history.storage() && self.stamp.is_same_start(history.stamp())
     }
 
-    /// Tells whether this proves that the directory with `history` is an old copy.
+    /// Returns whether this stamp proves that the directory with `history` is a stale copy.
     pub(crate) fn is_ahead_of(&self, history: &DirectoryHistory) -> bool {
         self.storage == history.storage() && !history.contains(self.stamp)
     }

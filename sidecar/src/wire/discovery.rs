@@ -1,21 +1,22 @@
-//! Messages of version 10 on a client's data connection: a node tells the client where the other
-//! nodes are, so that the client keeps its way into the cluster while they move to new addresses.
+//! The messages of wire version 10 with which a node advertises the other nodes' addresses to a
+//! client, so that the client can still reach the cluster after nodes move.
 //!
-//! Each is a frame of its own, without a request number: the version byte, then the postcard form.
+//! Each message is its own frame on the data connection, without a request number: the version
+//! byte, then postcard.
 
 use serde::{Deserialize, Serialize};
 
-/// The most addresses in one message. A client needs only one that still works.
+/// The maximum number of addresses in one message. A client needs only one that works.
 pub(crate) const TOLD_NODES_MAX: usize = 32;
 
-/// What a client sends.
+/// A discovery message from a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FromClient {
     /// Asks for [`ToClient::Nodes`] now, and again whenever the addresses change.
     WatchNodes,
 }
 
-/// What a node sends, only to a client that has asked.
+/// A discovery message from a node, sent only to a client that has subscribed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ToClient {
     /// The data addresses of other nodes. A node knows them only in a cluster with replicated

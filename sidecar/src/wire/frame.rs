@@ -1,6 +1,6 @@
-//! Frames on a tokio stream: a little-endian `u32` length, then that many bytes.
+//! Length-prefixed frames on a tokio stream: a little-endian `u32` length, then that many bytes.
 //!
-//! The same framing as the engine's transport, so that a tokio client can talk to a shard.
+//! The engine's transport uses the same framing, so a tokio client can talk to a shard.
 
 use std::time::Duration;
 
@@ -12,24 +12,28 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::port::is_http;
 use super::{WireError, decode, encode};
 
-/// The longest hello and the longest renewal, in bytes: what a stranger can make us allocate.
+/// The maximum size of a hello, which bounds what an unidentified peer can make us allocate.
 pub const HELLO_BYTES_MAX: usize = 4 << 10;
-/// The longest message of a lease lane, in bytes.
+/// The maximum size of a message on a lease connection.
 pub const RENEWAL_BYTES_MAX: usize = 64 << 10;
-/// The longest message of a session's other lanes, in bytes.
+/// The maximum size of a message on a session's other connections.
 pub const MESSAGE_BYTES_MAX: usize = 8 << 20;
-/// The longest data frame, in bytes; the engine's transport has the same limit.
+/// The maximum size of a data frame. The engine's transport has the same limit.
 pub const DATA_FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Memory is taken in steps of this while a frame arrives, so that a length alone costs nothing.
+/// The buffer grows in steps of at least this size as a frame arrives, so that a length prefix
+/// alone cannot cause a large allocation.
 const READ_STEP_BYTES: usize = 256 << 10;
 
-/// Reads one frame, or `None` when the peer closed between frames.
+/// Reads one frame, or returns `None` if the peer closed the connection between frames.
 ///
 /// # Errors
 ///
-/// [`WireError::TooLarge`] before anything is read or allocated, [`WireError::Http`] from an admin API, [`WireError::Io`] in
-/// mid frame: the connection is over.
+/// The connection is unusable after any error.
+///
+/// - [`WireError::TooLarge`]: the length exceeds `bytes_max`. The body is not read or allocated.
+/// - [`WireError::Http`]: the peer is an admin API.
+/// - [`WireError::Io`]: the connection failed.
 pub async fn read_frame<R: AsyncRead + Unpin>(
     reader: &mut R,
     bytes_max: usize,
@@ -53,7 +57,7 @@ pub async fn read_frame<R: AsyncRead + Unpin>(
     Ok(Some(read_bytes(reader, bytes).await?.into()))
 }
 
-/// Reads so many bytes, and takes memory for them only while they arrive.
+/// Reads exactly `bytes` bytes, allocating memory only as they arrive.
 pub(crate) async fn read_bytes<R: AsyncRead + Unpin>(
     reader: &mut R,
     bytes: usize,
@@ -67,11 +71,12 @@ pub(crate) async fn read_bytes<R: AsyncRead + Unpin>(
     Ok(read)
 }
 
-/// Writes one frame made of `parts` in order. The caller may buffer; nothing is forced out here.
+/// Writes the concatenation of `parts` as one frame. It does not flush the writer.
 ///
 /// # Errors
 ///
-/// [`WireError`]: over `u32::MAX` bytes, or the connection is over; whether the frame arrived is unknown.
+/// [`WireError`] if the frame exceeds [`DATA_FRAME_BYTES_MAX`], or if the connection failed, in
+/// which case the frame may or may not have arrived.
 pub async fn write_frame<W: AsyncWrite + Unpin>(
     writer: &mut W,
     parts: &[Bytes],
@@ -84,11 +89,12 @@ pub async fn write_frame<W: AsyncWrite + Unpin>(
     Ok(())
 }
 
-/// Reads one message; a peer that closed is [`WireError::Closed`].
+/// Reads one message.
 ///
 /// # Errors
 ///
-/// [`WireError`]: the connection is over, or of no more use.
+/// [`WireError::Closed`] if the peer closed the connection. The connection is unusable after any
+/// error.
 pub async fn receive<T: DeserializeOwned, R: AsyncRead + Unpin>(
     reader: &mut R,
     bytes_max: usize,
@@ -101,7 +107,7 @@ pub async fn receive<T: DeserializeOwned, R: AsyncRead + Unpin>(
 ///
 /// # Errors
 ///
-/// [`WireError`]: the connection is over; whether the message arrived is unknown.
+/// [`WireError`] if the connection failed. The message may or may not have arrived.
 pub async fn send<T: Serialize, W: AsyncWrite + Unpin>(
     writer: &mut W,
     message: &T,
@@ -109,12 +115,12 @@ pub async fn send<T: Serialize, W: AsyncWrite + Unpin>(
     send_encoded(writer, &encode(message)).await
 }
 
-/// Writes one message that is encoded already.
+/// Writes one message that is already encoded.
 pub(super) async fn send_encoded<W: AsyncWrite + Unpin>(
     writer: &mut W,
     body: &[u8],
 ) -> Result<(), WireError> {
-    // One write a message: these connections have no delay for small segments to fill.
+    // Use one write per message, because these connections have Nagle's algorithm disabled.
     let length = frame_length(body.len())?;
     let mut frame = Vec::with_capacity(4 + body.len());
     frame.extend_from_slice(&length.to_le_bytes());
@@ -131,11 +137,11 @@ fn frame_length(bytes: usize) -> Result<u32, WireError> {
     })
 }
 
-/// Bounds a wait for the other side.
+/// Runs `step` with a timeout.
 ///
 /// # Errors
 ///
-/// [`WireError::TimedOut`], or what `step` failed with.
+/// [`WireError::TimedOut`], or the error of `step`.
 pub async fn within<T>(
     duration: Duration,
     step: impl Future<Output = Result<T, WireError>>,
@@ -186,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_cut_short_is_an_error_and_costs_little() {
+    fn truncated_frame_is_an_error() {
         block_on(async {
             let mut sent = Vec::from(8_000_000u32.to_le_bytes());
             sent.extend_from_slice(&[1; 100]);

@@ -1,55 +1,56 @@
-//! The first message of every connection: who speaks, of which cluster, and what for.
+//! The handshake that opens every connection: the caller's identity, cluster and purpose.
 //!
-//! Decides whether the two belong together; a program that guessed wrong learns what it reached.
+//! A caller that reached the wrong cluster or port is told what it reached.
 
 use serde::{Deserialize, Serialize};
 
 use super::WIRE_VERSION;
 use super::port::Port;
 
-/// The longest name of a node, a voter or a client, in bytes.
+/// The maximum length of a node, voter or client name.
 pub const NAME_BYTES_MAX: usize = 200;
 
-/// What a connection to a voter or a node is for.
+/// The purpose of a connection to a voter or a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lane {
-    /// A node registers, takes pushes and reports; one per node.
+    /// A node registers, receives pushes and sends reports. Each node has one.
     Control,
-    /// A node renews its lease. Apart from [`Lane::Control`], so that pushes never delay it.
+    /// A node renews its lease. It is separate from [`Lane::Control`], so that pushes never delay
+    /// renewals.
     Lease,
-    /// Questions that any voter answers from what it has applied.
+    /// Queries that any voter answers from its applied state.
     Lookup,
     /// A client appends and reads at a node.
     Data,
 }
 
-/// What the side that connected says first.
+/// The first message from the connecting side.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// What the connection is for.
+    /// The purpose of the connection.
     pub lane: Lane,
-    /// The cluster the speaker belongs to; `None` before its first contact.
+    /// The caller's cluster, or `None` before its first contact.
     pub cluster: Option<u128>,
-    /// The speaker's name.
+    /// The caller's name.
     pub name: String,
-    /// The speaker's node id, once it has one.
+    /// The caller's node id, once it has one.
     pub node: Option<u32>,
-    /// Which run of the node this is; 0 for clients.
+    /// The node's incarnation, or 0 for a client.
     pub incarnation: u64,
 }
 
 impl Hello {
-    /// Says hello as a client of the data port.
+    /// Returns the hello of a data client.
     #[must_use]
     pub fn of_client(name: &str, cluster: Option<u128>) -> Hello {
         Hello { lane: Lane::Data, cluster, name: name.to_owned(), node: None, incarnation: 0 }
     }
 
-    /// Checks that the speaker may talk to `cluster` on one of `lanes`.
+    /// Checks that the caller may connect to `cluster` on one of `lanes`.
     ///
     /// # Errors
     ///
-    /// [`HelloRefusal`], to be sent back before the connection is closed.
+    /// The [`HelloRefusal`] to send before closing the connection.
     pub fn check(&self, cluster: u128, lanes: &[Lane]) -> Result<(), HelloRefusal> {
         if self.name.is_empty() || self.name.len() > NAME_BYTES_MAX {
             return Err(HelloRefusal::Name { bytes: self.name.len(), bytes_max: NAME_BYTES_MAX });
@@ -77,93 +78,93 @@ impl Hello {
     }
 }
 
-/// What the side that accepted answers.
+/// The accepting side's response to a [`Hello`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HelloAnswer {
-    /// Go on.
+    /// The connection is accepted.
     Welcome(Welcome),
-    /// The connection ends here.
+    /// The connection is refused and will be closed.
     Refused(HelloRefusal),
 }
 
-/// Who the speaker has reached.
+/// The identity of the accepting side.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     /// The cluster.
     pub cluster: u128,
     /// The voter's or node's name.
     pub name: String,
-    /// The node's id; 0 at a voter.
+    /// The node's id, or 0 for a voter.
     pub node: u32,
-    /// Which run of the node this is; 0 at a voter.
+    /// The node's incarnation, or 0 for a voter.
     pub incarnation: u64,
-    /// The newest wire version that the accepting side speaks; it speaks the older ones too.
+    /// The newest wire version that the accepting side supports. It supports the older ones too.
     pub version: u8,
 }
 
 impl Welcome {
-    /// Welcomes in the name of a voter that speaks the public messages, those of [`WIRE_VERSION`].
+    /// Returns the welcome of a voter that supports [`WIRE_VERSION`].
     #[must_use]
     pub fn of_voter(cluster: u128, name: &str) -> Welcome {
         Welcome { cluster, name: name.to_owned(), node: 0, incarnation: 0, version: WIRE_VERSION }
     }
 }
 
-/// Why a connection was refused at its first message.
+/// The reason why a connection was refused during the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum HelloRefusal {
-    /// The speaker belongs elsewhere: a wrong address, or a directory of another cluster.
+    /// The caller belongs to another cluster: its address or its data directory is wrong.
     #[error("you belong to cluster {yours:032x}; this is {mine:032x}")]
     OtherCluster {
-        /// The speaker's cluster.
+        /// The caller's cluster.
         yours: u128,
-        /// The cluster it reached.
+        /// The cluster that the caller reached.
         mine: u128,
     },
     /// The name is empty, too long, or holds control characters.
-    #[error("a name of {bytes} bytes; 1 to {bytes_max} printable ones are allowed")]
+    #[error("the name has {bytes} bytes; it must have 1 to {bytes_max} and no control characters")]
     Name {
-        /// Its length.
+        /// The name's length.
         bytes: usize,
         /// The limit.
         bytes_max: usize,
     },
-    /// That lane is not served on this port.
-    #[error("the {asked:?} lane is not served here")]
+    /// This port does not serve that kind of connection.
+    #[error("this port does not serve {asked:?} connections")]
     Lane {
-        /// What was asked for.
+        /// The requested kind.
         asked: Lane,
     },
-    /// A node without, or with an old, incarnation.
-    #[error("incarnation {incarnation} is not, or no longer, that of a registered run")]
+    /// The node's incarnation is missing or out of date.
+    #[error("incarnation {incarnation} is not registered, or no longer registered")]
     Incarnation {
-        /// What the speaker said.
+        /// The incarnation in the hello.
         incarnation: u64,
     },
-    /// This voter has not joined its cluster yet; try again later or at another.
+    /// This voter has not joined its cluster yet. Retry later or at another voter.
     #[error("not part of a cluster yet; try again")]
     NotReady,
-    /// As many connections as this process allows are open; try again later.
-    #[error("{connections} connections are open, the limit; try again later")]
+    /// The process has reached its connection limit. Retry later.
+    #[error("{connections} connections are open, which is the limit; try again later")]
     TooMany {
-        /// How many are open.
+        /// The number of open connections.
         connections: usize,
     },
-    /// The speaker is of another release; upgrade the older side.
+    /// The two sides have incompatible wire versions. Upgrade the older side.
     #[error("you speak wire version {yours}; this is version {mine}")]
     Version {
-        /// The speaker's.
+        /// The caller's version.
         yours: u8,
-        /// The version of who refuses.
+        /// The refusing side's version.
         mine: u8,
     },
-    /// Another port was meant.
+    /// The caller reached the wrong port.
     #[error("this is {reached}; you want {wanted}")]
     OtherPort {
-        /// What was reached.
+        /// The port that the caller reached.
         reached: Port,
-        /// What the speaker wants.
+        /// The port that the caller needs.
         wanted: Port,
     },
 }
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_of_the_cluster_is_let_in() {
+    fn cluster_member_is_accepted() {
         let lanes = [Lane::Control, Lane::Lease];
 
         assert_eq!(hello(Lane::Control).check(7, &lanes), Ok(()));
@@ -186,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_told_why() {
+    fn invalid_hellos_are_refused() {
         let lanes = [Lane::Control, Lane::Lease];
         let cases = [
             Hello { cluster: Some(8), ..hello(Lane::Control) },

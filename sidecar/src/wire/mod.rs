@@ -1,7 +1,7 @@
-//! What nodes, voters and data clients say to each other: values, and the frames that carry them.
+//! The messages between nodes, voters and data clients, and their framing.
 //!
-//! A frame's body starts with a version byte. Bytes from the network are checked and refused; they never
-//! panic, and their lengths are bounded before anything is allocated.
+//! A frame's body starts with a version byte. Bytes from the network are validated and never cause
+//! a panic, and lengths are checked before memory is allocated.
 
 pub mod data;
 pub(crate) mod directory;
@@ -18,35 +18,35 @@ pub(crate) mod version;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The version of the public messages in this module. Their layouts never change: a later message
-/// carries a later version, and is sent only to a peer that speaks it.
+/// The version of the public messages in this module. Their layouts never change: a new message
+/// gets a later version, and is sent only to peers that support it.
 pub const WIRE_VERSION: u8 = 9;
 
-/// Encodes a value behind the version byte.
+/// Encodes a value after the version byte.
 ///
 /// # Panics
 ///
-/// If the value has no postcard form: none of the types here is such.
+/// If postcard cannot encode the value, which is never the case for this module's types.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     encode_as(WIRE_VERSION, value)
 }
 
-/// Encodes a value behind a version byte of its own, for what is kept on disk.
+/// Encodes a value after the given version byte, for newer messages and for files.
 pub(crate) fn encode_as<T: Serialize>(version: u8, value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![version]).expect("every wire type has a postcard form")
+    postcard::to_extend(value, vec![version]).expect("every wire type can be encoded")
 }
 
-/// Decodes what [`encode`] made.
+/// Decodes the output of [`encode`].
 ///
 /// # Errors
 ///
-/// [`WireError`]: another version, or no such value. The connection is of no more use.
+/// [`WireError`] if the version is unsupported or the value is malformed. Close the connection.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
     decode_as(WIRE_VERSION, bytes)
 }
 
-/// Decodes what [`encode_as`] made.
+/// Decodes the output of [`encode_as`].
 pub(crate) fn decode_as<T: DeserializeOwned>(supported: u8, bytes: &[u8]) -> Result<T, WireError> {
     let (&found, body) = bytes.split_first().ok_or(WireError::Empty)?;
     if found != supported {
@@ -59,75 +59,75 @@ pub(crate) fn decode_as<T: DeserializeOwned>(supported: u8, bytes: &[u8]) -> Res
     Ok(value)
 }
 
-/// Why bytes were no message, or a connection carried none.
+/// An error from encoding, decoding or transporting a message.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WireError {
-    /// Not even a version byte.
-    #[error("an empty frame")]
+    /// The frame is empty.
+    #[error("the frame is empty")]
     Empty,
-    /// The other side is older or newer; upgrade the older one.
+    /// The peer has an incompatible wire version. Upgrade the older side.
     #[error("wire version {found}; this program speaks {supported}")]
     Version {
-        /// What came.
+        /// The version that was received.
         found: u8,
-        /// [`WIRE_VERSION`].
+        /// The version that this build supports.
         supported: u8,
     },
-    /// The bytes are no such value.
-    #[error("a malformed message: {0}")]
+    /// The message is malformed.
+    #[error("malformed message: {0}")]
     Malformed(#[from] postcard::Error),
-    /// Bytes behind the value.
-    #[error("{bytes} bytes behind the message")]
+    /// The message is followed by trailing bytes.
+    #[error("{bytes} trailing bytes after the message")]
     Trailing {
-        /// How many.
+        /// The number of trailing bytes.
         bytes: usize,
     },
-    /// A length or count over its limit; nothing was allocated for it.
+    /// A length or count exceeds its limit. No memory was allocated for it.
     #[error("{what} of {found}; at most {limit} are allowed")]
     TooLarge {
-        /// What was too large.
+        /// The item that was too large.
         what: &'static str,
-        /// How large it was.
+        /// The actual size.
         found: u64,
-        /// How large it may be.
+        /// The maximum size.
         limit: u64,
     },
-    /// An admin API was reached, which speaks HTTP.
+    /// The peer is an admin API, which speaks HTTP.
     #[error("this is {}; another port is wanted", port::Port::Admin)]
     Http,
-    /// The payload does not have the shape its head promises.
+    /// The payload does not match the record count in its header.
     #[error("a payload of {bytes} bytes does not hold {records} records")]
     Payload {
         /// The payload's length.
         bytes: usize,
-        /// The records it should hold.
+        /// The record count in the header.
         records: u32,
     },
-    /// The payload's checksum differs: it changed on the way.
-    #[error("payload checksum {found:08x}; its head says {expected:08x}")]
+    /// The payload's checksum does not match: it was corrupted in transit.
+    #[error("payload checksum {found:08x}; its header says {expected:08x}")]
     Checksum {
-        /// What the bytes have.
+        /// The computed checksum.
         found: u32,
-        /// What the head says.
+        /// The checksum in the header.
         expected: u32,
     },
-    /// The other side closed the connection.
+    /// The peer closed the connection.
     #[error("the connection was closed")]
     Closed,
-    /// The other side said something else than the protocol has here.
+    /// The peer sent a message that the protocol does not allow at this point.
     #[error("expected {expected}")]
     Unexpected {
-        /// What should have come.
+        /// The expected message.
         expected: &'static str,
     },
-    /// No answer within the time allowed.
+    /// The peer did not respond in time.
     #[error("no answer within {waited_ms} ms")]
     TimedOut {
-        /// How long was waited.
+        /// The timeout.
         waited_ms: u64,
     },
-    /// The system broke the connection.
+    /// The connection failed with an I/O error.
     #[error("connection: {0}")]
     Io(#[from] std::io::Error),
 }
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_behind_a_message_are_refused() {
+    fn trailing_bytes_are_refused() {
         let mut bytes = encode(&7u32);
         bytes.push(0);
 

@@ -1,4 +1,5 @@
-//! Which port is which: whoever knocks at the wrong one is told, in its own words, what it reached and what it wanted.
+//! Handles connections to the wrong port: the caller is told, in its own protocol, which port it
+//! reached and which it needs.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,17 +9,17 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long somebody at the wrong port may take to read why.
-const GOODBYE_WITHIN: Duration = Duration::from_secs(1);
-/// How much more it may say meanwhile.
-const GOODBYE_BYTES_MAX: u64 = 64 << 10;
+/// How long a refused caller has to read the reason.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum bytes to discard from a refused caller in that time.
+const DRAIN_BYTES_MAX: u64 = 64 << 10;
 
-/// What a port is for.
+/// The purpose of a listening port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Port {
-    /// Voters and nodes come here.
+    /// A voter's port for other voters and for nodes.
     Voter,
-    /// Clients append and read here, and copies come from other nodes.
+    /// A node's port for clients and for replication.
     Data,
     /// The admin API and the status page.
     Admin,
@@ -35,7 +36,8 @@ impl fmt::Display for Port {
 }
 
 impl Port {
-    /// The port that somebody wants who begins like this; `None` if it may be the port of records, or none of ours.
+    /// Infers the port that a caller needs from its first bytes. Returns `None` for the data
+    /// protocol and for unknown protocols.
     pub(crate) fn wanted_by(first: [u8; 4]) -> Option<Port> {
         match &first {
             b"PALV" | b"PALS" => Some(Port::Voter),
@@ -47,12 +49,12 @@ impl Port {
     }
 }
 
-/// Tells whether what should be a length is the beginning of an HTTP answer: an admin API was reached.
+/// Returns whether a length prefix is really the start of an HTTP response from an admin API.
 pub(crate) fn is_http(length: [u8; 4]) -> bool {
     length == *b"HTTP"
 }
 
-/// The answer to an HTTP request that came to another port than the admin API's.
+/// Returns the response to an HTTP request that arrived at a port other than the admin API's.
 pub(crate) fn http_refusal(reached: Port, admin: &str) -> String {
     let message = format!("this is {reached}; the admin API is at http://{admin}");
     let body = serde_json::json!({
@@ -67,14 +69,15 @@ pub(crate) fn http_refusal(reached: Port, admin: &str) -> String {
     )
 }
 
-/// Says the last word on a connection and waits until it was read: closed with bytes unread, it would be lost on the way.
-pub(crate) async fn say_goodbye(mut stream: TcpStream, word: &[u8]) -> std::io::Result<()> {
-    stream.write_all(word).await?;
+/// Sends a final message and drains the connection. Closing a socket with unread input resets it,
+/// and the peer could lose the message.
+pub(crate) async fn say_goodbye(mut stream: TcpStream, message: &[u8]) -> std::io::Result<()> {
+    stream.write_all(message).await?;
     stream.shutdown().await?;
-    let mut rest = stream.take(GOODBYE_BYTES_MAX);
+    let mut rest = stream.take(DRAIN_BYTES_MAX);
     let mut nowhere = tokio::io::sink();
-    // Whoever stays on has had its answer.
-    drop(timeout(GOODBYE_WITHIN, tokio::io::copy(&mut rest, &mut nowhere)).await);
+    // A peer that stays connected past the timeout has had time to read the message.
+    drop(timeout(DRAIN_TIMEOUT, tokio::io::copy(&mut rest, &mut nowhere)).await);
     Ok(())
 }
 

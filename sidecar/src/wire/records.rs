@@ -1,15 +1,16 @@
-//! Batches of records outside the engine: built by clients, taken from answers.
+//! Record batches on the client side: building them for appends, and parsing them from responses.
 //!
-//! A payload is, for each record, a little-endian `u32` length and its bytes: the same bytes as in the log.
+//! A payload holds, for each record, a little-endian `u32` length and the record's bytes. The log
+//! stores the same bytes.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::WireError;
 use super::data::BatchHead;
 
-/// The longest payload of one batch, in bytes: the engine's limit for a batch less room for its header.
+/// The maximum payload of one batch: the engine's batch limit minus space for the header.
 pub const PAYLOAD_BYTES_MAX: usize = (4 << 20) - 4096;
-/// The records of one batch at most.
+/// The maximum number of records in one batch.
 pub const RECORDS_PER_BATCH_MAX: u32 = 1 << 20;
 
 const LENGTH_BYTES: usize = 4;
@@ -23,7 +24,7 @@ pub struct RecordBatch {
 }
 
 impl RecordBatch {
-    /// Starts an empty batch with room for `bytes` of records.
+    /// Starts an empty batch with an initial capacity of `bytes`.
     #[must_use]
     pub fn builder(bytes: usize) -> RecordBatchBuilder {
         RecordBatchBuilder {
@@ -32,11 +33,11 @@ impl RecordBatch {
         }
     }
 
-    /// Takes a payload as it lies in a frame, and checks its shape and, if one is given, its checksum.
+    /// Wraps an encoded payload after checking its record count and, if given, its checksum.
     ///
     /// # Errors
     ///
-    /// [`WireError`]: over a limit, of another shape, or changed on the way.
+    /// [`WireError`] if the payload is too large, malformed or corrupted.
     pub fn from_payload(
         payload: Bytes,
         records: u32,
@@ -57,26 +58,26 @@ impl RecordBatch {
         }
     }
 
-    /// The records in the batch.
+    /// Returns the number of records in the batch.
     #[must_use]
     pub fn records(&self) -> u32 {
         self.records
     }
 
-    /// The payload.
+    /// Returns the encoded payload.
     #[must_use]
     pub fn payload(&self) -> &Bytes {
         &self.payload
     }
 
-    /// CRC-32 of the payload.
+    /// Returns the CRC-32 of the payload.
     #[must_use]
     pub fn payload_crc(&self) -> u32 {
         self.payload_crc
     }
 }
 
-/// Gathers records into a batch.
+/// Builds a [`RecordBatch`] one record at a time.
 #[derive(Debug)]
 pub struct RecordBatchBuilder {
     payload: BytesMut,
@@ -84,11 +85,12 @@ pub struct RecordBatchBuilder {
 }
 
 impl RecordBatchBuilder {
-    /// Adds one record; it may be empty.
+    /// Adds one record, which may be empty.
     ///
     /// # Errors
     ///
-    /// [`WireError::TooLarge`]: the batch is full and unchanged; finish it and start another.
+    /// [`WireError::TooLarge`] if the record does not fit. The batch is unchanged; finish it and
+    /// start another.
     pub fn push(&mut self, record: &[u8]) -> Result<(), WireError> {
         let bytes = self.payload.len() + LENGTH_BYTES + record.len();
         let length = u32::try_from(record.len()).ok().filter(|_| bytes <= PAYLOAD_BYTES_MAX);
@@ -105,19 +107,19 @@ impl RecordBatchBuilder {
         Ok(())
     }
 
-    /// The records so far.
+    /// Returns the number of records added so far.
     #[must_use]
     pub fn records(&self) -> u32 {
         self.records
     }
 
-    /// The payload bytes so far.
+    /// Returns the size of the payload so far.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
         self.payload.len()
     }
 
-    /// Ends the batch and computes its checksum on this thread.
+    /// Finishes the batch and computes its checksum on the calling thread.
     #[must_use]
     pub fn finish(self) -> RecordBatch {
         let payload = self.payload.freeze();
@@ -134,11 +136,11 @@ pub struct ReceivedBatch {
 }
 
 impl ReceivedBatch {
-    /// Cuts the payload of a read answer into its batches, and checks each.
+    /// Splits the payload of a read response into its batches, and verifies each.
     ///
     /// # Errors
     ///
-    /// [`WireError`]: the bytes do not hold what the heads say, or changed on the way.
+    /// [`WireError`] if the payload does not match the headers or their checksums.
     pub fn cut(heads: &[BatchHead], mut payload: Bytes) -> Result<Vec<ReceivedBatch>, WireError> {
         let mut batches = Vec::with_capacity(heads.len());
         for head in heads {
@@ -157,26 +159,27 @@ impl ReceivedBatch {
         }
     }
 
-    /// What the node says about the batch.
+    /// Returns the batch's header.
     #[must_use]
     pub fn head(&self) -> &BatchHead {
         &self.head
     }
 
-    /// The offset of its first record.
+    /// The offset of the batch's first record.
     #[must_use]
     pub fn base_offset(&self) -> u64 {
         self.head.base_offset
     }
 
-    /// Its records in order, each with its offset, sharing the batch's bytes.
+    /// Returns the records in order, each with its offset, without copying them.
     pub fn records(&self) -> impl Iterator<Item = (u64, &[u8])> {
         let lengths = RecordLengths { payload: &self.payload };
         (self.head.base_offset..).zip(lengths.flatten())
     }
 }
 
-/// Walks a payload; yields `None` once and for all where it breaks off.
+/// Iterates over the records of a payload. A truncated record yields `Some(None)` and ends the
+/// iteration.
 struct RecordLengths<'a> {
     payload: &'a [u8],
 }
@@ -255,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_of_another_shape_is_refused() {
+    fn payload_with_the_wrong_record_count_is_refused() {
         let batch = batch_of(&[b"abc", b"d"]);
         let cut = batch.payload().slice(..batch.payload().len() - 1);
 

@@ -1,7 +1,9 @@
-//! Connects to `host:port`, resolving the host anew each time: what an operator moves is found without a restart.
+//! Connects to `host:port` and resolves the host each time, so that a moved host is found without a
+//! restart.
 //!
-//! A name server that does not answer holds a thread for many seconds, and the voter's log is written on threads of the
-//! same pool. So one question at a time is asked for each name, however often somebody tries to connect.
+//! An unresponsive name server blocks a thread for many seconds, and the voter writes its log on
+//! the same thread pool. So at most one query per name is in flight, however many connections are
+//! attempted.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,15 +12,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::net::TcpStream;
 
-/// Finds hosts. Clones share the questions under way.
+/// Resolves host names. Clones share the per-name locks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Resolver {
-    /// One turn for each name that was ever asked for: those of the configuration and of the membership.
-    turns: Arc<Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>>,
+    /// One lock per name that was ever resolved. The names come from the configuration and the
+    /// membership, which bounds their number.
+    locks: Arc<Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>>,
 }
 
 impl Resolver {
-    /// Connects to the first address of `host:port` that takes the connection.
+    /// Connects to the first address of `host:port` that accepts.
     pub(crate) async fn connect(&self, address: &str) -> io::Result<TcpStream> {
         if let Ok(address) = address.parse::<SocketAddr>() {
             return TcpStream::connect(address).await;
@@ -29,16 +32,16 @@ impl Resolver {
 
     /// Returns all addresses of `host:port`.
     pub(crate) async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
-        let turn = {
-            let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-            Arc::clone(turns.entry(address.to_owned()).or_default())
+        let name_lock = {
+            let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+            Arc::clone(locks.entry(address.to_owned()).or_default())
         };
-        let turn = turn.lock_owned().await;
+        let guard = name_lock.lock_owned().await;
         let address = address.to_owned();
         let asking = tokio::task::spawn_blocking(move || {
             let found = address.to_socket_addrs().map(Iterator::collect);
-            // Kept until here although whoever asked may have given up long ago.
-            drop(turn);
+            // Hold the lock until the query ends, even if the caller has given up.
+            drop(guard);
             found
         });
         asking.await.map_err(io::Error::other)?
@@ -64,11 +67,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_question_under_way_is_waited_for_and_not_asked_again() {
+    async fn second_query_for_a_name_waits_for_the_first() {
         let resolver = Resolver::default();
-        let under_way =
-            Arc::clone(resolver.turns.lock().unwrap().entry("host:1".into()).or_default());
-        let held = under_way.lock_owned().await;
+        let name_lock =
+            Arc::clone(resolver.locks.lock().unwrap().entry("host:1".into()).or_default());
+        let held = name_lock.lock_owned().await;
 
         let mut second = std::pin::pin!(resolver.resolve("host:1"));
 

@@ -1,6 +1,8 @@
-//! What a node and a voter say in a session: registration, pushes, reports, renewals, look-ups.
+//! The messages of a session between a node and a voter: registration, pushes, reports, lease
+//! renewals and lookups.
 //!
-//! Every effect carries (lineage, index), the metadata state it belongs to; an older one is dropped (I8).
+//! Every state change carries the `(lineage, index)` of the metadata that it belongs to, and an
+//! older one is dropped (I8).
 
 pub(crate) mod health;
 
@@ -9,317 +11,326 @@ use serde::{Deserialize, Serialize};
 use crate::role::{NodeLoad, QuorumStatus};
 use crate::state::CopyFault;
 
-/// The grants one push carries at most; a larger set comes in several pushes of the same state.
+/// The maximum number of grants in one push. A larger set is split into pushes with the same
+/// metadata position.
 pub const GRANTS_PER_PUSH_MAX: usize = 8_192;
 
-/// A point in the history of the metadata: recovery raises the lineage, every admitted change the index.
+/// A position in the history of the metadata, ordered by lineage and then by index.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct MetadataPoint {
-    /// Which history; raised by recovery from permanent loss alone.
+    /// The lineage, which increases only when an operator recovers from a permanent majority loss.
     pub lineage: u64,
-    /// The last change applied in it.
+    /// The index of the last applied log entry.
     pub index: u64,
 }
 
-/// One partition, by ids that are never reused.
+/// A partition, identified by ids that are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PartitionKey {
     /// The stream's uuid.
     pub stream: u128,
-    /// The partition's number in it.
+    /// The partition's index in the stream.
     pub index: u32,
 }
 
-/// What a node says on the control lane.
+/// A message from a node on the control connection.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum FromNode {
-    /// Asks to be a member, or says where this run of a member can be reached now.
+    /// Registers the node, or updates the addresses of its current incarnation.
     Register(Registration),
-    /// Everything up to this state has been taken up.
+    /// The node has applied every push up to this position.
     Applied(MetadataPoint),
-    /// What became of grants, and what happened to epochs since.
+    /// The results of activating grants, and later events of their epochs.
     Reports(Vec<GrantReport>),
     /// Answers to [`FromVoter::Promise`], in any order and number.
     Promised(Vec<PromiseReport>),
-    /// Streams of which this node has copies that it was not granted: which of them are deleted?
+    /// Streams of which the node has replicas but no grants. The voter replies with those that are
+    /// deleted.
     Holds(Vec<u128>),
-    /// Answers to [`FromVoter::Describe`], of those that can be sure.
+    /// Answers to [`FromVoter::Describe`], from the replicas that are sure of their state.
     Described(Vec<TermReport>),
-    /// Who follows the owners of partitions whose set is to change.
+    /// The caught-up followers of partitions whose replica set is changing.
     Copies(Vec<CopiesReport>),
-    /// Partitions of which this node has records and owns nothing: on which of these copies does no set count any more?
+    /// Partitions that the node stores but does not own. The voter replies with those whose replica
+    /// sets no longer include the node.
     HasCopies(Vec<PartitionKey>),
-    /// All copies here that take no part in their partition. Said once they were opened, and whenever it changes.
+    /// All offline replicas on the node. It is sent after the replicas are opened, and on every
+    /// change.
     Failed(Vec<FailedCopy>),
 }
 
-/// A node as it wants to be known.
+/// A node's request to register.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
-    /// Its name, unique in the cluster.
+    /// The node's name, which is unique in the cluster.
     pub name: String,
-    /// Which run of it this is; rises with every start.
+    /// The node's incarnation, which increases with every start.
     pub incarnation: u64,
-    /// Its storage; another one under the same name is an empty node.
+    /// The node's storage id. A different id under the same name means an empty node.
     pub storage_id: u128,
-    /// Where its data port listens.
+    /// The address of the node's data port.
     pub data_address: String,
-    /// Where its admin port listens.
+    /// The address of the node's admin API.
     pub admin_address: String,
-    /// Which rack it stands in; empty if unknown.
+    /// The node's rack, or empty if it is unknown.
     pub rack: String,
 }
 
-/// What became of a grant.
+/// The state of a grant on its node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantReport {
     /// The partition.
     pub partition: PartitionKey,
-    /// The epoch that was granted, packed.
+    /// The packed epoch that was granted.
     pub epoch: u64,
-    /// What became of it.
+    /// The state of the grant.
     pub outcome: GrantReportOutcome,
 }
 
-/// What a replica answers to the request for its promise in one term.
+/// A replica's answer to the promise request of one term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PromiseReport {
     /// The partition.
     pub partition: PartitionKey,
-    /// The epoch that was asked for, packed.
+    /// The packed epoch that was requested.
     pub epoch: u64,
     /// The answer.
     pub outcome: PromiseOutcome,
 }
 
-/// What a replica answers to the request for its promise.
+/// The outcome of a promise request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PromiseOutcome {
     /// The promise is durable.
     Given {
-        /// The storage that promised.
+        /// The storage id of the replica that promised.
         storage_id: u128,
-        /// Where its durable log ended at that moment.
+        /// The end of the replica's durable log when it promised.
         last: LogPlace,
     },
-    /// A higher epoch had been promised.
+    /// The replica has already promised a higher epoch.
     Refused {
-        /// That one, packed.
+        /// The packed epoch that was promised.
         promised: u64,
     },
-    /// The replica does not know what it holds, or cannot make anything durable.
+    /// The replica cannot vouch for its log, or cannot write durably.
     Unable {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
 }
 
-/// A copy that takes no part in its partition.
+/// An offline replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedCopy {
     /// The partition.
     pub partition: PartitionKey,
-    /// Why.
+    /// The cause.
     pub fault: CopyFault,
 }
 
-/// Who follows the owner of a partition.
+/// The caught-up followers of a partition's owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopiesReport {
     /// The partition.
     pub partition: PartitionKey,
-    /// The owner's epoch, packed.
+    /// The owner's packed epoch.
     pub epoch: u64,
-    /// The nodes whose copies are sent what comes as it comes.
+    /// The nodes whose replicas have caught up and receive new entries directly.
     pub following: Vec<u32>,
 }
 
-/// What a node has promised of one partition.
+/// A node's highest promise for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TermReport {
     /// The partition.
     pub partition: PartitionKey,
-    /// The storage that speaks.
+    /// The storage id of the reporting replica.
     pub storage_id: u128,
-    /// The highest epoch promised, packed; 0 if none.
+    /// The highest packed epoch that was promised, or 0 if there is none.
     pub promised: u64,
     /// The term of that epoch.
     pub term: Option<TermFrame>,
 }
 
-/// A term as it was promised.
+/// The descriptor of a term that a replica has promised.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TermFrame {
-    /// Its number.
+    /// The term.
     pub term: u32,
-    /// Its set.
+    /// The term's replica set.
     pub set: SealSet,
-    /// The sets that had to be sealed before it.
+    /// The sets that had to be sealed before the term.
     pub seal_sets: Vec<SealSet>,
-    /// How often records had been given up by an operator's command.
+    /// The number of unclean elections up to the term.
     pub loss_generation: u32,
 }
 
-/// A place in a log.
+/// A position in a partition's log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPlace {
-    /// The epoch of the entry before it, packed.
+    /// The packed epoch of the entry before the position.
     pub epoch: u64,
-    /// The offset that comes next.
+    /// The next offset.
     pub end: u64,
 }
 
-/// What became of a grant.
+/// The state of a grant on its node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GrantReportOutcome {
-    /// The epoch's marker is durable; appends are admitted while the policy allows.
+    /// The epoch's marker is durable, and the owner accepts appends while the policy allows.
     Ready,
-    /// Nothing of that epoch is acknowledged from here on.
+    /// The node acknowledges nothing more in this epoch.
     Released,
-    /// The replica's promise is higher.
+    /// The replica has promised a higher epoch.
     Fenced {
-        /// The promise, packed.
+        /// The packed epoch that was promised.
         promised: u64,
     },
-    /// The node could not take it up, or cannot go on with it.
+    /// The node could not activate the grant, or cannot continue to serve it.
     Failed {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
-    /// The promise is durable; when it is ready is told later.
+    /// The promise is durable. `Ready` is reported later.
     Taken,
-    /// The disk has no room for its promise; it is tried again with the next push.
+    /// The disk has no space for the promise. The node retries with the next push.
     DiskFull,
-    /// The epoch goes on, but its owner reaches too few copies to acknowledge anything. `Ready` ends that.
+    /// The epoch continues, but the owner reaches too few replicas to acknowledge appends. A later
+    /// `Ready` clears this.
     CutOff,
-    /// `Ready`, with a log in which successors have elected themselves lately.
+    /// Like `Ready`, and the log contains recent self-elected epochs.
     ReadyWith {
-        /// Their epochs, packed, in order.
+        /// Those epochs, packed and in order.
         self_elected: Vec<u64>,
     },
 }
 
-/// What a voter says on the control lane.
+/// A message from a voter on the control connection.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum FromVoter {
-    /// The registration is admitted; pushes follow.
+    /// The registration has committed, and pushes follow.
     Registered(Registered),
-    /// Ask the leader.
+    /// This voter is not the leader.
     NotLeading(NotLeading),
-    /// The registration was refused; waiting alone changes nothing unless it says so.
+    /// The registration was refused. A retry helps only if the refusal says so.
     Refused(RegistrationRefusal),
-    /// A change of what the node may serve.
+    /// A change to the node's grants.
     Push(Push),
-    /// Asks for promises in new terms, each with the term's descriptor. Thousands go in one message.
+    /// Requests promises for new terms, each with its descriptor. One message can carry thousands.
     Promise(Vec<GrantFrame>),
-    /// Where other nodes are reached now; what was said of the rest stays.
+    /// New addresses of other nodes. The addresses of unlisted nodes stay valid.
     Peers(Vec<Peer>),
-    /// Streams that a majority has deleted, of those in [`FromNode::Holds`]: the only order to delete data.
+    /// The streams from [`FromNode::Holds`] whose deletion has committed. No other message makes a
+    /// node delete a stream.
     Deleted(Vec<u128>),
-    /// Asks which terms the node has promised, and changes nothing: the metadata may have lost some (`PROTOCOL.md` 27).
+    /// Asks which terms the node has promised, because the metadata may have lost some
+    /// (`PROTOCOL.md` 27). It changes nothing.
     Describe(Vec<PartitionKey>),
-    /// Copies on which no set counts any more, of those in [`FromNode::HasCopies`], each with the term that does without: the
-    /// only order to drop their records. What the node has promised stays.
+    /// The replicas from [`FromNode::HasCopies`] that no replica set includes, each with the term
+    /// that excludes it. No other message makes a node drop a replica's records. The node keeps its
+    /// promises.
     Remove(Vec<GrantFrame>),
 }
 
-/// Where a node serves records and other replicas.
+/// The address at which a node serves clients and other replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
     /// The node.
     pub node: u32,
-    /// `host:port`, a hint.
+    /// The last known `host:port`.
     pub address: String,
-    /// Its name, for the log.
+    /// The node's name, for log messages.
     pub name: String,
 }
 
-/// The terms of an admitted registration.
+/// The response to a successful registration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registered {
     /// The node's id.
     pub node: u32,
     /// The cluster.
     pub cluster: u128,
-    /// The state that holds the registration.
+    /// The metadata position that includes the registration.
     pub at: MetadataPoint,
-    /// How long one lease lasts, counted from the sending of its renewal.
+    /// The duration of a lease, measured from when its renewal was sent.
     pub lease_us: u64,
     /// How often to renew.
     pub renew_every_us: u64,
-    /// The registration is a renewal as well: the lease lasts `lease_us` from when it was sent and may be used once this
-    /// state has been applied. `None`: renew first.
+    /// If set, the registration also grants a lease. It lasts `lease_us` from when the registration
+    /// was sent, and is valid once the node has applied this position. If `None`, the node must
+    /// renew first.
     pub lease_at: Option<MetadataPoint>,
 }
 
-/// This voter does not lead.
+/// The response of a voter that is not the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NotLeading {
-    /// Who does, if that is known.
+    /// The leader, if it is known.
     pub leader: Option<Leader>,
 }
 
-/// A voter that is thought to lead.
+/// The voter that is believed to be the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leader {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Where it listens.
+    /// The leader's address.
     pub address: String,
 }
 
-/// Why a node was not admitted.
+/// The reason why a node's registration was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum RegistrationRefusal {
-    /// No majority admits it now; come back.
+    /// The registration cannot commit now. Retry later.
     #[error("not admitted now: {reason}; retry in {retry_after_ms} ms")]
     Later {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
-        /// When to come back.
+        /// The suggested delay.
         retry_after_ms: u64,
     },
-    /// A later run of this node is registered: this process is a leftover and must not serve.
+    /// A later incarnation of the node is registered, so this process must not serve.
     #[error("incarnation {current} of this node is registered")]
     Superseded {
-        /// The run that is registered.
+        /// The registered incarnation.
         current: u64,
     },
-    /// This run was declared gone; register as a new one.
-    #[error("this run was declared gone; register a new incarnation")]
+    /// This incarnation was declared gone. Register a new one.
+    #[error("this incarnation was declared gone; register a new incarnation")]
     DeclaredGone,
-    /// The metadata refuses it for good.
+    /// The metadata refuses the registration permanently.
     #[error("refused: {reason}")]
     Never {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
 }
 
-/// What a node may serve, as of a state.
+/// An update of a node's grants.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Push {
-    /// The state this push brings the node to, once its last part is in.
+    /// The metadata position that the node reaches with the last part of the push.
     pub at: MetadataPoint,
     /// The content.
     pub change: GrantChange,
-    /// Whether more pushes of the same state follow.
+    /// Whether more parts with the same position follow.
     pub more: bool,
 }
 
 /// The content of a push.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum GrantChange {
-    /// A part of the full set: grants that no part names are no longer held.
+    /// A part of the full set of grants. The node releases any grant that no part lists.
     Full(Vec<GrantFrame>),
-    /// What changed since the push before.
+    /// The changes since the previous push.
     Delta {
-        /// New grants and new epochs of held ones.
+        /// New grants, and new epochs of existing grants.
         granted: Vec<GrantFrame>,
-        /// No longer held.
+        /// Grants that the node no longer holds.
         revoked: Vec<Revocation>,
     },
 }
@@ -329,165 +340,166 @@ pub enum GrantChange {
 pub struct Revocation {
     /// The partition.
     pub partition: PartitionKey,
-    /// The epoch that ended, packed.
+    /// The packed epoch that ended.
     pub epoch: u64,
 }
 
-/// A grant: the right to own a partition in an epoch, and all that the epoch's descriptor holds.
+/// A grant: the right to own a partition in an epoch, together with the epoch's descriptor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantFrame {
     /// The partition.
     pub partition: PartitionKey,
     /// The stream's name.
     pub stream_name: String,
-    /// The epoch, packed.
+    /// The packed epoch.
     pub epoch: u64,
     /// The replica set of the term.
     pub replicas: Vec<Replica>,
-    /// How many of them must have an entry for it to be committed.
+    /// The number of replicas that must have an entry for it to be committed.
     pub ack_quorum: u8,
-    /// What goes on without a majority.
+    /// The behaviour while the voters have no majority.
     pub policy: Policy,
-    /// How often records were given up by an operator's command.
+    /// The number of unclean elections so far.
     pub loss_generation: u32,
     /// The sets that must be sealed before this term's own.
     pub seal_sets: Vec<SealSet>,
-    /// Who elects itself first, by `self-elect`.
+    /// The order in which replicas elect themselves under the `self-elect` policy.
     pub successors: Vec<u32>,
-    /// How the stream keeps its records.
+    /// The stream's retention and segment size.
     pub retention: Retention,
-    /// Where the owner's log starts from, if another's may have won.
+    /// The point from which the owner starts, if another replica's log may be the longest.
     pub start: Option<LogPlace>,
-    /// The set there is to be, if the owner is to bring new members up first.
+    /// The target replica set, if the owner must catch new members up.
     pub joining: Vec<Replica>,
 }
 
-/// One replica of a set: a node and its storage.
+/// One member of a replica set: a node and its storage id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
     /// The node.
     pub node: u32,
-    /// The storage it must answer under.
+    /// The storage id that the node must have.
     pub storage_id: u128,
 }
 
-/// A set that could still commit.
+/// A replica set that could still commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealSet {
-    /// Its members.
+    /// The members.
     pub replicas: Vec<Replica>,
-    /// Its `w`.
+    /// The set's ack quorum.
     pub ack_quorum: u8,
 }
 
-/// What a stream does when the metadata majority is lost (docs/FENCING.md).
+/// The behaviour of a stream while the voters have no majority (`docs/FENCING.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Policy {
-    /// Serves while the lease lasts.
+    /// The owner serves until its lease expires.
     FailClosed,
-    /// A settled owner goes on.
+    /// A settled owner continues to serve.
     ServeSettled,
-    /// A successor may take over.
+    /// A successor may also elect itself.
     SelfElect,
 }
 
-/// How long a stream's records are kept; `None` is for ever.
+/// The retention of a stream. `None` means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
-    /// At most this many bytes a partition.
+    /// The maximum bytes per partition.
     pub bytes: Option<u64>,
-    /// At most this old, by the server's time.
+    /// The maximum age of a record, by server time.
     pub age_ms: Option<u64>,
-    /// The bytes of a full segment; `None` takes the node's own setting.
+    /// The size of a full segment, or `None` for the node's own setting.
     pub segment_bytes: Option<u64>,
 }
 
-/// Asks for another lease, and says how the node is.
+/// A lease renewal, which also reports the node's health.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Renewal {
-    /// The number of this renewal on its connection.
+    /// The renewal's sequence number on its connection.
     pub sequence: u64,
-    /// The last state the node has taken up.
+    /// The last metadata position that the node has applied.
     pub applied: MetadataPoint,
-    /// How each shard is, by its number.
+    /// The progress of each shard, by shard index.
     pub shards: Vec<ShardProgress>,
-    /// What it carries.
+    /// The node's load.
     pub load: NodeLoad,
 }
 
-/// How one shard is.
+/// The liveness of one shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardProgress {
-    /// Turns of its loop so far; one that stands still is stuck.
+    /// The number of event loop iterations so far. A shard whose count stops is stalled.
     pub turns: u64,
-    /// The age of its oldest unfinished I/O.
+    /// The age of the shard's oldest unfinished I/O.
     pub oldest_io_us: u64,
 }
 
-/// Answers a renewal.
+/// The response to a lease renewal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenewalAnswer {
-    /// The renewal's number.
+    /// The renewal's sequence number.
     pub sequence: u64,
-    /// What was decided.
+    /// The outcome.
     pub outcome: RenewalOutcome,
 }
 
-/// What was decided about a renewal.
+/// The outcome of a lease renewal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RenewalOutcome {
-    /// A majority confirmed the leader after the renewal came in. The lease may be used once `at` has been
-    /// applied, and lasts `lease_us` from the moment the renewal was *sent*.
+    /// A majority confirmed the leader after the renewal arrived. The lease is valid once `at` has
+    /// been applied, and lasts `lease_us` from the moment the renewal was *sent*.
     Renewed {
-        /// The state of the confirming round.
+        /// The metadata position of the confirmation round.
         at: MetadataPoint,
-        /// How long.
+        /// The duration of the lease.
         lease_us: u64,
     },
-    /// Ask the leader.
+    /// This voter is not the leader.
     NotLeading(NotLeading),
-    /// This voter knows no session of that run: register with it first.
+    /// This voter has no session for the incarnation. Register with it first.
     NotRegistered,
-    /// The run's lease has run out here and it is being, or was, declared gone: register anew.
+    /// The lease has expired at the leader, which is declaring or has declared the incarnation
+    /// gone. Register again.
     DeclaredGone,
-    /// No majority confirmed this leader in time, and nobody says that another one leads: ask once more.
+    /// No majority confirmed this leader in time, and no other leader is known. Retry.
     Later,
 }
 
-/// Asks any voter for what it has applied.
+/// A query that any voter answers from its applied state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lookup {
-    /// Who owns the partitions of a stream.
+    /// The owners of a stream's partitions.
     Stream {
         /// The stream's name.
         name: String,
     },
-    /// How the majority looks from the voter.
+    /// The voter's view of the quorum.
     Quorum,
 }
 
-/// Answers a look-up.
+/// The response to a [`Lookup`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LookupAnswer {
-    /// The stream, as of `at`.
+    /// The stream's owners.
     Stream(StreamOwners),
-    /// No such stream, as of a state.
+    /// The stream does not exist.
     UnknownStream {
-        /// The state that has none.
+        /// The metadata position at which the stream does not exist.
         at: MetadataPoint,
     },
-    /// The majority as the voter sees it.
+    /// The voter's view of the quorum.
     Quorum(Box<QuorumStatus>),
 }
 
-/// Who owns the partitions of a stream.
+/// The owners of a stream's partitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamOwners {
     /// The stream's uuid.
     pub stream: u128,
-    /// The state the answer stands for; default (0, 0) if the answer is a node's own knowledge.
+    /// The metadata position of the answer, or `(0, 0)` if a node answered from its own state.
     pub at: MetadataPoint,
-    /// How many partitions the stream has, its parallelism ceiling. 0 if the speaker does not know.
+    /// The stream's partition count, or 0 if the sender does not know it.
     pub partitions: u32,
     /// The known owners.
     pub owners: Vec<PartitionOwner>,
@@ -496,12 +508,12 @@ pub struct StreamOwners {
 /// The owner of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionOwner {
-    /// The partition's number.
+    /// The partition's index.
     pub index: u32,
-    /// The epoch, packed; compares which of two answers is newer.
+    /// The owner's packed epoch. The answer with the higher epoch is newer.
     pub epoch: u64,
     /// The owning node.
     pub node: u32,
-    /// Its data address.
+    /// The owner's data address.
     pub address: String,
 }

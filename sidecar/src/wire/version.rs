@@ -1,9 +1,10 @@
-//! Lets two builds agree on a wire version, so that a cluster is upgraded one process at a time.
+//! Wire version negotiation, so that a cluster can be upgraded one process at a time.
 //!
-//! The first byte of a frame is the version that introduced its message, and a message never
-//! changes its layout. The hello is a message of version 9, which every build reads. The answer,
-//! [`Welcome`], names the newest version that the accepting side speaks. The connecting side sends
-//! a newer message only if the welcome allows it, and the accepting side only after it received one.
+//! The first byte of a frame is the version that introduced its message, and a message's layout
+//! never changes. The hello is a version 9 message, which every build reads. The response,
+//! [`Welcome`], names the newest version that the accepting side supports. The connecting side
+//! sends a newer message only if the welcome allows it, and the accepting side only after it has
+//! received one.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,27 +16,27 @@ use super::{WIRE_VERSION, WireError, decode_as, encode_as};
 
 /// The version of the messages that were added after [`WIRE_VERSION`].
 pub(crate) const VERSION_10: u8 = 10;
-/// The newest version that this build speaks.
+/// The newest version that this build supports.
 pub(crate) const NEWEST_VERSION: u8 = VERSION_10;
 
-/// A message of either version on one lane.
+/// A message of either version on one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Versioned<Old, New> {
-    /// Every build reads it.
+    /// A message that every build reads.
     V9(Old),
-    /// Only for a peer that speaks version 10.
+    /// A message for peers that support version 10.
     V10(New),
 }
 
 impl Welcome {
-    /// Tells whether the accepting side reads messages of version 10.
+    /// Returns whether the accepting side supports version 10.
     pub(crate) fn speaks_v10(&self) -> bool {
         self.version >= VERSION_10
     }
 }
 
 impl<Old: Serialize, New: Serialize> Versioned<Old, New> {
-    /// Encodes the message behind its version byte.
+    /// Encodes the message after its version byte.
     pub(crate) fn encode(&self) -> Vec<u8> {
         match self {
             Versioned::V9(message) => encode_as(WIRE_VERSION, message),
@@ -62,7 +63,7 @@ impl<Old: DeserializeOwned, New: DeserializeOwned> Versioned<Old, New> {
         }
     }
 
-    /// Reads one frame of at most `bytes_max`. A peer that closed is [`WireError::Closed`].
+    /// Reads one frame of at most `bytes_max`. Fails with [`WireError::Closed`] if the peer closed.
     pub(crate) async fn receive<R: AsyncRead + Unpin>(
         reader: &mut R,
         bytes_max: usize,
@@ -108,7 +109,7 @@ mod tests {
     fn welcome_says_what_may_be_sent() {
         let welcome = Welcome::of_voter(1, "v1");
 
-        assert!(!welcome.speaks_v10(), "a program of the first release says this");
+        assert!(!welcome.speaks_v10(), "the first release sends this welcome");
         assert!(Welcome { version: NEWEST_VERSION, ..welcome }.speaks_v10());
     }
 }

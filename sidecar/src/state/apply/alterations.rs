@@ -1,4 +1,4 @@
-//! Changes of a stream that exists: its policy, its settings, and more partitions.
+//! Changes to an existing stream: its policy, its settings and its partition count.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use crate::state::stream::{Partition, Policy, Reason, Stream, StreamSettings};
 use crate::state::view::View;
 
 impl View {
-    /// Settings reach the owners with their grants. A policy is part of what replicas promise (`PROTOCOL.md` 2), so
-    /// another one takes a new term.
+    /// Owners receive new settings with their grants. The policy is part of what replicas promise
+    /// (`PROTOCOL.md` 2), so changing it starts a new term.
     pub(super) fn alter_stream(&mut self, alter: &AlterStream) -> Result<Done, Refusal> {
         let stream = self.existing(alter.stream, alter.expected_version)?;
         let (replicas, ack_quorum) = (stream.replicas, stream.ack_quorum);
@@ -30,7 +30,7 @@ impl View {
             stream
                 .partitions
                 .iter()
-                .try_for_each(|partition| self.check_goes_on(partition, None))?;
+                .try_for_each(|partition| self.check_can_elect(partition, None))?;
         }
         let index = self.index;
         let altered = Arc::make_mut(self.streams.get_mut(&alter.stream).expect("looked up above"));
@@ -44,7 +44,10 @@ impl View {
         altered.version = index;
         for (index, partition) in (0u32..).zip(&stream.partitions) {
             if is_other_policy {
-                self.take_term(PartitionId { stream: stream.uuid, index }, Reason::Requested)?;
+                self.start_next_term(
+                    PartitionId { stream: stream.uuid, index },
+                    Reason::Requested,
+                )?;
             } else if let Some(owner) = partition.owner() {
                 self.touch_grants(owner);
             }
@@ -52,7 +55,7 @@ impl View {
         Ok(Done::Nothing)
     }
 
-    /// Adds partitions behind those there are; a stream never has fewer than it had.
+    /// Appends partitions to a stream. A stream never shrinks.
     pub(super) fn grow_stream(&mut self, grow: &GrowStream) -> Result<Done, Refusal> {
         let stream = self.existing(grow.stream, grow.expected_version)?;
         let found = u32::try_from(stream.partitions.len()).expect("bounded when it was created");

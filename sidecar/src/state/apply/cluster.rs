@@ -1,4 +1,4 @@
-//! The cluster itself: its identity, its first voters, its configuration.
+//! Cluster-wide commands: formation and configuration.
 
 use uuid::Uuid;
 

@@ -39,7 +39,7 @@ impl View {
             return Err(Refusal::DirectoryBehind { name: register.name });
         }
         if let Some(known) = self.node_by_name(&register.name).cloned() {
-            // Each start gets an incarnation of its own, so two processes never hold one epoch.
+            // Each start gets its own incarnation, so two processes never hold the same epoch.
             let is_new_start = !self.is_registered_start(&register.name, history);
             let least = known.incarnation.saturating_add(u64::from(is_new_start));
             register.incarnation = register.incarnation.max(least);
@@ -53,7 +53,7 @@ impl View {
         Ok(done)
     }
 
-    /// Gives a node another storage id. The sets go on naming the old one until each is changed.
+    /// Gives a node a new storage id. Each replica set keeps the old id until that set is changed.
     fn replace_storage(&mut self, known: &Node, register: &RegisterNode) -> Result<(), Refusal> {
         let name = known.name.clone();
         let is_empty_disk = register.known_as.is_none();
@@ -65,13 +65,13 @@ impl View {
             return Err(Refusal::NodeRunning { name, address: known.data_address.clone() });
         }
         let duty = match known.duty {
-            // An empty disk proves no more than a new node does.
-            _ if is_empty_disk && self.admits_by_hand() => Duty::Waiting,
+            // An empty disk proves nothing about its identity, so treat it as a new node.
+            _ if is_empty_disk && self.has_manual_admission() => Duty::Waiting,
             Duty::Retired => Duty::Serving,
             duty => duty,
         };
         if self.directories.stamp(known.id, known.storage).is_none() {
-            // Without a stamp the old directory could not be told from a backup of it.
+            // Without a stamp, the old directory would be indistinguishable from its backup.
             self.directories.note(known.id, known.storage, Stamp::UNREACHABLE);
         }
         let node = Node { storage: register.storage, duty, ..known.clone() };
@@ -80,7 +80,7 @@ impl View {
         Ok(())
     }
 
-    /// Makes the sets that are being prepared wait for the node's new storage instead of the old.
+    /// Replaces the node's storage id in every target replica set that includes the node.
     fn replace_joining_storage(&mut self, node: NodeId, storage: StorageId) {
         let changed = self.partitions().filter_map(|(id, _, partition)| {
             let (mut set, ack_quorum) = partition.joining.clone()?;

@@ -1,4 +1,4 @@
-//! Terms and owners: every new term, and who won it.
+//! Starts terms and records their owners.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ impl View {
                 return Err(Refusal::TooFewNodes { needed: 1, live: 0 });
             }
         }
-        let epoch = self.take_term(elect.partition, elect.reason.clone())?;
+        let epoch = self.start_next_term(elect.partition, elect.reason.clone())?;
         Ok(Done::OwnerElected { epoch })
     }
 
@@ -46,13 +46,14 @@ impl View {
         let partition = self.expect_epoch(won.partition, None)?;
         let found = partition.epoch;
         let winner = won.epoch.node().filter(|node| partition.has_replica(*node));
-        // A term has at most one owner at ballot 0 (`PROTOCOL.md` 1); higher ballots elected themselves.
+        // A term has at most one owner at ballot 0 (`PROTOCOL.md` 1). Higher ballots are
+        // self-elected.
         let is_second_named = found.node().is_some() && won.epoch.ballot() == 0;
         let is_of_term = won.epoch.term() == found.term() && won.epoch > found;
         let Some(winner) = winner.filter(|_| is_of_term && !is_second_named) else {
             return Err(Refusal::EpochMismatch { expected: won.epoch, found });
         };
-        let (incarnation, _) = self.live_run(winner)?;
+        let (incarnation, _) = self.latest_incarnation(winner)?;
         if incarnation != won.incarnation {
             let given = won.incarnation;
             return Err(Refusal::StaleIncarnation { given, found: incarnation });
@@ -62,16 +63,16 @@ impl View {
             0 => partition.history.back().map_or(Reason::Requested, |last| last.reason.clone()),
             _ => Reason::SelfElected,
         };
-        let next = Partition {
+        let mut next = Partition {
             incarnation,
             start: won.start,
             deposed: None,
             wanted: None,
             ..partition.clone()
         };
-        let mut next = next;
+
         if let Some(start) = won.start {
-            next.history = self.with_unseen(next.history, start.epoch, won.epoch);
+            next.history = self.with_self_elected(next.history, start.epoch, won.epoch);
         }
         let evidence = name::shorten(&won.evidence);
         let election = Election { epoch: won.epoch, reason, evidence, index: self.index };
@@ -79,10 +80,11 @@ impl View {
         Ok(Done::OwnerElected { epoch: won.epoch })
     }
 
-    /// Adds to a history the owner whose records the next one starts from, if it elected itself while the majority was lost
-    /// and was gone before anybody recorded it. `record_unseen` would add it later, but stored entries must give the same
-    /// history on a voter that replays them as on one that has them in its snapshot.
-    fn with_unseen(
+    /// Adds the epoch `found`, from whose records the next owner starts, to the history if it was
+    /// self-elected and its owner was gone before the voters recorded it. `record_unseen` would add
+    /// it later, but replaying stored entries must produce the same history as existing snapshots
+    /// hold.
+    fn with_self_elected(
         &self,
         mut history: VecDeque<Election>,
         found: Epoch,
@@ -90,7 +92,7 @@ impl View {
     ) -> VecDeque<Election> {
         let place = history.partition_point(|past| past.epoch < found);
         let is_known = history.get(place).is_some_and(|past| past.epoch == found);
-        // One that is older than the whole history has been dropped from it.
+        // An epoch that is older than the whole history has already been dropped from it.
         if found.ballot() > 0 && place > 0 && !is_known {
             let evidence = format!("its records were found when {next} was elected");
             let reason = Reason::SelfElected;
@@ -102,12 +104,13 @@ impl View {
     pub(super) fn record_unseen(&mut self, epochs: &[(PartitionId, Epoch)]) -> Done {
         changed(epochs.iter().map(|&(id, epoch)| {
             let partition = self.expect_epoch(id, None)?;
-            // Elections go by the last line and the last owner of a history: neither may change here.
+            // Elections depend on a history's last entry and last owner, so neither may change
+            // here.
             if !partition.history_lacks(epoch) || !partition.has_owner_after(epoch) {
                 return Err(Refusal::EpochMismatch { expected: epoch, found: partition.epoch });
             }
             let mut next = Partition { version: self.index, ..partition.clone() };
-            make_room(&mut next.history);
+            trim_history(&mut next.history);
             let place = next.history.partition_point(|past| past.epoch < epoch);
             let evidence = "learnt afterwards: its marker is in the log of an owner".to_owned();
             let reason = Reason::SelfElected;
@@ -117,7 +120,7 @@ impl View {
         }))
     }
 
-    /// A report names the term and counts only while that is the current one (`PROTOCOL.md` 19).
+    /// A report names its term and is ignored once that term has ended (`PROTOCOL.md` 19).
     pub(super) fn settle_terms(&mut self, terms: &[(PartitionId, u32)]) -> Done {
         changed(terms.iter().map(|(id, term)| {
             let partition = self.expect_epoch(*id, None)?;
@@ -131,13 +134,18 @@ impl View {
         }))
     }
 
-    /// Takes the next term of a partition with its present set.
-    pub(super) fn take_term(&mut self, id: PartitionId, reason: Reason) -> Result<Epoch, Refusal> {
+    /// Starts a partition's next term with its current replica set.
+    pub(super) fn start_next_term(
+        &mut self,
+        id: PartitionId,
+        reason: Reason,
+    ) -> Result<Epoch, Refusal> {
         let next = self.next_term(id)?;
         Ok(self.begin_term(id, next, reason, None))
     }
 
-    /// The partition as its next term finds it: every set that could still commit is to be sealed.
+    /// Returns the partition prepared for its next term, which must seal every set that could still
+    /// commit.
     pub(super) fn next_term(&self, id: PartitionId) -> Result<Partition, Refusal> {
         let partition = self.partition(id).expect("callers looked it up");
         let term = partition.descriptor.term.checked_add(1).ok_or(Refusal::TermsExhausted)?;
@@ -157,9 +165,9 @@ impl View {
         Ok(next)
     }
 
-    /// Begins the term that `next` describes. A lone replica is its owner at once, if nobody else can have committed and
-    /// no lease is to be waited for: its own promise is the whole seal. Otherwise the term is electing until its owner is
-    /// recorded.
+    /// Starts the term that `next` describes. A sole replica becomes owner at once if no other
+    /// replica can have committed and no lease must expire, because its own promise is the whole
+    /// seal. Otherwise the term stays in election until its owner is recorded.
     pub(super) fn begin_term(
         &mut self,
         id: PartitionId,
@@ -173,13 +181,13 @@ impl View {
         let descriptor = &next.descriptor;
         let sole = match descriptor.replica_set[..] {
             _ if next.must_ask.is_some() || self.may_hold_lease(&next) => None,
-            // A directory that took the place of the lone replica has promised nothing for it.
+            // A directory that replaced the sole replica's directory holds none of its promises.
             [sole] if self.is_present(sole) => {
                 descriptor.seal_sets.iter().all(|(set, _)| set[..] == [sole]).then_some(sole.0)
             }
             _ => None,
         };
-        let (epoch, said) = match sole {
+        let (epoch, default_evidence) = match sole {
             Some(sole) => {
                 next.incarnation = self.node(sole).map_or(0, |node| node.incarnation);
                 next.deposed = None;
@@ -190,13 +198,13 @@ impl View {
                 (Epoch::promise_of(descriptor.term), "electing")
             }
         };
-        let evidence = evidence.unwrap_or_else(|| said.to_owned());
+        let evidence = evidence.unwrap_or_else(|| default_evidence.to_owned());
         let election = Election { epoch, reason, evidence, index: self.index };
         self.put_elected(id, next, election);
         epoch
     }
 
-    /// Whether the owner that a term is taken from may still answer by its lease, and is not the only replica itself.
+    /// Returns whether the previous owner has left the replica set and may still hold a lease.
     fn may_hold_lease(&self, next: &Partition) -> bool {
         next.awaited_lease().is_some_and(|before| {
             let node = self.node(before.node);
@@ -205,17 +213,17 @@ impl View {
         })
     }
 
-    /// Writes an election into its partition.
+    /// Stores the partition with the election's epoch and appends the election to its history.
     fn put_elected(&mut self, id: PartitionId, mut next: Partition, election: Election) {
-        assert!(election.epoch > next.epoch, "epochs only rise");
+        assert!(election.epoch > next.epoch, "epochs only increase");
         next.epoch = election.epoch;
         next.version = self.index;
-        make_room(&mut next.history);
+        trim_history(&mut next.history);
         next.history.push_back(election);
         self.put_partition(id, next);
     }
 
-    /// Finds a partition that is in the epoch the caller saw.
+    /// Looks up a partition and checks that it is in the expected epoch.
     pub(super) fn expect_epoch(
         &self,
         id: PartitionId,
@@ -232,17 +240,17 @@ impl View {
     }
 }
 
-/// Drops the oldest lines of a history until one more fits.
-fn make_room(history: &mut VecDeque<Election>) {
+/// Drops the oldest entries of a history until one more fits.
+fn trim_history(history: &mut VecDeque<Election>) {
     while history.len() >= HISTORY_MAX {
-        // An accepted loss is recorded for ever (`PROTOCOL.md` 26).
+        // An unclean election is recorded permanently (`PROTOCOL.md` 26).
         let oldest = history.iter().position(|past| past.reason != Reason::LossAccepted);
         let Some(oldest) = oldest else { break };
         history.remove(oldest);
     }
 }
 
-/// Counts what a command about many partitions changed.
+/// Counts the partitions that a batched command changed.
 pub(super) fn changed(each: impl Iterator<Item = Result<Done, Refusal>>) -> Done {
     let count = each.filter(Result::is_ok).count();
     Done::Changed { partitions: u32::try_from(count).unwrap_or(u32::MAX) }

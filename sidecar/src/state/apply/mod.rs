@@ -1,5 +1,5 @@
-//! `View::apply`: the one place where the metadata changes. Deterministic: everything it uses is in the view or in
-//! the command.
+//! `View::apply`, the only place where the metadata changes. It is deterministic: its only inputs
+//! are the view and the command.
 
 mod alterations;
 mod cluster;
@@ -27,40 +27,40 @@ pub use replicas::REPLICAS_MAX;
 #[cfg(test)]
 pub(super) use streams::derive_uuid;
 
-/// How many first answers are kept; the oldest goes.
+/// The number of operation outcomes that are stored. The oldest is dropped first.
 pub const OPERATIONS_MAX: usize = 4096;
-/// How many nodes may ever register.
+/// The maximum number of nodes that can ever register.
 pub const NODES_MAX: u64 = 100_000;
-/// How many nodes may wait to be admitted: strangers cannot fill the table.
+/// The maximum number of nodes waiting for admission, so that unknown nodes cannot fill the table.
 const WAITING_MAX: u64 = 1_000;
-/// How many voters a cluster may have.
+/// The maximum number of voters.
 pub const VOTERS_MAX: u64 = 15;
-/// How many streams may live at once.
+/// The maximum number of streams that exist at once.
 pub const STREAMS_MAX: u64 = 100_000;
-/// How many partitions may live at once.
+/// The maximum number of partitions that exist at once.
 pub const PARTITIONS_MAX: u64 = 1_000_000;
-/// How many tombstones are kept; the oldest go.
+/// The number of tombstones that are stored. The oldest are dropped first.
 pub const TOMBSTONES_MAX: u64 = 1_000_000;
 
 impl View {
-    /// Applies one entry of the log: all its proposals, in order, each with its own outcome.
+    /// Applies the proposals of one log entry in order, and returns an outcome for each.
     ///
     /// # Panics
     ///
-    /// If `index` is not above that of the last entry: entries are applied once, in order.
+    /// If `index` is not above the last applied index. Entries are applied once and in order.
     pub fn apply(&mut self, index: u64, proposals: &[Proposal]) -> Vec<Outcome> {
         self.begin_entry(index);
         proposals.iter().map(|proposal| self.apply_one(proposal)).collect()
     }
 
-    /// Applies one entry that holds one command about data directories. For the simulator.
+    /// Applies a log entry that holds one directory command. Only the simulator uses this.
     #[doc(hidden)]
     pub fn apply_directory(&mut self, index: u64, command: &DirectoryCommand) -> Outcome {
         self.begin_entry(index);
         self.run_directory(command).map_or_else(Outcome::Refused, Outcome::Done)
     }
 
-    /// Applies one entry of the log, as [`View::apply`] does, with items of every layout.
+    /// Like [`View::apply`], but accepts log items of every layout.
     pub(crate) fn apply_any(&mut self, index: u64, proposals: &[AnyProposal]) -> Vec<Outcome> {
         self.begin_entry(index);
         let apply = |proposal: &AnyProposal| match proposal {
@@ -77,7 +77,7 @@ impl View {
         self.index = index;
     }
 
-    /// Tells what a command would answer now, changing nothing.
+    /// Returns the outcome that a command would have now, without applying it.
     #[must_use]
     pub fn dry_run(&self, command: &Command) -> Outcome {
         let mut trial = self.clone();
@@ -149,7 +149,7 @@ impl View {
             Command::AdoptTerms(adopted) => Ok(self.adopt_terms(adopted)),
             Command::JoinReplicas(ready) => Ok(self.join_replicas(ready)),
             Command::MoveReplicas(moves) => Ok(self.move_replicas(moves)),
-            Command::NoteCopies(told) => Ok(self.note_copies(told)),
+            Command::NoteCopies(reports) => Ok(self.record_replica_health(reports)),
             Command::HandOver { partition, expected_epoch, to } => {
                 self.hand_over(*partition, *expected_epoch, *to)
             }

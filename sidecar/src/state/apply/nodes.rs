@@ -1,4 +1,4 @@
-//! Nodes: registration, runs, and who is gone.
+//! Node commands: registration, duties, and declaring a node gone.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::state::view::View;
 use crate::state::{ADMISSION, MANUAL};
 
 impl RegisterNode {
-    /// Refuses a name, rack or address that breaks its rule.
+    /// Rejects an invalid name, rack or address.
     pub(super) fn check(&self) -> Result<(), Refusal> {
         name::check_node_name(&self.name)?;
         name::check_rack(&self.rack)?;
@@ -27,10 +27,10 @@ impl View {
     pub(super) fn register_node(&mut self, register: &RegisterNode) -> Result<Done, Refusal> {
         register.check()?;
         let known = self.node_by_name(&register.name).cloned();
-        let (id, is_new_run) = match &known {
+        let (id, is_new_incarnation) = match &known {
             None => {
                 check_limit("nodes", self.nodes.len(), NODES_MAX)?;
-                if self.admits_by_hand() {
+                if self.has_manual_admission() {
                     let waiting = self.nodes().filter(|node| node.duty == Duty::Waiting).count();
                     check_limit("nodes that wait to be admitted", waiting, WAITING_MAX)?;
                 }
@@ -63,7 +63,7 @@ impl View {
             grants_index: known.as_ref().map_or(self.index, |known| known.grants_index),
             duty: match &known {
                 Some(known) => known.duty,
-                None if self.admits_by_hand() => Duty::Waiting,
+                None if self.has_manual_admission() => Duty::Waiting,
                 None => Duty::Serving,
             },
             opened: known.as_ref().map_or(0, |known| known.opened),
@@ -75,18 +75,19 @@ impl View {
             self.derived.note_node(&node);
             self.nodes.insert(id, Arc::new(node));
         }
-        if is_new_run {
-            self.begin_run(id);
+        if is_new_incarnation {
+            self.begin_incarnation(id);
         }
         let cluster = self.cluster.unwrap_or_default();
         Ok(Done::NodeRegistered { node: id, cluster })
     }
 
-    pub(super) fn admits_by_hand(&self) -> bool {
+    pub(super) fn has_manual_admission(&self) -> bool {
         self.config.get(ADMISSION).is_some_and(|entry| entry.value == MANUAL)
     }
 
-    /// A new id, or the one the node had: voters that were lost gave it out, and a new lineage leaves such ids out.
+    /// Returns the node's previous id if it is free, and otherwise a new id. Lost voters may have
+    /// assigned the previous id, and a new lineage skips that range.
     fn next_node_id(&mut self, known_as: Option<NodeId>) -> NodeId {
         let is_free =
             |id: &NodeId| (1..=self.node_id_last).contains(&id.0) && self.node(*id).is_none();
@@ -97,16 +98,19 @@ impl View {
         NodeId(self.node_id_last)
     }
 
-    /// An epoch belongs to one run of a node (`PROTOCOL.md` 3): what the run before owned needs new terms. With one
-    /// replica that is the whole election.
-    pub(super) fn begin_run(&mut self, node: NodeId) {
+    /// Starts a new term for every partition that the node's previous incarnation owned, because an
+    /// epoch is bound to one incarnation (`PROTOCOL.md` 3). With one replica, this completes the
+    /// election.
+    pub(super) fn begin_incarnation(&mut self, node: NodeId) {
         for id in self.owned_by(node) {
-            // A partition out of terms stays in its last epoch, which the new run is not granted.
-            let _ = self.take_term(id, Reason::NewIncarnation);
+            // A partition that is out of terms stays in its last epoch, which is not granted to the
+            // new incarnation.
+            let _ = self.start_next_term(id, Reason::NewIncarnation);
         }
     }
 
-    /// Only a drained node that holds nothing is retired: its copies would be missed, and it comes back as nobody.
+    /// Only a drained node without replicas can be retired, because a retired node cannot return
+    /// with its data.
     pub(super) fn set_duty(
         &mut self,
         id: NodeId,
@@ -141,7 +145,7 @@ impl View {
     }
 
     pub(super) fn node_gone(&mut self, id: NodeId, incarnation: u64) -> Result<Done, Refusal> {
-        let found = self.live_run(id)?.0;
+        let found = self.latest_incarnation(id)?.0;
         if found != incarnation {
             return Err(Refusal::StaleIncarnation { given: incarnation, found });
         }
@@ -156,8 +160,8 @@ impl View {
         Ok(Done::Nothing)
     }
 
-    /// The latest run of a node, and whether it is gone.
-    pub(super) fn live_run(&self, id: NodeId) -> Result<(u64, bool), Refusal> {
+    /// Returns the node's latest incarnation and whether it is gone.
+    pub(super) fn latest_incarnation(&self, id: NodeId) -> Result<(u64, bool), Refusal> {
         let node = self.node(id).ok_or_else(|| Refusal::NodeNotFound { name: id.to_string() })?;
         Ok((node.incarnation, node.gone))
     }

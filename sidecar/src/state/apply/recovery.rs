@@ -1,8 +1,9 @@
-//! The beginning of a new lineage, after a majority of the voters was lost for good. No command: it happens to the
-//! metadata of a stopped voter only.
+//! Starts a new lineage after a majority of the voters was permanently lost. This is not a command:
+//! it is applied only to the metadata of a stopped voter.
 //!
-//! The lost voters may have admitted more than is known here. Whatever counter they moved on is moved further, so that
-//! nothing they gave out is given out again, and what they decided about replicas is asked of the replicas themselves.
+//! The lost voters may have committed more than this voter knows. So every counter skips ahead, to
+//! avoid reusing a value that they assigned, and the replicas are queried for the terms that were
+//! lost.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,38 +15,38 @@ use crate::state::refusal::Refusal;
 use crate::state::stream::Reason;
 use crate::state::view::View;
 
-/// How many terms of each partition are left out.
+/// The number of terms that each partition skips.
 const TERMS_SKIPPED: u32 = 1 << 16;
-/// How many node ids are left out.
+/// The number of node ids that are skipped.
 const NODE_IDS_SKIPPED: u32 = 1 << 12;
-/// How many streams' identities are left out.
+/// The number of stream uuids that are skipped.
 const STREAMS_SKIPPED: u64 = 1 << 32;
 
-/// One recovery, remembered for good.
+/// The permanent record of one metadata recovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// The lineage that began with it.
+    /// The lineage that the recovery started.
     pub lineage: u64,
-    /// The first index of that lineage.
+    /// The first log index of that lineage.
     pub index: u64,
-    /// The voter that went on.
+    /// The surviving voter.
     pub voter: String,
-    /// The voters whose directories are refused since.
+    /// The voters whose old directories are now rejected.
     pub refused: Vec<String>,
-    /// What was confirmed: the plan's id, or the snapshot.
+    /// The plan id or the snapshot that the operator confirmed.
     pub plan: String,
 }
 
 impl View {
-    /// Begins a lineage. Every partition gets a new term, and no owner before its replicas have told what they know: a lone
-    /// replica may have got company, or have been given up for another.
+    /// Starts a lineage. Every partition gets a new term, and has no owner until its replicas have
+    /// reported their state. Even a sole replica may have been joined or replaced in a lost term.
     ///
     /// # Panics
     ///
-    /// If the lineage or the index does not rise.
+    /// If the lineage or the index does not increase.
     pub(crate) fn begin_lineage(&mut self, recovery: Recovery) {
-        assert!(recovery.lineage > self.lineage, "lineages rise");
-        assert!(recovery.index > self.index, "indexes rise");
+        assert!(recovery.lineage > self.lineage, "lineages only increase");
+        assert!(recovery.index > self.index, "indexes only increase");
         self.lineage = recovery.lineage;
         self.index = recovery.index;
         self.voters.retain(|name, _| *name == recovery.voter);
@@ -54,7 +55,7 @@ impl View {
         self.stream_count += STREAMS_SKIPPED;
         let partitions: Vec<PartitionId> = self.partitions().map(|(id, ..)| id).collect();
         for id in partitions {
-            // A partition out of terms keeps its last one and waits for an unclean recovery of its own.
+            // A partition that is out of terms keeps its last term and needs an unclean election.
             let Ok(mut next) = self.next_term(id) else { continue };
             let known = self.partition(id).expect("listed above");
             next.joining = None;
@@ -65,12 +66,12 @@ impl View {
         }
     }
 
-    /// Every recovery so far, oldest first.
+    /// Returns every recovery, oldest first.
     pub fn recoveries(&self) -> impl Iterator<Item = &Recovery> {
         self.recoveries.iter()
     }
 
-    /// Takes a term above every one that was told, which seals every set that could have committed.
+    /// Starts a term above every reported one. The term seals every set that may have committed.
     pub(super) fn adopt_terms(&mut self, adopted: &[Adopted]) -> Done {
         changed(adopted.iter().map(|adopted| {
             let partition = self.expect_epoch(adopted.partition, Some(adopted.expected_epoch))?;

@@ -1,4 +1,4 @@
-//! What operators ask of one partition: another owner, other replicas, to go on after a loss.
+//! Operator commands for one partition: ownership transfer, replica set change, unclean election.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::state::refusal::Refusal;
 use crate::state::stream::{Partition, Policy, Reason, ReplicaSet};
 use crate::state::view::View;
 
-/// The most copies of a partition; the engine's descriptors hold no more.
+/// The maximum number of replicas of a partition, which is what the engine's descriptors hold.
 pub const REPLICAS_MAX: u8 = 16;
 
 impl View {
@@ -30,18 +30,18 @@ impl View {
         }
         let can_own = partition.has_replica(to) && self.node(to).is_some_and(|node| !node.gone);
         if !can_own {
-            return Err(Refusal::NotAReplica { node: self.name_of(to) });
+            return Err(Refusal::NotAReplica { node: self.node_name(to) });
         }
-        self.check_goes_on(partition, None)?;
+        self.check_can_elect(partition, None)?;
         let mut next = self.next_term(id)?;
         next.wanted = Some(to);
-        // Otherwise it would go back by itself.
+        // Otherwise the partition would automatically return to the previous preferred owner.
         next.preferred = Some(to);
         let epoch = self.begin_term(id, next, Reason::Requested, None);
         Ok(Done::OwnerElected { epoch })
     }
 
-    /// Notes who is to own a partition whenever that can be; `None`: the first of its set.
+    /// Sets the preferred owner. `None` selects the first replica of the set.
     fn prefer(&mut self, id: PartitionId, preferred: Option<NodeId>) {
         let partition = self.partition(id).expect("callers looked it up");
         if partition.preferred != preferred {
@@ -50,7 +50,8 @@ impl View {
         }
     }
 
-    /// Changes the set as an operator asks, whose first replica is the preferred owner from then on.
+    /// Changes the replica set for an operator. The new set's first replica becomes the preferred
+    /// owner.
     pub(super) fn change_replicas(
         &mut self,
         id: PartitionId,
@@ -70,7 +71,7 @@ impl View {
     ) -> Result<Done, Refusal> {
         let partition = self.expect_epoch(id, expected)?;
         if partition.must_ask.is_some() {
-            // What its set is now, its replicas have yet to tell.
+            // The current set is unknown until the replicas have reported it.
             return Err(Refusal::ChangeUnderWay);
         }
         let is_named = |(set, _): &ReplicaSet| set.iter().map(|(node, _)| node).eq(replicas);
@@ -83,14 +84,14 @@ impl View {
             };
         }
         let before = &open[..open.len() - 1];
-        // Taking back the last change is always allowed (`PROTOCOL.md` 20).
+        // Reverting the last change is always allowed (`PROTOCOL.md` 20).
         let old = before.iter().find(|set| is_named(set));
         let set = match old {
             Some(old) => old.clone(),
             None if !before.is_empty() => return Err(Refusal::ChangeUnderWay),
             None => {
                 let set = self.new_set(id, partition, replicas)?;
-                self.check_goes_on(partition, Some(&set))?;
+                self.check_can_elect(partition, Some(&set))?;
                 let is_new = |member| !partition.descriptor.replica_set.contains(member);
                 if partition.owner().is_some() && set.0.iter().any(is_new) {
                     return self.begin_joining(id, set);
@@ -104,7 +105,7 @@ impl View {
         Ok(Done::OwnerElected { epoch })
     }
 
-    /// Has the owner bring new members up before a term counts on them.
+    /// Makes the owner catch new members up before a term depends on them.
     fn begin_joining(&mut self, id: PartitionId, target: ReplicaSet) -> Result<Done, Refusal> {
         let partition = self.partition(id).expect("callers looked it up");
         let [alone] = partition.descriptor.replica_set[..] else {
@@ -116,8 +117,8 @@ impl View {
             owner.into_iter().for_each(|owner| self.touch_grants(owner));
             return Ok(Done::OwnerElected { epoch });
         };
-        // A lone replica sends its log to nobody. With one more it does, and still acknowledges alone: the other one has
-        // nothing yet.
+        // A sole replica does not replicate its log, so add one follower first. The ack quorum
+        // stays 1, because the follower has no records yet.
         let first = target.0.iter().copied().find(|member| *member != alone);
         let mut next = self.next_term(id)?;
         next.descriptor.replica_set = std::iter::once(alone).chain(first).collect();
@@ -137,7 +138,7 @@ impl View {
         Done::OwnerElected { epoch }
     }
 
-    /// Moves copies from nodes that are being emptied.
+    /// Moves replicas off nodes that are being emptied.
     pub(super) fn move_replicas(&mut self, moves: &[Moved]) -> Done {
         changed(moves.iter().map(|moved| {
             let expected = Some(moved.expected_epoch);
@@ -149,7 +150,7 @@ impl View {
         }))
     }
 
-    /// Takes the term in which those who follow the owner are members.
+    /// Starts the term in which the caught-up learners become members.
     pub(super) fn join_replicas(&mut self, ready: &[(PartitionId, Epoch)]) -> Done {
         changed(ready.iter().map(|(id, epoch)| {
             let partition = self.expect_epoch(*id, Some(*epoch))?;
@@ -158,10 +159,10 @@ impl View {
                 return Err(Refusal::ChangeUnderWay);
             }
             if partition.open_sets() == [joining.clone()] {
-                // They are members already, and have everything now.
+                // The learners are already members, and have now caught up.
                 return Ok(self.stop_joining(*id));
             }
-            self.check_goes_on(partition, Some(&joining))?;
+            self.check_can_elect(partition, Some(&joining))?;
             let mut next = self.next_term(*id)?;
             next.joining = None;
             (next.descriptor.replica_set, next.descriptor.ack_quorum) = joining;
@@ -170,7 +171,7 @@ impl View {
         }))
     }
 
-    /// Checks who is to have the partition, and names them with their storage.
+    /// Validates the nodes of a new replica set and pairs each with its storage id.
     fn new_set(
         &self,
         partition_id: PartitionId,
@@ -182,7 +183,7 @@ impl View {
             .map_or((1, 1, Policy::ServeSettled), |s| (s.replicas, s.ack_quorum, s.policy));
         let distinct = replicas.iter().collect::<BTreeSet<_>>().len();
         let copies = u8::try_from(distinct).unwrap_or(REPLICAS_MAX);
-        // With one copy there was nothing to choose: a majority, as for a stream that is created with so many.
+        // A single-replica stream had no choice of ack quorum, so use the default: a majority.
         let ack_quorum = if created_with == 1 { copies / 2 + 1 } else { chosen };
         let allowed = usize::from(ack_quorum.max(1))..=usize::from(REPLICAS_MAX);
         if distinct != replicas.len() || !allowed.contains(&distinct) {
@@ -209,7 +210,7 @@ impl View {
             }
             set.push((*id, node.storage));
         }
-        // Without an owner nobody brings new members up: enough of the old set have to stay.
+        // Only an owner can catch new members up. Without one, enough of the old set must stay.
         let needed = ack_quorum.min(partition.descriptor.ack_quorum);
         if partition.owner().is_none() && staying < u32::from(needed) {
             return Err(Refusal::TooFewNodes { needed: needed.into(), live: staying });
@@ -217,8 +218,8 @@ impl View {
         Ok((set, ack_quorum))
     }
 
-    /// The named replica's own log is all that is sealed: what only the others have is given up, and says so for ever
-    /// in the loss generation.
+    /// Seals only the named replica's log. Records that only other replicas have are discarded,
+    /// which the loss generation records permanently.
     pub(super) fn accept_loss(
         &mut self,
         id: PartitionId,
@@ -226,14 +227,14 @@ impl View {
         replica: NodeId,
     ) -> Result<Done, Refusal> {
         let partition = self.expect_epoch(id, Some(expected))?;
-        if partition.owner().is_some() && self.check_goes_on(partition, None).is_ok() {
+        if partition.owner().is_some() && self.check_can_elect(partition, None).is_ok() {
             return Err(Refusal::NothingLost { partition: id.to_string() });
         }
-        // Under its present storage id: a restored directory has what is left of the replica.
+        // Use the current storage id: a restored directory holds what is left of the replica.
         let survivor =
             self.node(replica).filter(|node| !node.gone && partition.has_replica(replica));
         let survivor = survivor.map(|node| (replica, node.storage));
-        let name = self.name_of(replica);
+        let name = self.node_name(replica);
         let survivor = survivor.ok_or_else(|| Refusal::NotAReplica { node: name.clone() })?;
         let mut next = self.next_term(id)?;
         (next.must_ask, next.joining) = (None, None);
@@ -247,10 +248,10 @@ impl View {
         Ok(Done::OwnerElected { epoch })
     }
 
-    /// A new term takes a partition from its owner. Refused while too few members are there to seal what is open and to
-    /// acknowledge again: nobody could be elected, and the old owner would be gone. `next` is the set there is to be, if it
-    /// is another one.
-    pub(super) fn check_goes_on(
+    /// Rejects a new term while too few members are up to seal the open sets and then acknowledge.
+    /// The term would depose the owner without electing another. `next` is the new replica set, if
+    /// the set changes.
+    pub(super) fn check_can_elect(
         &self,
         partition: &Partition,
         next: Option<&ReplicaSet>,
@@ -259,11 +260,11 @@ impl View {
         if partition.owner().is_none() || open.iter().all(|(set, _)| set.len() == 1) {
             return Ok(());
         }
-        let is_there = |(node, storage): &&(NodeId, StorageId)| {
+        let is_up = |(node, storage): &&(NodeId, StorageId)| {
             self.node(*node).is_some_and(|known| !known.gone && known.storage == *storage)
         };
         let check = |set: &[(NodeId, StorageId)], needed: usize| {
-            let live = set.iter().filter(is_there).count();
+            let live = set.iter().filter(is_up).count();
             let count = |count| u32::try_from(count).unwrap_or(u32::MAX);
             let refusal = Refusal::TooFewNodes { needed: count(needed), live: count(live) };
             if live >= needed { Ok(()) } else { Err(refusal) }
@@ -273,9 +274,5 @@ impl View {
         }
         let (set, ack_quorum) = next.or(open.last()).expect("its own set is always open");
         check(set, usize::from(*ack_quorum))
-    }
-
-    fn name_of(&self, id: NodeId) -> String {
-        self.node(id).map_or_else(|| id.to_string(), |node| node.name.clone())
     }
 }

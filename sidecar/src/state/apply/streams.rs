@@ -1,4 +1,4 @@
-//! Streams: what may be created, and what is left of a deleted one.
+//! Creation and deletion of streams.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -48,7 +48,7 @@ impl View {
         Ok(Done::StreamCreated { stream: uuid })
     }
 
-    /// Places new partitions and names their first owners.
+    /// Places new partitions and creates their first terms.
     pub(super) fn first_terms(
         &self,
         create: &CreateStream,
@@ -73,7 +73,7 @@ impl View {
         Ok(())
     }
 
-    /// Chooses the replicas of every partition, the first of each its owner.
+    /// Chooses the replicas of every partition. The first replica of each is its owner.
     fn place(&self, create: &CreateStream) -> Result<Vec<Vec<NodeId>>, Refusal> {
         if !(1..=REPLICAS_MAX).contains(&create.replicas) {
             return Err(Refusal::BadReplicas {
@@ -84,14 +84,15 @@ impl View {
         }
         let ceiling = self.config.get("node.replicas").and_then(|entry| entry.value.parse().ok());
         if create.replicas == 1 && ceiling.is_none() && !self.derived.by_load.is_empty() {
-            // More than the first so many nodes never come into question, and there may be thousands.
+            // Only the least loaded `partitions` nodes can be chosen, and there may be thousands of
+            // nodes.
             let least = self.derived.by_load.keys().take(create.partitions as usize);
             let owners =
                 placement::spread(create.partitions, least.map(|(owned, id)| (*id, *owned)));
             return Ok(owners.into_iter().map(|owner| vec![owner]).collect());
         }
-        let able = self.nodes().filter(|node| !node.gone && node.duty == Duty::Serving);
-        let candidates: Vec<_> = able
+        let eligible = self.nodes().filter(|node| !node.gone && node.duty == Duty::Serving);
+        let candidates: Vec<_> = eligible
             .map(|node| Candidate {
                 node: node.id,
                 rack: &node.rack,
@@ -105,8 +106,10 @@ impl View {
         }
         let sets = placement::place(create.partitions, create.replicas, &candidates);
         if let Some(value) = ceiling {
-            let mut load: BTreeMap<NodeId, u64> =
-                candidates.iter().map(|able| (able.node, able.replicas.into())).collect();
+            let mut load: BTreeMap<NodeId, u64> = candidates
+                .iter()
+                .map(|eligible| (eligible.node, eligible.replicas.into()))
+                .collect();
             for node in sets.iter().flatten() {
                 *load.entry(*node).or_default() += 1;
             }
@@ -120,7 +123,8 @@ impl View {
     fn first_term(&self, set: &[NodeId], create: &CreateStream) -> Partition {
         let known = |id: &NodeId| self.node(*id).expect("placement chooses among the nodes");
         let owner = known(&set[0]);
-        // Copies on other nodes are made by their promises, so only a lone replica is owner at once.
+        // A promise request creates the replicas on other nodes, so only a sole replica is owner at
+        // once.
         let (epoch, incarnation) = match set.len() {
             1 => (Epoch::named(1, owner.id), owner.incarnation),
             _ => (Epoch::promise_of(1), 0),
@@ -166,7 +170,7 @@ impl View {
         };
         check_version(expected, stream.version)?;
         if self.deleted.len() as u64 >= TOMBSTONES_MAX {
-            self.forget_tombstones();
+            self.drop_oldest_tombstones();
         }
         for (index, partition) in (0u32..).zip(&stream.partitions) {
             let id = PartitionId { stream: uuid, index };
@@ -183,9 +187,10 @@ impl View {
         Ok(Done::Nothing)
     }
 
-    /// Makes room by forgetting the oldest tombstones, an eighth of them. A node that was away ever since keeps its copies of
-    /// those streams, as of any it does not know: that costs space, and refusing to delete would cost more.
-    fn forget_tombstones(&mut self) {
+    /// Drops the oldest eighth of the tombstones. A node that has been down since then keeps its
+    /// replicas of those streams, as it does for any unknown stream. That wastes space, but is
+    /// better than rejecting deletions.
+    fn drop_oldest_tombstones(&mut self) {
         let mut indexes: Vec<u64> = self.deleted.values().copied().collect();
         let place = indexes.len() / 8;
         let (_, last, _) = indexes.select_nth_unstable(place);
@@ -196,7 +201,8 @@ impl View {
 }
 
 impl Descriptor {
-    /// Takes over the stream's policy as far as the set allows it, and puts down who may elect itself, in order.
+    /// Applies the stream's policy as far as the replica set allows, and lists the successors in
+    /// order.
     pub(super) fn follow(&mut self, policy: Policy) {
         let replicas = u8::try_from(self.replica_set.len()).unwrap_or(u8::MAX);
         let may_self_elect = allows_self_elect(replicas, self.ack_quorum);
@@ -211,7 +217,7 @@ impl Descriptor {
     }
 }
 
-/// Checks what a stream is to be, whatever else there is.
+/// Validates the parameters of a new stream that do not depend on the cluster's state.
 pub(super) fn check_shape(create: &CreateStream) -> Result<(), Refusal> {
     name::check_stream_name(&create.name)?;
     if create.kind == StreamKind::Queue {
@@ -233,14 +239,14 @@ pub(super) fn check_shape(create: &CreateStream) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// `PROTOCOL.md` 24: enough replicas must be left after the loss of one.
+/// Enough replicas must remain after one is lost (`PROTOCOL.md` 24).
 pub(super) fn allows_self_elect(replicas: u8, ack_quorum: u8) -> bool {
     let (replicas, ack_quorum) = (u16::from(replicas), u16::from(ack_quorum));
     let seal = (replicas + 1).saturating_sub(ack_quorum);
     ack_quorum.max(seal) < replicas
 }
 
-/// A uuid that depends on nothing but the cluster and a counter that never falls.
+/// Derives a uuid from the cluster id and a counter that never decreases.
 pub(in crate::state) fn derive_uuid(cluster: Uuid, counter: u64) -> Uuid {
     let (high, low) = cluster.as_u64_pair();
     let first = mix64(high ^ mix64(counter));

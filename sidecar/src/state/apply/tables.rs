@@ -1,4 +1,5 @@
-//! The look-up tables beside the stored metadata: one place that changes a partition keeps them in step.
+//! The indexes over the stored metadata. `put_partition` keeps them consistent when a partition
+//! changes.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use crate::state::stream::Partition;
 use crate::state::view::{Derived, View};
 
 impl View {
-    /// Replaces a partition, and pushes to whoever gains or loses it.
+    /// Replaces a partition, and marks the grants of its old and new owners as changed.
     pub(super) fn put_partition(&mut self, id: PartitionId, next: Partition) {
         let stream = self.streams.get_mut(&id.stream).map(Arc::make_mut).expect("looked up");
         let place = stream.partitions.get_mut(id.index as usize).expect("looked up");
@@ -30,7 +31,7 @@ impl View {
         }
     }
 
-    /// Rebuilds the look-up tables after loading.
+    /// Rebuilds the indexes after loading.
     pub(in crate::state) fn derive(&mut self) {
         let mut derived = Derived::default();
         for node in self.nodes.values() {
@@ -53,7 +54,7 @@ impl View {
 }
 
 impl Derived {
-    /// Takes note of whether a node can be given something now.
+    /// Updates whether the node may receive partitions.
     pub(super) fn note_node(&mut self, node: &Node) {
         let key = (self.owned.get(&node.id).map_or(0, SharedMap::len), node.id);
         if !node.gone && node.duty == Duty::Serving {

@@ -1,7 +1,7 @@
-//! What a node reports of its health on a look-up lane, and the time that a voter answers with.
+//! A node's health report on a lookup connection, and the voter's response with the cluster's time.
 //!
-//! Reports and answers are JSON inside a frame of version 10. A reader ignores keys that it does
-//! not know and gives missing keys their default, so a new field needs no new wire version.
+//! Reports and responses are JSON inside a version 10 frame. A reader ignores unknown keys and uses
+//! defaults for missing ones, so a new field needs no new wire version.
 
 use std::time::Duration;
 
@@ -13,26 +13,26 @@ use crate::role::Finding;
 use crate::state::PartitionId;
 use crate::wire::WireError;
 
-/// The longest frame that a node sends on a look-up lane.
+/// The maximum size of a frame that a node sends on a lookup connection.
 pub(crate) const REPORT_BYTES_MAX: usize = 256 << 10;
 /// How many lagging replicas one report lists. It counts the others.
 pub(crate) const LISTED_LAGS_MAX: usize = 256;
 /// Wall clocks that are at most this far apart agree.
 pub(crate) const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(2);
 
-/// The questions that version 10 adds to the look-up lane.
+/// The lookup requests that version 10 adds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LookupV10 {
     /// Reports the node's health, and asks for the cluster's time.
     Health {
-        /// The node's own wall clock when it sent this, in milliseconds since 1970.
+        /// The node's wall clock when it sent this, in milliseconds since the Unix epoch.
         wall_ms: u64,
         /// A [`HealthReport`] as JSON.
         report: String,
     },
 }
 
-/// The answers that version 10 adds to the look-up lane.
+/// The lookup responses that version 10 adds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LookupAnswerV10 {
     /// A [`HealthAnswer`] as JSON.
@@ -45,14 +45,14 @@ pub(crate) enum LookupAnswerV10 {
 pub(crate) struct HealthReport {
     /// The report covers every partition that was granted to the node up to this point.
     pub(crate) applied: MetadataPoint,
-    /// The addresses of this run, which a lost majority may not have registered.
+    /// The incarnation's addresses, which may be unregistered if the majority is lost.
     pub(crate) data_address: String,
     pub(crate) admin_address: String,
-    /// For how long its disk has not answered; `None` while it does.
+    /// How long the node's disk has been stalled, or `None` if it responds.
     pub(crate) disk_stalled_ms: Option<u64>,
     /// The other nodes with replicas that are not in sync with this owner.
     pub(crate) lagging: Vec<PeerLag>,
-    /// What the node has found by itself, for `doctor`.
+    /// The node's own findings, for `doctor`.
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -61,13 +61,13 @@ pub(crate) struct HealthReport {
 #[serde(default)]
 pub(crate) struct PeerLag {
     pub(crate) node: u32,
-    /// How many there are, listed or not.
+    /// The number of such replicas, including unlisted ones.
     pub(crate) replicas: u64,
-    /// The records that they lack together.
+    /// The total number of records that they lack.
     pub(crate) lag_records: u64,
     /// The longest lag among them.
     pub(crate) lag_ms: u64,
-    /// Those with the longest lag, as far as the report has room.
+    /// The replicas with the longest lag, up to the report's limit.
     pub(crate) listed: Vec<PartitionLag>,
 }
 
@@ -81,16 +81,16 @@ pub(crate) struct PartitionLag {
     pub(crate) lag_ms: u64,
 }
 
-/// What a voter answers to a report.
+/// A voter's response to a health report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct HealthAnswer {
-    /// The cluster's time in milliseconds since 1970; `None` if too few clocks agree.
+    /// The cluster's time in milliseconds since the Unix epoch, or `None` if too few clocks agree.
     pub(crate) time_ms: Option<u64>,
 }
 
 impl PeerLag {
-    /// How many lagging replicas the report only counts.
+    /// Returns the number of lagging replicas that the report counts but does not list.
     pub(crate) fn unlisted(&self) -> u64 {
         self.replicas.saturating_sub(self.listed.len() as u64)
     }

@@ -1,4 +1,5 @@
-//! Takes note of every piece that a node sends or makes room for: a long batch on a slow link is no silence.
+//! Records every byte that a node sends or accepts as a sign of life, so that a large batch on a
+//! slow link is not mistaken for silence.
 
 use std::io;
 use std::pin::Pin;
@@ -7,25 +8,25 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::connection::Waiting;
+use super::connection::RequestTable;
 
-/// One half of a connection.
+/// One half of a connection, which reports its progress.
 #[derive(Debug)]
-pub(super) struct Heard<S> {
+pub(super) struct ActivityTracker<S> {
     stream: S,
-    waiting: Arc<Waiting>,
-    /// The socket took no more. It takes more once the other machine has received some; before that it would have taken
-    /// bytes for one that is gone.
+    table: Arc<RequestTable>,
+    /// Whether the last write found the socket buffer full. Only a write after that proves that the
+    /// peer has received data, because a buffer with free space accepts bytes for a dead peer too.
     is_full: bool,
 }
 
-impl<S> Heard<S> {
-    pub(super) fn new(stream: S, waiting: Arc<Waiting>) -> Heard<S> {
-        Heard { stream, waiting, is_full: false }
+impl<S> ActivityTracker<S> {
+    pub(super) fn new(stream: S, table: Arc<RequestTable>) -> ActivityTracker<S> {
+        ActivityTracker { stream, table, is_full: false }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Heard<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ActivityTracker<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -34,13 +35,13 @@ impl<S: AsyncRead + Unpin> AsyncRead for Heard<S> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
         if buffer.filled().len() > before {
-            self.waiting.hear();
+            self.table.record_activity();
         }
         Poll::Ready(Ok(()))
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Heard<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ActivityTracker<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -48,7 +49,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Heard<S> {
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         if written.is_ready() && self.is_full {
-            self.waiting.hear();
+            self.table.record_activity();
         }
         self.is_full = written.is_pending();
         written
@@ -73,37 +74,37 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(4);
 
-    fn is_silent(waiting: &Waiting) -> bool {
-        waiting.silence().is_some_and(|silence| silence >= LONG)
+    fn is_silent(table: &RequestTable) -> bool {
+        table.silence().is_some_and(|silence| silence >= LONG)
     }
 
     #[tokio::test]
-    async fn a_piece_of_an_answer_is_a_sign_of_life() {
-        let waiting = Waiting::silent_for(LONG);
+    async fn partial_response_is_a_sign_of_life() {
+        let table = RequestTable::silent_for(LONG);
         let (client, mut node) = duplex(64);
-        let mut client = Heard::new(client, waiting.clone());
-        assert!(is_silent(&waiting));
+        let mut client = ActivityTracker::new(client, table.clone());
+        assert!(is_silent(&table));
 
         node.write_all(b"a piece").await.unwrap();
         client.read_exact(&mut [0; 3]).await.unwrap();
 
-        assert!(!is_silent(&waiting));
+        assert!(!is_silent(&table));
     }
 
-    // What a socket takes at once may be on its way to a machine that is gone.
+    // A write that the socket buffer accepts at once may be addressed to a dead machine.
     #[tokio::test]
-    async fn room_for_a_request_is_one_only_where_there_was_none() {
-        let waiting = Waiting::silent_for(LONG);
+    async fn write_is_a_sign_of_life_only_after_the_buffer_was_full() {
+        let table = RequestTable::silent_for(LONG);
         let (client, mut node) = duplex(4);
-        let mut client = Heard::new(client, waiting.clone());
+        let mut client = ActivityTracker::new(client, table.clone());
 
         client.write_all(b"four").await.unwrap();
-        assert!(is_silent(&waiting));
+        assert!(is_silent(&table));
         let mut taken = [0; 8];
         let (written, read) = tokio::join!(client.write_all(b"more"), node.read_exact(&mut taken));
 
         written.unwrap();
         read.unwrap();
-        assert!(!is_silent(&waiting));
+        assert!(!is_silent(&table));
     }
 }
