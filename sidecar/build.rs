@@ -1,8 +1,8 @@
-//! Names this build by a digest of the sources of both libraries, so that `doctor` can tell builds
-//! of one version apart.
+//! Identifies this build by a digest of both libraries' sources, so that `doctor` can distinguish
+//! builds of the same version.
 //!
-//! The sources, not the commit or the binary: a source archive has no commit, and the same code is
-//! compiled for several kinds of machine.
+//! It hashes the sources because a source archive has no commit, and because the same code compiles
+//! to different binaries on different architectures.
 
 use std::path::Path;
 use std::{fs, io};

@@ -1,5 +1,5 @@
-//! Shares the process's limit on open files among its ports, so that the connections of one port
-//! never take the descriptors that storage or another port needs.
+//! Divides the process's open file limit among its ports, so that one port's connections never take
+//! the descriptors that storage or another port needs.
 
 use rustix::process::{Resource, getrlimit};
 
@@ -7,10 +7,10 @@ use rustix::process::{Resource, getrlimit};
 const OWN_USE: usize = 32;
 /// A partition keeps its active segment and the next one open.
 const PER_PARTITION: usize = 2;
-/// A port keeps this many places however low the limit is.
-const PLACES_MIN: usize = 8;
+/// A port gets at least this many connection slots, however low the limit is.
+const SLOTS_MIN: usize = 8;
 
-/// How many files the process may have open.
+/// The process's limit on open files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Descriptors(usize);
 
@@ -21,33 +21,34 @@ impl Descriptors {
         Descriptors(limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX))
     }
 
-    /// Places for the callers of one port that have not identified themselves yet.
-    pub(crate) fn for_strangers(self, places_max: usize) -> usize {
-        places(self.0 / 32, places_max)
+    /// Returns the slots for one port's connections that have not completed their handshake.
+    pub(crate) fn for_strangers(self, slots_max: usize) -> usize {
+        slots(self.0 / 32, slots_max)
     }
 
-    /// Places for the connections of one admin port.
-    pub(crate) fn for_admin(self, places_max: usize) -> usize {
-        places(self.0 / 16, places_max)
+    /// Returns the slots for one admin port's connections.
+    pub(crate) fn for_admin(self, slots_max: usize) -> usize {
+        slots(self.0 / 16, slots_max)
     }
 
-    /// Places for one of the three lanes that nodes open to a voter.
-    pub(crate) fn for_lane(self, places_max: usize) -> usize {
-        places(self.0 / 4, places_max)
+    /// Returns the slots for one of the three kinds of connection that nodes open to a voter.
+    pub(crate) fn for_lane(self, slots_max: usize) -> usize {
+        slots(self.0 / 4, slots_max)
     }
 
-    /// Places for the clients of a node that stores `partitions`: half of the descriptors at most.
-    /// A quarter is left to the other ports, to replication and to reads of closed segments.
-    pub(crate) fn for_clients(self, partitions: usize, places_max: usize) -> usize {
+    /// Returns the slots for the clients of a node that stores `partitions`: at most half of the
+    /// descriptors. A quarter is reserved for other ports, replication and reads of closed
+    /// segments.
+    pub(crate) fn for_clients(self, partitions: usize, slots_max: usize) -> usize {
         let reserved = self.0 / 4 + OWN_USE + PER_PARTITION * partitions;
         let left = self.0.saturating_sub(reserved);
         // A node with too many partitions for its limit must still serve some clients.
-        places(left.clamp(self.0 / 16, self.0 / 2), places_max)
+        slots(left.clamp(self.0 / 16, self.0 / 2), slots_max)
     }
 }
 
-fn places(share: usize, places_max: usize) -> usize {
-    share.max(PLACES_MIN).min(places_max)
+fn slots(share: usize, slots_max: usize) -> usize {
+    share.max(SLOTS_MIN).min(slots_max)
 }
 
 #[cfg(test)]
@@ -71,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn high_limit_gives_each_port_all_its_places() {
+    fn high_limit_gives_each_port_all_its_slots() {
         for all in [Descriptors(65_536), Descriptors(usize::MAX)] {
             assert_eq!(all.for_clients(10_000, 4_096), 4_096);
             assert_eq!(all.for_strangers(1_024), 1_024);

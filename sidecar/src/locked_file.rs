@@ -1,17 +1,18 @@
-//! The locks of data directories.
+//! The lock files of data directories.
 
 use std::fs::File;
 
-/// A file whose lock ends when this is dropped.
+/// A locked file that is explicitly unlocked on drop.
 ///
-/// Closing the file would not always do: a process that is being started has a copy of it until it runs its program.
+/// Closing it is not always enough: a forked child holds a duplicate descriptor until it calls
+/// `exec`.
 #[derive(Debug)]
 pub(crate) struct LockedFile(pub(crate) File);
 
 impl Drop for LockedFile {
     fn drop(&mut self) {
         if let Err(error) = self.0.unlock() {
-            tracing::debug!(%error, "a lock ends when the last process has closed its file");
+            tracing::debug!(%error, "could not unlock a file; the lock ends when its last descriptor is closed");
         }
     }
 }
@@ -21,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_in_a_process_being_started_keeps_no_lock() {
+    fn duplicate_descriptor_does_not_keep_the_lock() {
         let scratch = tempfile::tempdir_in(".").unwrap();
         let open = || File::create(scratch.path().join("lock")).unwrap();
         let held = LockedFile(open());

@@ -13,7 +13,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct RareWarning(Mutex<Option<Instant>>);
 
 impl RareWarning {
-    /// Tells whether to log the warning now. If so, the interval starts again.
+    /// Returns whether to log the warning now. If so, the interval restarts.
     pub(crate) fn is_due(&self) -> bool {
         self.is_due_at(Instant::now())
     }

@@ -1,12 +1,12 @@
-//! A runtime of its own for what may take long: lists of everything, pushes to a thousand nodes. Leases, heartbeats and
-//! the majority run on the caller's and never wait behind it.
+//! A separate runtime for slow work, such as large admin listings and pushes to a thousand nodes.
+//! Leases, heartbeats and Raft run on the caller's runtime and never wait behind that work.
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// Its threads: one may be busy with a long list while the other answers what is short.
+/// Two threads, so that one can serve short requests while the other builds a long listing.
 const THREADS: usize = 2;
 
-/// A runtime that can be dropped anywhere; what still runs on it ends.
+/// A runtime that can be dropped in any context, which cancels its tasks.
 #[derive(Debug)]
 pub(crate) struct SideRuntime {
     runtime: Option<Runtime>,
@@ -14,7 +14,7 @@ pub(crate) struct SideRuntime {
 }
 
 impl SideRuntime {
-    /// Starts its threads. Without them everything runs on the current runtime, as it does in small processes.
+    /// Starts the threads. If that fails, the work runs on the current runtime instead.
     pub(crate) fn start() -> SideRuntime {
         let mut builder = Builder::new_multi_thread();
         let builder = builder.worker_threads(THREADS).thread_name("palisade-side").enable_all();
@@ -24,7 +24,7 @@ impl SideRuntime {
                 SideRuntime { runtime: Some(runtime), handle }
             }
             Err(error) => {
-                tracing::error!(%error, "no threads of their own for pushes and the admin API");
+                tracing::error!(%error, "could not start the threads for pushes and the admin API");
                 SideRuntime { runtime: None, handle: Handle::current() }
             }
         }

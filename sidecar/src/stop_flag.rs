@@ -1,11 +1,11 @@
-//! The flag that tells tasks to end.
+//! The flag that tells tasks to stop.
 
 use tokio::sync::watch;
 
-/// Waits until the flag is up, or nobody is left to raise it.
+/// Waits until the flag is set or its sender is dropped.
 ///
-/// `wait_for` itself returns a read lock. A `select!` arm keeps that until it is through, and whoever raises the flag
-/// again waits for it.
+/// `wait_for` returns a read guard. A `select!` arm would hold that guard until it finishes, and
+/// block any task that sets the flag again.
 pub(crate) async fn raised(flag: &mut watch::Receiver<bool>) {
     drop(flag.wait_for(|is_up| *is_up).await);
 }

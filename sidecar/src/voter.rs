@@ -1,4 +1,5 @@
-//! One voter, whole: the metadata role, the sessions of nodes, and the admin API, as `palisade sidecar run` runs it.
+//! `Voter`: the metadata role, the node sessions and the admin API, as `palisade sidecar run` runs
+//! them.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -6,7 +7,9 @@ use crate::admin::{AdminServer, VoterAdmin};
 use crate::role::{MetadataRole, StartError, VoterConfig, VoterOptions};
 use crate::session::SessionServer;
 
-/// A running voter. Stop it with [`Voter::stop`]; dropping it ends it without waiting.
+/// A running voter: one member of the Raft group that stores the cluster's metadata.
+///
+/// Stop it gracefully with [`Voter::stop`]. Dropping it stops it without waiting.
 #[derive(Debug)]
 pub struct Voter {
     role: MetadataRole,
@@ -15,21 +18,24 @@ pub struct Voter {
 }
 
 impl Voter {
-    /// Starts the role, then the sessions, then the admin API, inside the current tokio runtime.
+    /// Starts a voter on the current tokio runtime, and raises the process's soft limit on open
+    /// files to the hard limit.
+    ///
+    /// It returns once the voter listens. The group may not have a leader yet.
     ///
     /// # Errors
     ///
-    /// [`StartError`] names the file or address; what had started is stopped again.
+    /// [`StartError`] names the file or address that failed. Anything already started is stopped.
     pub async fn start(config: VoterConfig) -> Result<Voter, StartError> {
         Voter::start_with(config, VoterOptions::default()).await
     }
 
-    /// Like [`start`](Voter::start), for a voter that others reach at other addresses than it
-    /// binds.
+    /// Like [`start`](Voter::start), for a voter whose advertised addresses differ from those that
+    /// it binds.
     ///
     /// # Errors
     ///
-    /// As [`start`](Voter::start).
+    /// As for [`start`](Voter::start).
     pub async fn start_with(
         config: VoterConfig,
         options: VoterOptions,
@@ -42,7 +48,7 @@ impl Voter {
         let role = MetadataRole::start_with(config, options).await?;
         let sessions = SessionServer::start(role.clone());
         let started = {
-            // Whatever is asked there, leases do not wait for it.
+            // Run the admin API on the side runtime, so that its requests never delay leases.
             let _side = sessions.side().enter();
             let source = VoterAdmin::new(role.clone(), sessions.observer());
             AdminServer::start_on(listener, std::sync::Arc::new(source))
@@ -57,19 +63,19 @@ impl Voter {
         }
     }
 
-    /// The role, for those in the same process.
+    /// Returns the voter's Raft member, for proposing changes and reading the metadata in-process.
     #[must_use]
     pub fn role(&self) -> &MetadataRole {
         &self.role
     }
 
-    /// The sessions, for those in the same process.
+    /// Returns the server of the voter's node sessions.
     #[must_use]
     pub fn sessions(&self) -> &SessionServer {
         &self.sessions
     }
 
-    /// Stops everything in order; afterwards its directory and its addresses are free.
+    /// Stops the voter gracefully. Its directory and addresses are free when this returns.
     pub async fn stop(self) {
         self.admin.stop().await;
         self.sessions.stop().await;
@@ -77,15 +83,15 @@ impl Voter {
     }
 }
 
-/// Raises this process's limit on open files to the most it may be: each node has at least two connections to the voter
-/// that leads, and most systems begin with 1,024.
+/// Raises the soft limit on open files to the hard limit. Each node has at least two connections to
+/// the leader, and most systems default to 1,024.
 fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if limit.current != limit.maximum
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
-        tracing::warn!(%error, ?limit.current, "the limit on open files stays as it is");
+        tracing::warn!(%error, ?limit.current, "could not raise the limit on open files");
     }
 }
 

@@ -1,5 +1,4 @@
-//! A voter that is the whole group: what goes on while its state machine stands still, and how it
-//! starts again.
+//! Tests a single-voter group: its behaviour while the state machine is stalled, and its restart.
 
 use std::time::Duration;
 
@@ -12,9 +11,9 @@ use crate::agent::SimulatedNode;
 use crate::role::{Answer, Timings};
 use crate::state::{Command, CreateStream, Policy, Refusal, StreamKind, StreamSettings};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const NODES: usize = 40;
-/// More than may wait.
+/// More proposals than the queue holds.
 const CREATES: usize = 16_000;
 
 fn create(number: usize) -> Command {
@@ -35,11 +34,11 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    assert!(timeout(PATIENCE, met).await.is_ok(), "not within {PATIENCE:?}: {what}");
+    assert!(timeout(TIMEOUT, met).await.is_ok(), "not within {TIMEOUT:?}: {what}");
 }
 
-/// The configuration of a voter that is the whole group.
-fn alone_in(directory: &tempfile::TempDir) -> VoterConfig {
+/// Returns the configuration of a single-voter group.
+fn single_voter_config(directory: &tempfile::TempDir) -> VoterConfig {
     let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let listen = free();
     VoterConfig {
@@ -54,14 +53,14 @@ fn alone_in(directory: &tempfile::TempDir) -> VoterConfig {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_majority_is_not_held_while_a_voter_leads_and_nothing_is_admitted() {
+async fn majority_is_not_held_while_the_leader_commits_nothing() {
     let directory =
         tempfile::tempdir_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../target")).unwrap();
-    let role = MetadataRole::start(alone_in(&directory)).await.unwrap();
+    let role = MetadataRole::start(single_voter_config(&directory)).await.unwrap();
     until("it is held", || role.quorum_status().majority.held).await;
 
     let machine = role.machine().clone();
-    let (go_on, held) = oneshot::channel::<()>();
+    let (resume, held) = oneshot::channel::<()>();
     let stalling = tokio::task::spawn_blocking(move || {
         let _stalled = machine.stall();
         held.blocking_recv()
@@ -73,7 +72,7 @@ async fn the_majority_is_not_held_while_a_voter_leads_and_nothing_is_admitted() 
         !majority.held && majority.leader.is_some() && is_found
     })
     .await;
-    go_on.send(()).unwrap();
+    resume.send(()).unwrap();
     stalling.await.unwrap().unwrap();
     until("it is held again", || role.quorum_status().majority.held).await;
     role.stop().await;
@@ -86,22 +85,22 @@ async fn a_leader_that_starts_again_never_resumes_its_term() {
     let mut terms = Vec::new();
 
     for _ in 0..2 {
-        let role = MetadataRole::start(alone_in(&directory)).await.unwrap();
+        let role = MetadataRole::start(single_voter_config(&directory)).await.unwrap();
         until("it leads", || role.quorum_status().majority.held && role.view().cluster.is_some())
             .await;
-        terms.push(role.confirm_leadership(PATIENCE).await.unwrap().term);
+        terms.push(role.confirm_leadership(TIMEOUT).await.unwrap().term);
         role.stop().await;
     }
 
     assert!(terms[0] < terms[1], "{terms:?}");
 }
 
-// M10. One voter is the whole group here: nothing can hide behind another leader.
+// M10. The group has one voter, so a fail-over cannot hide the stall.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttled() {
     let directory =
         tempfile::tempdir_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../target")).unwrap();
-    let config = alone_in(&directory);
+    let config = single_voter_config(&directory);
     let (listen, timings) = (config.listen, config.timings);
     let voter = Voter::start(config).await.unwrap();
     let (stop, stopping) = watch::channel(false);
@@ -114,7 +113,7 @@ async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttl
     until("all nodes have a session", || voter.sessions().status().sessions == NODES).await;
 
     let machine = voter.role().machine().clone();
-    let (go_on, held) = oneshot::channel::<()>();
+    let (resume, held) = oneshot::channel::<()>();
     let stalling = tokio::task::spawn_blocking(move || {
         let stalled = machine.stall();
         let _ = held.blocking_recv();
@@ -122,7 +121,7 @@ async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttl
     });
     let role = voter.role().clone();
     let creating = tokio::spawn(async move {
-        role.propose_many((0..CREATES).map(create).collect(), PATIENCE).await
+        role.propose_many((0..CREATES).map(create).collect(), TIMEOUT).await
     });
     until("some changes are throttled", || voter.role().throttled() > 0).await;
     let renewals = voter.sessions().status().renewals;
@@ -130,7 +129,7 @@ async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttl
     until("three leases have passed", || stalled.elapsed() > timings.lease * 3).await;
     assert_eq!(voter.role().view().streams().count(), 0, "nothing was applied meanwhile");
     assert!(voter.sessions().status().renewals > renewals + NODES as u64);
-    go_on.send(()).unwrap();
+    resume.send(()).unwrap();
     stalling.await.unwrap();
 
     let answers = creating.await.unwrap();
@@ -139,7 +138,7 @@ async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttl
     let busy = answers.iter().filter(is_busy).count();
     let admitted = answers.iter().filter(|a| matches!(a, Answer::Admitted { .. })).count();
     assert_eq!(admitted + busy, CREATES);
-    // The leader's own canary may have found the queue full as well.
+    // The leader's canary may also have found the queue full.
     assert!(voter.role().throttled() >= busy as u64);
     assert_eq!(voter.role().view().streams().count(), admitted);
     stop.send_replace(true);

@@ -45,7 +45,7 @@ impl Sample {
         Sample { kind: kind.to_owned(), bytes, json: json.to_owned() }
     }
 
-    /// Returns the decoded value once it has proved to be the recorded one.
+    /// Checks that the decoded value is the recorded one, and returns it.
     fn expect<T: Serialize>(&self, decoded: Result<T, impl std::fmt::Display>) -> T {
         let value = decoded.unwrap_or_else(|error| panic!("{} {}: {error}", self.kind, self.json));
         assert_eq!(serde_json::to_string(&value).unwrap(), self.json, "{}", self.kind);

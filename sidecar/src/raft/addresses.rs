@@ -1,6 +1,6 @@
-//! Where the other members may be reached, and what each said when it introduced itself. No I/O.
+//! The candidate addresses of the other members, and their introductions. It does no I/O.
 //!
-//! Trying several addresses is safe because the handshake checks who answers.
+//! Trying several addresses is safe, because the handshake verifies the peer's identity.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +9,23 @@ use serde::{Deserialize, Serialize};
 use super::hello::Introduction;
 use super::types::{Member, RaftId, is_founder};
 
-/// The metadata layout that a voter of protocol version 6 reads. No voter that can be talked to
-/// reads less.
+/// The metadata layout that a voter of protocol version 6 reads. Every compatible voter reads at
+/// least this layout.
 pub(super) const LAYOUT_OLDEST: u8 = 2;
 
-/// Where a member answered.
+/// The address at which a member last responded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reached {
-    /// The address at which it answered.
+    /// The address that worked.
     pub(crate) address: String,
-    /// Its address in the membership at that time.
+    /// The member's address in the Raft membership at that time.
     pub(crate) recorded: String,
 }
 
 /// What this process has learned about the other members since it started.
 #[derive(Debug)]
 pub(super) struct AddressBook {
-    /// `--peers`, by name.
+    /// The addresses from `--peers`, by name.
     configured: BTreeMap<String, String>,
     reached: BTreeMap<RaftId, Reached>,
     introductions: BTreeMap<RaftId, Introduction>,
@@ -36,24 +36,31 @@ impl AddressBook {
         AddressBook { configured, reached: BTreeMap::new(), introductions: BTreeMap::new() }
     }
 
-    /// The addresses to try for a member, the most likely first; never empty.
+    /// Returns the addresses to try for a member, most likely first. The list is never empty.
     ///
-    /// The first membership only copies the `--peers` of one voter, and each voter may have routes
-    /// of its own. So a founder that is named in `--peers` is looked for elsewhere only once the
-    /// membership has changed (`is_first` is false), or where it advertises.
+    /// The initial membership is only a copy of one voter's `--peers`, and each voter may have its
+    /// own routes. So for a founder that `--peers` names, other addresses are tried only if it
+    /// advertises one, or once the membership has changed (`is_first` is false).
     pub(super) fn candidates(&self, member: &Member, is_first: bool) -> Vec<String> {
         let configured = self.configured.get(&member.name);
         let as_founder = configured.filter(|_| is_founder(member.id));
         let recorded = Some(&member.address).filter(|_| as_founder.is_none() || !is_first);
-        let told = self.introductions.get(&member.id).and_then(|it| it.address.as_ref());
-        let told = told.filter(|told| told.is_advertised || as_founder.is_none());
+        let introduced = self.introductions.get(&member.id).and_then(|it| it.address.as_ref());
+        let introduced =
+            introduced.filter(|introduced| introduced.is_advertised || as_founder.is_none());
         let latest = match self.reached.get(&member.id) {
             Some(reached) if reached.recorded == member.address => Some(&reached.address),
-            // The address was changed in the membership since.
+            // The membership has recorded a new address since then.
             Some(_) => recorded,
             None => None,
         };
-        let all = [latest, as_founder, recorded, told.map(|told| &told.address), configured];
+        let all = [
+            latest,
+            as_founder,
+            recorded,
+            introduced.map(|introduced| &introduced.address),
+            configured,
+        ];
         let mut candidates = Vec::new();
         for address in all.into_iter().flatten() {
             if !candidates.contains(address) {
@@ -71,8 +78,8 @@ impl AddressBook {
         self.reached.get(&id)
     }
 
-    /// `None` stands for a voter of protocol version 6, which may have taken the place of a later
-    /// build.
+    /// Records a member's introduction. `None` means a voter of protocol version 6, which may have
+    /// replaced a newer build.
     pub(super) fn note_introduction(&mut self, id: RaftId, introduction: Option<&Introduction>) {
         match introduction {
             Some(introduction) => self.introductions.insert(id, introduction.clone()),
@@ -84,7 +91,7 @@ impl AddressBook {
         self.introductions.get(&id)
     }
 
-    /// Forgets everybody who is no member.
+    /// Forgets every voter that is no longer a member.
     pub(super) fn retain(&mut self, is_member: impl Fn(RaftId) -> bool) {
         self.reached.retain(|id, _| is_member(*id));
         self.introductions.retain(|id, _| is_member(*id));
@@ -108,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_founder_is_looked_for_elsewhere_only_when_an_operator_has_said_so() {
+    fn founder_has_other_candidates_only_if_advertised_or_recorded() {
         let founder = member(1, "recorded:1");
 
         assert_eq!(book(1, false).candidates(&founder, true), ["peers:1"]);

@@ -1,8 +1,8 @@
-//! The appends that are on their way to one follower.
+//! The AppendEntries requests in flight to one follower.
 //!
-//! openraft waits one heartbeat for the answer to an append and then asks again, so a follower that
-//! is further away would never be seen to answer. Here an append outlives that wait, and its answer
-//! goes to a later call that it also answers.
+//! openraft waits one heartbeat interval for a response and then retries, so it would never see a
+//! response from a more distant follower. Here a request outlives that timeout, and its response is
+//! given to a later call that it also answers.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -18,20 +18,20 @@ use super::message::{Request, Response};
 use super::peer::{Call, CallError, Peers};
 use super::types::{Member, RaftId, TypeConfig};
 
-/// How many appends with entries may be on their way at once. The second carries what was proposed
-/// meanwhile.
+/// The maximum number of requests with entries in flight. The second one carries the entries that
+/// were proposed in the meantime.
 const BATCHES_MAX: usize = 2;
-/// How many heartbeats may be on their way at once.
+/// The maximum number of heartbeats in flight.
 const HEARTBEATS_MAX: usize = 8;
-/// The longest wait for a batch. The wait doubles after each that ran out, so that a slow link
-/// carries a full batch.
-const PATIENCE_MAX: Duration = Duration::from_secs(20);
+/// The longest timeout for a batch. The timeout doubles each time it expires, so that a slow link
+/// can carry a full batch.
+const BATCH_TIMEOUT_MAX: Duration = Duration::from_secs(20);
 
-/// What the follower's Raft core answered.
+/// The response of the follower's Raft core.
 pub(super) type Answer = Result<AppendEntriesResponse<RaftId>, RaftError<RaftId>>;
 
-/// The entries that an append is about: those behind `previous`, up to `last`. The two are equal in
-/// a heartbeat.
+/// The entries that a request covers: those after `previous`, up to and including `last`. The two
+/// are equal in a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Span {
     previous: Option<LogId<RaftId>>,
@@ -41,12 +41,12 @@ struct Span {
 #[derive(Debug)]
 struct Sent {
     span: Span,
-    /// What the follower had acknowledged before this was sent.
+    /// The highest index that the follower had acknowledged before this was sent.
     acknowledged: Option<u64>,
     call: Call,
 }
 
-/// See the module. openraft makes one for each follower and leadership.
+/// The requests in flight to one follower. openraft creates one for each follower and term.
 #[derive(Debug)]
 pub(super) struct Appends {
     peers: Peers,
@@ -54,17 +54,18 @@ pub(super) struct Appends {
     member: Member,
     batches: Vec<Sent>,
     heartbeats: Vec<Sent>,
-    batch_patience: Duration,
+    batch_timeout: Duration,
 }
 
 impl Appends {
     pub(super) fn new(peers: Peers, followers: Followers, member: Member) -> Appends {
-        let (batches, heartbeats, batch_patience) = (Vec::new(), Vec::new(), peers.patience());
-        Appends { peers, followers, member, batches, heartbeats, batch_patience }
+        let (batches, heartbeats, batch_timeout) =
+            (Vec::new(), Vec::new(), peers.response_timeout());
+        Appends { peers, followers, member, batches, heartbeats, batch_timeout }
     }
 
-    /// Sends an append unless it is on its way, and waits for an answer that holds for it. `None`:
-    /// there is none yet. The future may be dropped at any time without losing an answer.
+    /// Sends a request unless it is already in flight, and waits for a response that applies to it.
+    /// Returns `None` if there is no response yet. This is cancel safe.
     pub(super) async fn append(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
@@ -72,8 +73,8 @@ impl Appends {
         let (vote, id, previous) = (rpc.vote, self.member.id, rpc.prev_log_id);
         let span = Span { previous, last: rpc.entries.last().map(|it| it.log_id).or(previous) };
         let is_heartbeat = rpc.entries.is_empty();
-        // Behind a slow answer a heartbeat does not wait for its own: that would hold back the next
-        // entries.
+        // While an earlier request is outstanding, a heartbeat does not wait for its response,
+        // because that would delay the next entries.
         let may_wait = !is_heartbeat || (self.batches.is_empty() && self.heartbeats.is_empty());
         self.send(span, rpc);
         loop {
@@ -84,7 +85,7 @@ impl Appends {
                     Some((place, called))
                 });
                 match finished {
-                    // The newest answer makes the older ones needless.
+                    // The newest response supersedes the older requests.
                     Some((place, called)) => {
                         Poll::Ready(queue.drain(..=place).next_back().map(|sent| (sent, called)))
                     }
@@ -94,15 +95,17 @@ impl Appends {
             });
             let Some((sent, called)) = next.await else { return Ok(None) };
             if !is_heartbeat {
-                self.batch_patience = match called {
-                    Err(CallError::TimedOut { .. }) => PATIENCE_MAX.min(self.batch_patience * 2),
-                    _ => self.peers.patience(),
+                self.batch_timeout = match called {
+                    Err(CallError::TimedOut { .. }) => {
+                        BATCH_TIMEOUT_MAX.min(self.batch_timeout * 2)
+                    }
+                    _ => self.peers.response_timeout(),
                 };
             }
             let (Response::Append(answer), run) = called? else {
                 return Err(CallError::Unfitting { name: self.member.name.clone() });
             };
-            let lacked = sent.span.previous.map(|id| id.index);
+            let missing_index = sent.span.previous.map(|id| id.index);
             let answer = match answer {
                 Ok(AppendEntriesResponse::Success) => {
                     if let Some(last) = sent.span.last {
@@ -110,12 +113,12 @@ impl Appends {
                     }
                     success_for(span, sent.span.last).map(Ok)
                 }
-                Ok(AppendEntriesResponse::Conflict) if lacked <= sent.acknowledged => {
+                Ok(AppendEntriesResponse::Conflict) if missing_index <= sent.acknowledged => {
                     self.followers.note_lost(id, run);
                     return Err(CallError::RolledBack { name: self.member.name.clone() });
                 }
                 Ok(AppendEntriesResponse::Conflict) => {
-                    let is_current = lacked > self.followers.acknowledged(vote, id);
+                    let is_current = missing_index > self.followers.acknowledged(vote, id);
                     Some(answer).filter(|_| is_current && sent.span.previous == span.previous)
                 }
                 other => Some(other),
@@ -127,25 +130,26 @@ impl Appends {
     }
 
     fn send(&mut self, span: Span, rpc: AppendEntriesRequest<TypeConfig>) {
-        // An append that ends before this one begins can answer nothing any more.
+        // A request that ends before this one starts can no longer answer any call.
         self.heartbeats.retain(|sent| sent.span.last >= span.previous);
         self.batches.retain(|sent| sent.span.last > span.previous);
         let is_sent = |sent: &Sent| sent.span == span;
-        let (queue, patience) = match rpc.entries.is_empty() {
+        let (queue, response_timeout) = match rpc.entries.is_empty() {
             true if self.heartbeats.len() >= HEARTBEATS_MAX => return,
-            true => (&mut self.heartbeats, self.peers.patience()),
+            true => (&mut self.heartbeats, self.peers.response_timeout()),
             false if self.batches.len() >= BATCHES_MAX || self.batches.iter().any(is_sent) => {
                 return;
             }
-            false => (&mut self.batches, self.batch_patience),
+            false => (&mut self.batches, self.batch_timeout),
         };
         let acknowledged = self.followers.acknowledged(rpc.vote, self.member.id);
-        let call = self.peers.begin_call(&self.member, Request::Append(rpc), patience);
+        let call = self.peers.begin_call(&self.member, Request::Append(rpc), response_timeout);
         queue.push(Sent { span, acknowledged, call });
     }
 }
 
-/// What it means for an append of `span` that the follower has the leader's log up to `reached`.
+/// Returns the response to a request for `span`, given that the follower's log matches the leader's
+/// up to `reached`.
 fn success_for(
     span: Span,
     reached: Option<LogId<RaftId>>,
@@ -163,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_late_answer_counts_only_for_the_entries_that_it_was_about() {
+    fn late_response_counts_only_for_the_entries_that_it_covers() {
         let id = |index| Some(LogId::new(CommittedLeaderId::new(1, 1), index));
         let span = Span { previous: id(4), last: id(8) };
 

@@ -1,11 +1,11 @@
-//! How many durable commits the Raft log has had, noted outside the log so that a log that fell
-//! back is noticed.
+//! The number of durable redb commits of the Raft log, stored outside the log so that a rollback is
+//! detected.
 //!
 //! redb chooses between its last two commits by a bit that no checksum covers. The mark is written
-//! after each commit and never synced, so it is a lower bound: a log with fewer commits has lost
-//! some that this voter answered for.
+//! after each commit and never synced, so it is a lower bound. A log with fewer commits has lost
+//! data that this voter acknowledged.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
 //! | 8 | the count, little endian |
 //! | 4 | CRC-32 of the count |
@@ -22,8 +22,8 @@ const MARK_BYTES: usize = 12;
 pub(super) struct CommitMark(File);
 
 impl CommitMark {
-    /// Opens or makes the file, and returns the count in it. A file that a power cut left empty or
-    /// torn proves nothing.
+    /// Opens or creates the file, and returns its count. The count is 0 if a power loss left the
+    /// file empty or torn.
     pub(super) fn open(path: &Path) -> io::Result<(CommitMark, u64)> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;
@@ -32,12 +32,12 @@ impl CommitMark {
         let count = bytes.first_chunk().map(|count| u64::from_le_bytes(*count));
         let count = count.filter(|count| bytes == encode(*count));
         if count.is_none() && !bytes.is_empty() {
-            tracing::warn!(path = %path.display(), "the commit mark is damaged and begins anew");
+            tracing::warn!(path = %path.display(), "the commit mark is damaged and was reset");
         }
         Ok((CommitMark(file), count.unwrap_or(0)))
     }
 
-    /// Notes that `count` commits are durable.
+    /// Records that `count` commits are durable.
     pub(super) fn write(&self, count: u64) -> io::Result<()> {
         self.0.write_all_at(&encode(count), 0)
     }

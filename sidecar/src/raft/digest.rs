@@ -1,9 +1,9 @@
-//! A digest of the metadata that is equal on all voters at an equal index, whatever their build. No
-//! I/O.
+//! A digest of the metadata that is equal on all voters at the same index, whatever their builds.
+//! It does no I/O.
 //!
-//! It covers a fixed list of fields and not the view's encoding, so later layouts and snapshots do
-//! not change it. The list is part of the protocol between voters: a build that covers other fields
-//! needs a new message for its digest.
+//! The digest covers a fixed list of fields rather than the view's encoding, so new layouts and
+//! snapshots do not change it. The list is part of the protocol between voters: a build that covers
+//! other fields needs a new message for its digest.
 
 use std::sync::Arc;
 
@@ -11,14 +11,13 @@ use uuid::Uuid;
 
 use crate::state::{Node, Partition, Stream, View};
 
-/// Digests one view after the other, and hashes only the streams and partitions that changed
-/// between them.
+/// Digests successive views incrementally, hashing only the streams and partitions that changed.
 #[derive(Debug, Default)]
 pub(crate) struct Digester {
-    /// While this view is held, applying an entry copies what it changes. So an equal address means
-    /// equal content.
+    /// The previous view. While it is held, `apply` copies whatever it changes, so equal pointers
+    /// mean equal content.
     last: Arc<View>,
-    /// The sum of the hashes of its streams and partitions.
+    /// The sum of the hashes of that view's streams and partitions.
     streams_sum: u64,
 }
 
@@ -47,7 +46,7 @@ impl Digester {
     }
 }
 
-/// What is added to the sum when `new` takes the place of `old`. Both are the same stream.
+/// Returns the change in the sum when `new` replaces `old`, two versions of the same stream.
 fn change(old: Option<&Stream>, new: Option<&Stream>) -> u64 {
     let Some(uuid) = old.or(new).map(|stream| stream.uuid) else { return 0 };
     let mut sum = new.map_or(0, hash_stream).wrapping_sub(old.map_or(0, hash_stream));
@@ -88,8 +87,7 @@ fn hash_partition(stream: Uuid, index: usize, partition: &Partition) -> u64 {
         .0
 }
 
-/// A hash that no compiler or library version changes. It guards against accidents, not against
-/// attackers.
+/// A hash that is stable across compiler and library versions. It detects accidents, not attacks.
 #[derive(Clone, Copy)]
 struct Hash(u64);
 
@@ -155,7 +153,7 @@ mod tests {
         })
     }
 
-    /// The view after each of some changes of every kind that the digest covers.
+    /// Returns the view after each of a series of changes, of every kind that the digest covers.
     fn views() -> Vec<Arc<View>> {
         let uuid = |view: &View, name| view.stream_by_name(name).unwrap().uuid;
         let delete = |stream| Command::DeleteStream { stream, expected_version: None };
@@ -188,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn every_change_shows_and_a_snapshot_has_the_digest_of_the_view_that_it_was_made_of() {
+    fn every_change_alters_the_digest_and_a_snapshot_preserves_it() {
         let (mut digester, mut seen) = (Digester::default(), BTreeSet::new());
 
         for view in views() {
@@ -196,11 +194,11 @@ mod tests {
             let (index, digest) = (view.index, digester.digest(view));
 
             assert_eq!(digest, Digester::default().digest(installed), "at {index}");
-            assert!(seen.insert(digest), "the change at {index} does not show");
+            assert!(seen.insert(digest), "the change at {index} did not change the digest");
         }
     }
 
-    // If this fails, voters of this build and of earlier ones halt each other during an upgrade.
+    // If this fails, voters of this build and of earlier builds halt each other during an upgrade.
     #[test]
     fn the_same_commands_give_the_same_digest_in_every_build() {
         let digest = Digester::default().digest(views().pop().unwrap());

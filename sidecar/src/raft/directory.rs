@@ -1,12 +1,12 @@
 //! A voter's data directory: its lock and its identity file.
 //!
-//! | file | what |
+//! | file | content |
 //! |---|---|
-//! | `lock` | locked exclusively by the process that uses the directory |
-//! | `voter` | magic, version, CRC-32, then postcard: name, storage id, cluster, Raft id, lineage that refused it |
+//! | `lock` | nothing; locked exclusively by the process that uses the directory |
+//! | `voter` | magic, version, CRC-32, then the [`Identity`] in postcard |
 //! | `log.redb` | the Raft log |
-//! | `log.commits` | how many commits the log has had at least |
-//! | `halted` | only if the voter has stopped voting for good: why, as text |
+//! | `log.commits` | a lower bound on the number of the log's commits |
+//! | `halted` | the reason as text; exists only if the voter has permanently halted |
 //! | `snapshots/` | snapshot files |
 
 use std::fs::{self, File};
@@ -26,14 +26,14 @@ use crate::state::StorageId;
 
 const MAGIC: [u8; 8] = *b"PALVOTER";
 const VERSION: u32 = 2;
-/// The version without the last two fields.
+/// The version of the identity file that lacks `id` and `superseded`.
 const VERSION_WITHOUT_ID: u32 = 1;
-/// The file of the log.
+/// The file name of the Raft log.
 const LOG_NAME: &str = "log.redb";
-/// Magic, version and checksum.
+/// The size of the magic, version and checksum.
 const HEADER_BYTES: usize = 16;
 
-/// Why a data directory is not usable.
+/// An error from opening or updating a voter's data directory.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DirectoryError {
     #[error("{path}: {source}")]
@@ -44,7 +44,7 @@ pub(crate) enum DirectoryError {
     Locked { path: PathBuf },
     #[error("{path} is damaged: {what}")]
     Damaged { path: PathBuf, what: String },
-    #[error("{path} has version {found}, known is {supported}")]
+    #[error("{path} has version {found}; this build supports up to {supported}")]
     NewerVersion { path: PathBuf, found: u32, supported: u32 },
     #[error("{path} belongs to voter {found:?}")]
     OtherVoter { path: PathBuf, found: String },
@@ -54,22 +54,22 @@ pub(crate) enum DirectoryError {
     Superseded { path: PathBuf, lineage: u64 },
 }
 
-/// Whose directory it is.
+/// The identity of a voter's data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     /// The voter's name.
     pub(crate) name: String,
-    /// Drawn when the directory was first used.
+    /// A random id, chosen when the directory was first used.
     pub(crate) storage: StorageId,
-    /// The cluster it has been in; such a directory never forms another.
+    /// The cluster that the directory has joined. Once this is set, it never forms another.
     pub(crate) cluster: Option<Uuid>,
-    /// Its id in the Raft group.
+    /// The voter's id in the Raft group.
     pub(crate) id: RaftId,
-    /// The lineage that went on without it: it takes no part in anything any more.
+    /// The lineage that was recovered without this directory, which is then permanently unusable.
     pub(crate) superseded: Option<u64>,
 }
 
-/// The identity as version 1 wrote it.
+/// The identity in the version 1 layout.
 #[derive(Serialize, Deserialize)]
 struct IdentityWithoutId {
     name: String,
@@ -78,14 +78,15 @@ struct IdentityWithoutId {
 }
 
 impl Identity {
-    /// That of nobody yet, to ask the voters of a cluster with.
+    /// Returns a throwaway identity for probing the voters of a cluster.
     pub(crate) fn asking(name: &str, cluster: Option<Uuid>) -> Identity {
         let storage = StorageId(Uuid::new_v4());
         let id = id_of_disk(storage);
         Identity { name: name.to_owned(), storage, cluster, id, superseded: None }
     }
 
-    /// The id a directory has while it has been in no cluster: that depends on how it is started.
+    /// Returns the Raft id of a directory that has never joined a cluster. It depends on whether
+    /// the voter is started as a founder.
     fn fresh_id(storage: StorageId, founder: Option<RaftId>) -> RaftId {
         founder.unwrap_or_else(|| id_of_disk(storage))
     }
@@ -96,13 +97,13 @@ impl Identity {
 pub(crate) struct VoterDirectory {
     path: PathBuf,
     identity: Identity,
-    /// Held for as long as the directory is used.
+    /// Held for as long as the directory is in use.
     _lock: LockedFile,
 }
 
 impl VoterDirectory {
-    /// Locks the directory, making it if there is none, and reads or makes its identity. `founder` is the voter's id if
-    /// it is among the first ones.
+    /// Locks the directory and reads its identity, creating both if necessary. `founder` is the
+    /// voter's Raft id if it is one of the initial voters.
     pub(crate) fn open(
         path: &Path,
         name: &str,
@@ -120,7 +121,7 @@ impl VoterDirectory {
         Ok(directory)
     }
 
-    /// Locks the directory of a stopped voter, whoever it belongs to.
+    /// Locks the directory of a stopped voter, whatever its name.
     pub(crate) fn open_stopped(path: &Path) -> Result<VoterDirectory, DirectoryError> {
         let file = path.join("voter");
         if let Err(source) = fs::metadata(&file) {
@@ -141,7 +142,7 @@ impl VoterDirectory {
         if path.exists() && !path.is_dir() {
             return Err(DirectoryError::NotADirectory { path: path.to_owned() });
         }
-        make_directory(&path.join("snapshots")).map_err(at(path))?;
+        create_directory(&path.join("snapshots")).map_err(at(path))?;
         let lock_path = path.join("lock");
         let lock = File::options()
             .create(true)
@@ -165,7 +166,7 @@ impl VoterDirectory {
                     identity.id = fresh;
                     replace_file(&file, &encode(&identity)).map_err(at(&file))?;
                 }
-                // A new log would begin with a voter that has forgotten whom it voted for and what it stored.
+                // With a new log, the voter would have forgotten its votes and its entries.
                 let log = path.join(LOG_NAME);
                 if identity.cluster.is_some() && !log.exists() {
                     let what = "it is missing although this voter has been in a cluster".to_owned();
@@ -203,12 +204,12 @@ impl VoterDirectory {
         self.path.join("snapshots")
     }
 
-    /// Reads whether the voter has halted.
+    /// Loads the voter's halt state.
     pub(crate) fn halt(&self) -> Result<Halt, DirectoryError> {
         Halt::open(self.path.join("halted"))
     }
 
-    /// Checks that everything the log has dropped is in the snapshot that the voter starts from.
+    /// Checks that the snapshot covers every entry that was purged from the log.
     pub(crate) fn expect_whole(
         &self,
         log: &LogStore,
@@ -218,16 +219,16 @@ impl VoterDirectory {
         if first <= index + 1 {
             return Ok(());
         }
-        let what = format!("the log begins at {first}, and no snapshot holds what was before");
+        let what = format!("the log begins at {first}, and no snapshot covers the earlier entries");
         Err(DirectoryError::Damaged { path: self.snapshots_path(), what })
     }
 
-    /// Notes durably which cluster the directory is in.
+    /// Durably records the cluster that the directory has joined.
     pub(crate) fn join(&mut self, cluster: Uuid) -> Result<(), DirectoryError> {
         self.replace(Identity { cluster: Some(cluster), ..self.identity.clone() })
     }
 
-    /// Notes durably that the cluster went on without this directory.
+    /// Durably records that the cluster was recovered without this directory.
     pub(crate) fn supersede(&mut self, lineage: u64) -> Result<(), DirectoryError> {
         self.replace(Identity { superseded: Some(lineage), ..self.identity.clone() })
     }
@@ -241,9 +242,9 @@ impl VoterDirectory {
     }
 }
 
-/// Makes a directory and its missing parents, and syncs the name of each in its parent. A voter
-/// whose directory vanished in a power cut would have forgotten its votes.
-fn make_directory(path: &Path) -> io::Result<()> {
+/// Creates a directory and its missing ancestors, and syncs the parent of each. A voter whose
+/// directory vanished in a power loss would have forgotten its votes.
+fn create_directory(path: &Path) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let missing: Vec<&Path> = path.ancestors().take_while(|it| !it.is_dir()).collect();
     fs::create_dir_all(&path)?;
@@ -251,15 +252,16 @@ fn make_directory(path: &Path) -> io::Result<()> {
     parents.try_for_each(|parent| File::open(parent)?.sync_all())
 }
 
-/// Writes a file aside, syncs it, renames it into place and syncs the directory. Returns it open for reading.
+/// Replaces a file atomically: writes a temporary file, syncs it, renames it and syncs the
+/// directory. Returns the file, open for reading.
 pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<File> {
-    let aside = path.with_extension("aside");
+    let temporary = path.with_extension("aside");
     let mut file =
-        File::options().read(true).write(true).create(true).truncate(true).open(&aside)?;
+        File::options().read(true).write(true).create(true).truncate(true).open(&temporary)?;
     file.write_all(bytes)?;
     file.sync_all()?;
-    fs::rename(&aside, path)?;
-    let directory = path.parent().expect("a file in a directory");
+    fs::rename(&temporary, path)?;
+    let directory = path.parent().expect("a file has a parent directory");
     File::open(directory)?.sync_all()?;
     Ok(file)
 }
@@ -278,9 +280,9 @@ fn decode(bytes: &[u8], path: &Path, founder: Option<RaftId>) -> Result<Identity
     let damaged =
         |what: &str| DirectoryError::Damaged { path: path.to_owned(), what: what.to_owned() };
     let (header, payload) =
-        bytes.split_at_checked(HEADER_BYTES).ok_or_else(|| damaged("it is cut short"))?;
+        bytes.split_at_checked(HEADER_BYTES).ok_or_else(|| damaged("it is truncated"))?;
     if header[..8] != MAGIC {
-        return Err(damaged("it is no voter file"));
+        return Err(damaged("it is not a voter file"));
     }
     let field = |at: usize| {
         u32::from_le_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]])
@@ -298,9 +300,8 @@ fn decode(bytes: &[u8], path: &Path, founder: Option<RaftId>) -> Result<Identity
     }
     let IdentityWithoutId { name, storage, cluster } =
         postcard::from_bytes(payload).map_err(|source| damaged(&source.to_string()))?;
-    // Every voter of that version is a founder.
-    let id =
-        founder.ok_or_else(|| damaged("it is of version 1: start the voter once with --peers"));
+    // Every voter of version 1 is a founder.
+    let id = founder.ok_or_else(|| damaged("it has version 1: start the voter once with --peers"));
     Ok(Identity { name, storage, cluster, id: id?, superseded: None })
 }
 
@@ -322,7 +323,7 @@ mod tests {
             directory.identity().storage
         };
 
-        // Another `--peers`, or none: a directory that has been in a cluster keeps its id.
+        // A directory that has joined a cluster keeps its id, whatever `--peers` says.
         let mut directory = VoterDirectory::open(scratch.path(), "v1", None).unwrap();
 
         assert_eq!((directory.identity().storage, directory.identity().id), (storage, 2));
@@ -345,9 +346,9 @@ mod tests {
         assert!(matches!(error, DirectoryError::OtherVoter { found, .. } if found == "v1"));
     }
 
-    // It would vote again in terms it has voted in, and count for entries it no longer has.
+    // The voter would vote twice in a term, and be counted for entries that it no longer has.
     #[test]
-    fn a_voter_of_a_cluster_never_begins_a_new_log() {
+    fn cluster_member_never_creates_a_new_log() {
         let scratch = scratch();
         let mut directory = VoterDirectory::open(scratch.path(), "v1", Some(1)).unwrap();
         let log = directory.log_path();
@@ -381,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn two_users_a_file_and_a_damaged_identity_are_typed_errors() {
+    fn locked_directory_plain_file_and_damaged_identity_are_typed_errors() {
         let scratch = scratch();
         let _held = VoterDirectory::open(&scratch.path().join("a"), "v1", None).unwrap();
         let error = VoterDirectory::open(&scratch.path().join("a"), "v1", None).unwrap_err();

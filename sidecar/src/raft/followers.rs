@@ -1,8 +1,8 @@
-//! What each follower has acknowledged to this voter while it leads, and which of them has lost
-//! some of that since.
+//! The leader's record of what each follower has acknowledged, and of the followers that have since
+//! lost acknowledged entries.
 //!
-//! openraft assumes that an acknowledged entry stays: a follower that was restored from a backup
-//! breaks the leader's own bookkeeping. So the leader keeps such an answer from openraft, and tells
+//! openraft assumes that an acknowledged entry is never lost, so a follower that was restored from
+//! a backup would break its bookkeeping. The leader hides such a response from openraft, and tells
 //! the follower to halt.
 
 use std::collections::BTreeMap;
@@ -13,27 +13,28 @@ use uuid::Uuid;
 
 use super::types::RaftId;
 
-/// A handle of the table; clones share it.
+/// A handle to the table. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Followers(Arc<Mutex<Table>>);
 
 #[derive(Debug, Default)]
 struct Table {
-    /// The leadership that the entries belong to.
+    /// The leader's vote, to which the entries belong.
     vote: Vote<RaftId>,
     by_id: BTreeMap<RaftId, Follower>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Follower {
-    /// The highest index that it has acknowledged.
+    /// The highest index that the follower has acknowledged.
     acknowledged: u64,
-    /// Set if a process has shown that it lacks that entry: its run, if it told one.
+    /// Set if a process has shown that it lacks that entry. It holds the process's run id, if the
+    /// process sent one.
     lost_by: Option<Option<Uuid>>,
 }
 
 impl Followers {
-    /// The highest index that a follower has acknowledged under `vote`.
+    /// Returns the highest index that a follower has acknowledged under `vote`.
     pub(super) fn acknowledged(&self, vote: Vote<RaftId>, id: RaftId) -> Option<u64> {
         let table = self.lock();
         table.by_id.get(&id).filter(|_| table.vote == vote).map(|follower| follower.acknowledged)
@@ -44,20 +45,21 @@ impl Followers {
         if vote > table.vote {
             *table = Table { vote, by_id: BTreeMap::new() };
         }
-        let is_news = table.by_id.get(&id).is_none_or(|known| known.acknowledged <= index);
-        if vote == table.vote && is_news {
+        let is_newer = table.by_id.get(&id).is_none_or(|known| known.acknowledged <= index);
+        if vote == table.vote && is_newer {
             table.by_id.insert(id, Follower { acknowledged: index, lost_by: None });
         }
     }
 
-    /// Notes that the process `run` lacks entries that this follower has acknowledged.
+    /// Records that the process `run` lacks entries that this follower has acknowledged.
     pub(super) fn note_lost(&self, id: RaftId, run: Option<Uuid>) {
         if let Some(follower) = self.lock().by_id.get_mut(&id) {
             follower.lost_by = Some(run);
         }
     }
 
-    /// The index that a follower acknowledged under `vote`, if its process `run` no longer has it.
+    /// Returns the index that a follower acknowledged under `vote`, if its process `run` has lost
+    /// it.
     pub(crate) fn lost(&self, vote: Vote<RaftId>, id: RaftId, run: Option<Uuid>) -> Option<u64> {
         let table = self.lock();
         let follower = table.by_id.get(&id).filter(|_| table.vote == vote)?;

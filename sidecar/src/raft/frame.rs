@@ -1,10 +1,10 @@
-//! Frames between voters. The length is bounded before anything is allocated.
+//! The frames between voters. The length is checked before any memory is allocated.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
 //! | 4 | length of the payload, little endian |
 //! | 4 | CRC-32 of the payload |
-//! | n | the payload: postcard |
+//! | n | the payload, in postcard |
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -13,12 +13,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::wire::frame::read_bytes;
 use crate::wire::port::{Port, is_http};
 
-/// The longest payload. Holds a chunk of a snapshot and the entries of one append.
+/// The maximum payload size. It fits a snapshot chunk, or the entries of one AppendEntries request.
 pub(crate) const FRAME_BYTES_MAX: usize = 8 << 20;
-/// Length and checksum.
+/// The size of the length and checksum.
 const HEADER_BYTES: usize = 8;
 
-/// Why a frame was not read or written. The connection is of no more use.
+/// An error from reading or writing a frame. The connection is unusable afterwards.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FrameError {
     #[error("the connection failed: {source}")]
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_frame_comes_back_as_it_was() {
+    async fn frame_round_trips() {
         let mut bytes = Vec::new();
         write_frame(&mut bytes, &("name".to_owned(), 7u64)).await.unwrap();
 
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_flipped_bit_and_every_cut_is_an_error() {
+    async fn every_flipped_bit_and_every_truncation_is_an_error() {
         let mut bytes = Vec::new();
         write_frame(&mut bytes, &"some value of some length").await.unwrap();
 

@@ -1,8 +1,8 @@
-//! Whether a voter has stopped voting for good, because its directory does not fit the cluster's
+//! The halt state: a voter stops voting permanently if its directory contradicts the cluster's
 //! history.
 //!
-//! The reason is kept as text in the file `halted`, so that a restart does not let the voter back
-//! in.
+//! The reason is stored as text in the file `halted`, so that the voter stays halted after a
+//! restart.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::directory::{DirectoryError, replace_file};
 
-/// A handle of the halt; clones share it.
+/// A handle to the halt state. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Halt {
     path: Arc<PathBuf>,
@@ -28,12 +28,12 @@ impl Halt {
         Ok(Halt { path: Arc::new(path), reason: Arc::new(reason) })
     }
 
-    /// Why the voter has halted, if it has.
+    /// Returns the reason if the voter has halted.
     pub(crate) fn reason(&self) -> Option<&str> {
         self.reason.get().map(String::as_str)
     }
 
-    /// Halts the voter at once, and then writes the reason down. Only the first reason counts.
+    /// Halts the voter at once, then persists the reason. Only the first reason is kept.
     pub(crate) async fn begin(&self, reason: String) -> io::Result<()> {
         let (path, text) = (Arc::clone(&self.path), format!("{reason}\n"));
         if self.reason.set(reason).is_err() {
@@ -42,12 +42,12 @@ impl Halt {
         tokio::task::spawn_blocking(move || replace_file(&path, text.as_bytes()).map(drop)).await?
     }
 
-    /// Removes the file, when a recovery makes this directory the beginning of a new history.
-    pub(super) fn lift(self) -> Result<(), DirectoryError> {
+    /// Removes the file, when a recovery starts a new lineage from this directory.
+    pub(super) fn clear(self) -> Result<(), DirectoryError> {
         if self.reason().is_none() {
             return Ok(());
         }
-        let directory = self.path.parent().expect("a file lies in a directory");
+        let directory = self.path.parent().expect("a file has a parent directory");
         let removed = std::fs::remove_file(&*self.path)
             .and_then(|()| std::fs::File::open(directory)?.sync_all());
         removed.map_err(|source| DirectoryError::Io { path: self.path.to_path_buf(), source })

@@ -1,15 +1,13 @@
-//! The first frame in each direction between two voters, and the protocol version that they agree
-//! on.
+//! The handshake between two voters, which negotiates the protocol version.
 //!
-//! | part of the caller's frame | what |
+//! | part of the caller's frame | content |
 //! |---|---|
-//! | [`Hello::version`] | the oldest version that the caller speaks; it fixes the layout of what follows |
-//! | the rest of the [`Hello`] | names and [`Greeting`](super::Greeting) |
-//! | [`Introduction`] | from version 7 on; begins with the newest version that the sender speaks |
+//! | [`Hello::version`] | the caller's oldest version, which fixes the layout of the rest |
+//! | the rest of the [`Hello`] | the names and the [`Greeting`](super::Greeting) |
+//! | [`Introduction`] | since version 7; starts with the sender's newest version |
 //!
-//! The answer is a [`HelloAnswer`], followed by an [`Introduction`] if the caller sent one. Every
-//! version ignores bytes behind what it knows, which is how a voter of version 6 accepts a later
-//! one.
+//! The response is a [`HelloAnswer`], followed by an [`Introduction`] if the caller sent one. Every
+//! version ignores trailing bytes, which is how a version 6 voter accepts a newer one.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -19,51 +17,51 @@ use uuid::Uuid;
 use super::frame::{FrameError, read_payload, write_frame};
 use super::message::{Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION};
 
-/// The newest protocol version that this build speaks. [`PROTOCOL_VERSION`] is the oldest.
+/// The newest protocol version that this build supports. [`PROTOCOL_VERSION`] is the oldest.
 const PROTOCOL_VERSION_NEWEST: u16 = 7;
 /// The first version with [`Request::Inquire`](super::Request::Inquire).
 pub(super) const INQUIRE_SINCE: u16 = 7;
-/// How long a hello or its answer may be.
+/// The maximum size of a hello or its response.
 const HELLO_BYTES_MAX: usize = 4096;
 
 /// What a voter of protocol version 7 or later adds to its greeting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Introduction {
-    /// The newest protocol version that it speaks.
+    /// The newest protocol version that the voter supports.
     pub(crate) version_newest: u16,
-    /// The newest metadata layout that it reads.
+    /// The newest metadata layout that the voter reads.
     pub(crate) layout: u8,
-    /// Drawn at each start. It tells apart two processes that run on copies of one directory.
+    /// A random id for each start. It distinguishes two processes that run on copies of one
+    /// directory.
     pub(crate) run: Uuid,
-    /// Where it believes that others reach it.
+    /// The address at which the voter believes it is reachable.
     pub(crate) address: Option<OwnAddress>,
 }
 
-/// Where a voter believes that others reach it.
+/// The address at which a voter believes it is reachable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OwnAddress {
     /// `host:port`.
     pub(crate) address: String,
-    /// Whether an operator gave it for this purpose. Otherwise it is a guess from `--peers` or
-    /// `--listen`.
+    /// Whether an operator configured it as the advertised address. Otherwise it is inferred from
+    /// `--peers` or `--listen`.
     pub(crate) is_advertised: bool,
 }
 
 impl Introduction {
-    /// The introduction of a process that has just started.
+    /// Returns the introduction of a newly started process.
     pub(super) fn new(address: Option<OwnAddress>) -> Introduction {
         let (version_newest, layout) = (PROTOCOL_VERSION_NEWEST, crate::state::NEWEST_LAYOUT);
         Introduction { version_newest, layout, run: Uuid::new_v4(), address }
     }
 }
 
-/// The newest version that both this build and the other side speak.
+/// Returns the newest version that both this build and the peer support.
 pub(super) fn agreed_version(theirs: Option<&Introduction>) -> u16 {
     theirs.map_or(PROTOCOL_VERSION, |it| it.version_newest.min(PROTOCOL_VERSION_NEWEST))
 }
 
-/// Reads a caller's first frame. If the two share no version, nothing behind the version is
-/// decoded.
+/// Reads a caller's first frame. If the two sides share no version, the rest is not decoded.
 pub(crate) async fn read_hello(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> Result<Result<(Hello, Option<Introduction>), HelloRefusal>, FrameError> {
@@ -76,7 +74,7 @@ pub(crate) async fn read_hello(
     Ok(Ok(decode(&payload)?))
 }
 
-/// Answers a hello.
+/// Writes the response to a hello.
 pub(crate) async fn write_answer(
     stream: &mut (impl AsyncWrite + Unpin),
     answer: &HelloAnswer,
@@ -88,7 +86,7 @@ pub(crate) async fn write_answer(
     }
 }
 
-/// Reads the answer to a hello.
+/// Reads the response to a hello.
 pub(super) async fn read_answer(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> Result<(HelloAnswer, Option<Introduction>), FrameError> {
@@ -120,7 +118,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_version_that_is_not_spoken_is_refused_whatever_follows_it() {
+    async fn unsupported_version_is_refused_whatever_follows_it() {
         for (version, supported) in [(4u16, 6), (300, PROTOCOL_VERSION_NEWEST)] {
             let bytes = frame(&(version, [0xffu8; 3])).await;
 

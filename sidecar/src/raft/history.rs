@@ -1,6 +1,6 @@
-//! What a voter has applied lately, in a form that two voters can compare. No I/O.
+//! A summary of a voter's recently applied entries, for detecting divergence. It does no I/O.
 //!
-//! Applied entries are committed, so in a sound cluster two voters never differ at an index that
+//! Applied entries are committed, so in a healthy cluster two voters never differ at an index that
 //! both have applied.
 
 use std::collections::VecDeque;
@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use super::types::RaftId;
 
-/// How many leaders are remembered.
+/// The number of leaders that are kept.
 const LEADERS_MAX: usize = 16;
-/// How many digests are remembered.
+/// The number of digests that are kept.
 const DIGESTS_MAX: usize = 32;
 
-/// Which leader wrote each of the entries that were applied lately.
+/// The leader that wrote each recently applied entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Authors {
     /// The first known entry of each leader, oldest first.
@@ -25,12 +25,12 @@ pub(crate) struct Authors {
 }
 
 impl Authors {
-    /// Begins with the last entry of a snapshot, if there is one.
+    /// Starts from the last entry of a snapshot, if there is one.
     pub(super) fn beginning_at(last: Option<LogId<RaftId>>) -> Authors {
         Authors { firsts: last.into_iter().collect(), index_last: last.map_or(0, |id| id.index) }
     }
 
-    /// Notes the next entry.
+    /// Records the next entry.
     pub(super) fn note(&mut self, id: LogId<RaftId>) {
         if self.firsts.back().is_none_or(|first| first.leader_id != id.leader_id) {
             if self.firsts.len() == LEADERS_MAX {
@@ -41,7 +41,7 @@ impl Authors {
         self.index_last = id.index;
     }
 
-    /// Whether another entry than `id` was applied at its index.
+    /// Returns whether an entry other than `id` was applied at its index.
     pub(crate) fn contradicts(&self, id: &LogId<RaftId>) -> bool {
         self.author_of(id.index).is_some_and(|author| author != id.leader_id)
     }
@@ -52,12 +52,12 @@ impl Authors {
     }
 }
 
-/// The digests of the metadata at some recent indexes: (index, digest), oldest first.
+/// The metadata's digests at some recent indexes, as `(index, digest)`, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Digests(VecDeque<(u64, u64)>);
 
 impl Digests {
-    /// Notes the digest at an index above all earlier ones.
+    /// Records the digest at an index above all earlier ones.
     pub(crate) fn note(&mut self, index: u64, digest: u64) {
         if self.0.len() == DIGESTS_MAX {
             self.0.pop_front();
@@ -66,7 +66,7 @@ impl Digests {
     }
 }
 
-/// What one voter shows another.
+/// The summary that voters exchange.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
     pub(crate) authors: Authors,
@@ -76,18 +76,18 @@ pub(crate) struct History {
 /// The result of comparing two histories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Comparison {
-    /// Their digests are equal at the newest index that both have one of.
+    /// The digests are equal at the newest index for which both voters have one.
     Equal,
-    /// They applied different entries, or have different metadata, at this index.
+    /// The voters applied different entries, or have different metadata, at this index.
     Different { index: u64 },
-    /// They are too far apart to tell.
+    /// The histories do not overlap enough to compare.
     Unknown,
 }
 
 impl History {
     pub(crate) fn compare(&self, other: &History) -> Comparison {
-        // This needs no common digest, so it finds a voter that returns after a long time before it
-        // takes part.
+        // This check needs no common digest, so it catches a voter that returns after a long
+        // absence before that voter participates.
         let index = self.authors.index_last.min(other.authors.index_last);
         let authors = self.authors.author_of(index).zip(other.authors.author_of(index));
         if authors.is_some_and(|(ours, theirs)| ours != theirs) {
@@ -107,8 +107,8 @@ impl History {
 
 #[cfg(test)]
 impl History {
-    /// The history of a voter that has applied entries of these terms from index 1 on, and has
-    /// these digests.
+    /// Returns the history of a voter that has applied entries of these terms, from index 1, and
+    /// has these digests.
     pub(crate) fn of(terms: &[u64], digests: &[(u64, u64)]) -> History {
         let mut authors = Authors::default();
         for (index, term) in (1..).zip(terms) {

@@ -1,10 +1,11 @@
-//! The Raft log, the vote and the committed index in one redb file.
+//! The Raft log, the vote and the committed index, in one redb file.
 //!
-//! Entries, votes, cuts and purges are synced before openraft hears of them. The committed index is written without a
-//! sync of its own: an older one is only a lower bound, and a new leader commits a barrier before it serves.
+//! Entries, votes, truncations and purges are synced before openraft is told that they are done.
+//! The committed index is not synced: a stale value is still a lower bound, and a new leader
+//! commits a barrier before it serves.
 //!
-//! A synced commit has two phases. After a commit of one phase redb takes damage for a torn write,
-//! and falls back to the commit before without a word.
+//! Synced commits are two-phase. After a one-phase commit, redb would mistake corruption for a torn
+//! write and silently fall back to the previous commit.
 
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
@@ -22,31 +23,31 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::commit_mark::CommitMark;
-use super::reach::SnapshotReach;
+use super::snapshot_coverage::SnapshotCoverage;
 use super::state_machine::StateMachine;
 use super::types::{RaftId, TypeConfig};
 use crate::state::{DecodeError, Stored, decode, encode};
 
-/// Entry index to entry, each behind its version byte.
+/// Maps each index to its entry, which starts with a version byte.
 const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 /// Single values by name.
 const STATE: TableDefinition<&str, &[u8]> = TableDefinition::new("state");
 const VOTE: &str = "vote";
 const COMMITTED: &str = "committed";
 const PURGED: &str = "purged";
-/// How many synced commits there have been, in eight bytes, little endian; see [`CommitMark`].
+/// The number of synced commits, as a little-endian `u64`; see [`CommitMark`].
 const COMMITS: &str = "commits";
 
-/// How many bytes of entries one read for replication returns; at least one entry.
+/// The size limit of one read for replication. A read always returns at least one entry.
 const READ_BYTES_TARGET: usize = 512 << 10;
-/// How many purged entries one transaction removes: appends wait for it.
-const REMOVED_AT_ONCE: usize = 64;
-/// How much memory redb keeps pages in.
+/// The number of purged entries that one transaction removes. Appends wait for the transaction.
+const REMOVE_BATCH_ENTRIES: usize = 64;
+/// The size of redb's page cache.
 const CACHE_BYTES: usize = 32 << 20;
 
 type Entry = openraft::Entry<TypeConfig>;
 
-/// Why the store did not do what was asked.
+/// An error from the log store.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoreError {
     #[error("the log store is closed")]
@@ -59,8 +60,8 @@ pub(crate) enum StoreError {
         source: DecodeError,
     },
     #[error("it has lost commits: it has {found}, and this voter had made {noted}")]
-    FellBack { found: u64, noted: u64 },
-    #[error("the snapshot that was to take the place of the log was not written")]
+    RolledBack { found: u64, noted: u64 },
+    #[error("the snapshot that replaces the log could not be written")]
     NoSnapshot,
     #[error("a store task ended early: {source}")]
     Task { source: tokio::task::JoinError },
@@ -73,82 +74,84 @@ impl<E: Into<redb::Error>> From<E> for StoreError {
 }
 
 impl StoreError {
-    /// Whether the file does not hold what was written to it.
+    /// Returns whether the file is corrupt or has been rolled back.
     pub(crate) fn is_damage(&self) -> bool {
         match self {
             StoreError::Database { source } => matches!(**source, redb::Error::Corrupted(_)),
-            StoreError::FellBack { .. } => true,
+            StoreError::RolledBack { .. } => true,
             _ => false,
         }
     }
 }
 
-/// A handle of the store; clones share it.
+/// A handle to the store. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     database: Arc<RwLock<Option<Database>>>,
     /// Running average of the time a synced append takes, in microseconds.
     sync_us: Arc<AtomicU64>,
-    /// The first index behind what was purged. What is still there below it is being removed, and is never read.
+    /// The first index after the purged entries. Entries below it are being removed, and are never
+    /// read.
     first: Arc<AtomicU64>,
-    /// What may be purged; `None`: everything.
-    reach: Option<SnapshotReach>,
-    /// Held while a purge waits for the snapshot that is to take the place of the log. `false`: that was not written.
+    /// Limits purges to what a durable snapshot covers. `None` means no limit.
+    coverage: Option<SnapshotCoverage>,
+    /// Locked while a purge waits for the snapshot that replaces the log. It becomes `false` if
+    /// that snapshot could not be written.
     purging: Arc<tokio::sync::Mutex<bool>>,
     /// The last vote that was stored or read.
     vote: Arc<Mutex<Option<Vote<RaftId>>>>,
-    /// `None` where the database is no file.
+    /// `None` if the database is not backed by a file.
     mark: Option<Arc<CommitMark>>,
 }
 
 fn commits_in(state: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<u64, StoreError> {
     let Some(count) = state.get(COMMITS)? else { return Ok(0) };
-    let malformed = redb::Error::Corrupted("the count of commits is cut short".to_owned());
+    let malformed = redb::Error::Corrupted("the commit count is truncated".to_owned());
     Ok(u64::from_le_bytes(*count.value().first_chunk().ok_or(malformed)?))
 }
 
-/// Makes the file aside: one that lost its power halfway would never open again.
-fn make(path: &Path) -> Result<(), StoreError> {
-    let aside = path.with_extension("new");
-    // What an attempt before this one left is made anew.
-    if aside.try_exists().map_err(redb::StorageError::from)? {
-        std::fs::remove_file(&aside).map_err(redb::StorageError::from)?;
+/// Creates the file under a temporary name, because a half-created file would never open again.
+fn create(path: &Path) -> Result<(), StoreError> {
+    let temporary = path.with_extension("new");
+    // Discard the remains of an earlier attempt.
+    if temporary.try_exists().map_err(redb::StorageError::from)? {
+        std::fs::remove_file(&temporary).map_err(redb::StorageError::from)?;
     }
-    LogStore::on(Database::create(&aside)?)?.close();
-    std::fs::rename(&aside, path).map_err(redb::StorageError::from)?;
-    let directory = path.parent().expect("a file lies in a directory");
+    LogStore::on(Database::create(&temporary)?)?.close();
+    std::fs::rename(&temporary, path).map_err(redb::StorageError::from)?;
+    let directory = path.parent().expect("a file has a parent directory");
     let synced = std::fs::File::open(directory).and_then(|directory| directory.sync_all());
     Ok(synced.map_err(redb::StorageError::from)?)
 }
 
 impl LogStore {
-    /// Opens or makes the file. One that is there is read whole: a damaged one may not be taken for an empty one, nor for a
-    /// sound one, by a voter that has voted.
+    /// Opens or creates the file. An existing file is verified in full, because a voter that has
+    /// voted must not mistake a damaged log for an empty or an intact one.
     pub(crate) fn open(path: &Path) -> Result<LogStore, StoreError> {
         let opened = CommitMark::open(&path.with_extension("commits"));
         let (mark, noted) = opened.map_err(redb::StorageError::from)?;
         if !path.try_exists().map_err(redb::StorageError::from)? {
             if noted > 0 {
-                return Err(StoreError::FellBack { found: 0, noted });
+                return Err(StoreError::RolledBack { found: 0, noted });
             }
-            make(path)?;
+            create(path)?;
         }
         let mut opening = Database::builder();
         opening.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
         let database = opening.open(path)?;
         let found = commits_in(&database.begin_read()?.open_table(STATE)?)?;
         if found < noted {
-            return Err(StoreError::FellBack { found, noted });
+            return Err(StoreError::RolledBack { found, noted });
         }
         Ok(LogStore { mark: Some(Arc::new(mark)), ..LogStore::on(database)? })
     }
 
-    /// Has purges wait until the snapshots of `machine` on disk hold what they drop.
+    /// Makes purges wait until a durable snapshot of `machine` covers the purged entries.
     pub(crate) fn purged_behind(self, machine: &StateMachine) -> LogStore {
-        LogStore { reach: Some(machine.reach()), ..self }
+        LogStore { coverage: Some(machine.coverage()), ..self }
     }
 
-    /// The same on a database that is open, wherever its bytes are.
+    /// Creates the store on an open database with any backend.
     pub(super) fn on(database: Database) -> Result<LogStore, StoreError> {
         let mut transaction = database.begin_write()?;
         transaction.set_two_phase_commit(true);
@@ -158,7 +161,7 @@ impl LogStore {
             let purged = state.get(PURGED)?;
             let purged = purged.map(|bytes| decode::<LogId<RaftId>>(bytes.value())).transpose()?;
             let first = purged.map_or(0, |purged| purged.index + 1);
-            // The process may have ended while it was removing them.
+            // The process may have stopped before it removed all purged entries.
             log.retain_in(..first, |_, _| false)?;
             first
         };
@@ -166,28 +169,28 @@ impl LogStore {
         let database = Arc::new(RwLock::new(Some(database)));
         let first = Arc::new(purged.into());
         let purging = Arc::new(true.into());
-        let (sync_us, reach, vote) = (Arc::default(), None, Arc::default());
-        Ok(LogStore { database, sync_us, first, reach, purging, vote, mark: None })
+        let (sync_us, coverage, vote) = (Arc::default(), None, Arc::default());
+        Ok(LogStore { database, sync_us, first, coverage, purging, vote, mark: None })
     }
 
-    /// The index behind everything that was dropped from the log.
+    /// Returns the first index after the purged entries.
     pub(crate) fn first_index(&self) -> u64 {
         self.first.load(Ordering::Acquire)
     }
 
-    /// How long a synced append takes, on average of the latest; zero before the first.
+    /// Returns the moving average of the time of a synced append, or zero before the first.
     pub(crate) fn sync_time(&self) -> Duration {
         Duration::from_micros(self.sync_us.load(Ordering::Relaxed))
     }
 
-    /// The newest leader or candidate this voter has agreed to, as stored.
+    /// Returns the stored vote: the newest leader or candidate that this voter has accepted.
     pub(crate) fn vote(&self) -> Option<Vote<RaftId>> {
         *self.vote.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps a voter that led when it stopped from resuming its term, which openraft would do at
-    /// once. If its directory was restored or copied, it would write other entries under ids that
-    /// the followers already have.
+    /// Stops a voter that was leader when it shut down from resuming its term, which openraft would
+    /// do at once. If its directory was restored or copied, it would write different entries under
+    /// log ids that the followers already have.
     pub(crate) async fn resign(&mut self, id: RaftId) -> Result<(), StorageError<RaftId>> {
         let Some(vote) = self.read_vote().await? else { return Ok(()) };
         let term = vote.leader_id().term;
@@ -201,12 +204,12 @@ impl LogStore {
         *self.vote.lock().unwrap_or_else(PoisonError::into_inner) = vote;
     }
 
-    /// Closes the file once running work has ended; whatever comes later gets [`StoreError::Closed`].
+    /// Closes the file after running operations end. Later calls fail with [`StoreError::Closed`].
     pub(crate) fn close(&self) {
         self.database.write().unwrap_or_else(PoisonError::into_inner).take();
     }
 
-    /// Runs work on a thread that may block.
+    /// Runs `work` on the blocking thread pool.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Database) -> Result<T, StoreError> + Send + 'static,
@@ -289,16 +292,16 @@ impl LogStore {
         .await
     }
 
-    /// Removes some of what lies below `first`; whether anything was there.
+    /// Removes one batch of entries below `first`, and returns whether there were any.
     async fn remove_purged(&self) -> Result<bool, StoreError> {
         let first = self.first.load(Ordering::Acquire);
         self.run(move |database| {
             let mut transaction = database.begin_write()?;
-            // Lost in a crash, it is done again at the next start.
+            // If a crash loses this removal, the next start repeats it.
             transaction.set_durability(Durability::None)?;
             let found = {
                 let mut table = transaction.open_table(LOG)?;
-                let purged = table.range(..first)?.take(REMOVED_AT_ONCE);
+                let purged = table.range(..first)?.take(REMOVE_BATCH_ENTRIES);
                 let purged = purged.map(|item| Ok(item?.0.value()));
                 let purged: Vec<u64> = purged.collect::<Result<_, StoreError>>()?;
                 for index in &purged {
@@ -325,7 +328,7 @@ impl LogStore {
         let took = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
         let average = match self.sync_us.load(Ordering::Relaxed) {
             0 => took,
-            // An eighth of weight for the newest. A lost update between two appends does not matter.
+            // The newest sample has a weight of 1/8. A lost update between two appends is harmless.
             average => average - average / 8 + took / 8,
         };
         self.sync_us.store(average, Ordering::Relaxed);
@@ -365,7 +368,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let last = last.await.map_err(|e| StorageIOError::read_logs(&e))?;
         let last_purged_log_id: Option<LogId<RaftId>> =
             self.get(PURGED).await.map_err(|e| StorageIOError::read_logs(&e))?;
-        // An entry that was purged may still be there.
+        // A purged entry may not have been removed yet.
         let last = last.filter(|last| last.index >= self.first.load(Ordering::Acquire));
         Ok(LogState { last_purged_log_id, last_log_id: last.or(last_purged_log_id) })
     }
@@ -417,9 +420,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let encoded = entries.into_iter().map(|entry| (entry.log_id.index, encode(&entry)));
         let encoded = encoded.collect();
-        // They may lie behind a gap that only the snapshot fills.
-        let is_whole = *self.purging.lock().await;
-        let written = match is_whole {
+        // The entries may follow a gap that only the pending snapshot fills.
+        let is_intact = *self.purging.lock().await;
+        let written = match is_intact {
             true => self.write_entries(encoded).await,
             false => Err(StoreError::NoSnapshot),
         };
@@ -443,26 +446,29 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(cut.await.map_err(|e| StorageIOError::write_logs(&e))?)
     }
 
-    /// Only says durably that the entries are gone: the Raft core sends no heartbeat before this returns, and removing
-    /// thousands takes longer than that. For a snapshot that is still being written appends wait, and not the core.
+    /// Only records the purge durably, and removes the entries in the background. The Raft core
+    /// sends no heartbeats until this returns, and removing thousands of entries takes too long. If
+    /// the snapshot is still being written, appends wait for it, but the core does not.
     async fn purge(&mut self, log_id: LogId<RaftId>) -> Result<(), StorageError<RaftId>> {
-        let Some(reach) = self.reach.clone().filter(|reach| !reach.has(log_id.index)) else {
+        let Some(coverage) =
+            self.coverage.clone().filter(|coverage| !coverage.covers(log_id.index))
+        else {
             return Ok(self
-                .drop_until(log_id)
+                .purge_through(log_id)
                 .await
                 .map_err(|e| StorageIOError::write_logs(&e))?);
         };
-        let mut is_whole = Arc::clone(&self.purging).lock_owned().await;
+        let mut is_intact = Arc::clone(&self.purging).lock_owned().await;
         let store = self.clone();
         tokio::spawn(async move {
-            let purged = match reach.holds(log_id.index).await {
-                true => store.drop_until(log_id).await,
+            let purged = match coverage.wait_until_covered(log_id.index).await {
+                true => store.purge_through(log_id).await,
                 false => Err(StoreError::NoSnapshot),
             };
             if let Err(error) = purged {
-                // The next append tells the Raft core.
-                tracing::error!(%error, "the log was not dropped behind a snapshot");
-                *is_whole = false;
+                // The next append reports the failure to the Raft core.
+                tracing::error!(%error, "could not purge the log after a snapshot");
+                *is_intact = false;
             }
         });
         Ok(())
@@ -470,8 +476,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 }
 
 impl LogStore {
-    /// Notes durably that the log begins behind `log_id`, and removes what lies below in its own time.
-    async fn drop_until(&self, log_id: LogId<RaftId>) -> Result<(), StoreError> {
+    /// Durably records that the log starts after `log_id`, and removes the earlier entries in the
+    /// background.
+    async fn purge_through(&self, log_id: LogId<RaftId>) -> Result<(), StoreError> {
         self.put(PURGED, &log_id).await?;
         self.first.fetch_max(log_id.index + 1, Ordering::AcqRel);
         let store = self.clone();
@@ -480,8 +487,8 @@ impl LogStore {
                 match store.remove_purged().await {
                     Ok(true) => {}
                     Ok(false) | Err(StoreError::Closed) => return,
-                    // A store that has failed tells the Raft core with the next append.
-                    Err(error) => return tracing::error!(%error, "purged entries were not removed"),
+                    // The next append reports a failed store to the Raft core.
+                    Err(error) => return tracing::error!(%error, "could not remove purged entries"),
                 }
             }
         });
@@ -496,8 +503,8 @@ mod tests {
     use super::*;
     use crate::raft::store_tests::{entry, scratch};
 
-    // The bytes are taken while the store is open, as a killed process leaves them. One bit is
-    // flipped in the last entry, and then each bit of the byte by which redb chooses between its
+    // The file is copied while the store is open, as a killed process would leave it. The test
+    // flips one bit in the last entry, and each bit of the byte by which redb chooses between its
     // last two commits.
     #[tokio::test]
     async fn a_log_that_was_not_closed_never_opens_without_its_last_commit() {
@@ -543,11 +550,11 @@ mod tests {
         std::fs::write(&path, backup).unwrap();
 
         let error = LogStore::open(&path).unwrap_err();
-        assert!(matches!(error, StoreError::FellBack { found: 1, noted: 2 }), "{error}");
+        assert!(matches!(error, StoreError::RolledBack { found: 1, noted: 2 }), "{error}");
     }
 
     #[tokio::test]
-    async fn only_the_leader_itself_gives_up_its_term_at_a_start() {
+    async fn only_the_former_leader_resigns_at_start() {
         let directory = scratch();
         let mut log = LogStore::open(&directory.path().join("log.redb")).unwrap();
         log.save_vote(&Vote::new_committed(3, 2)).await.unwrap();

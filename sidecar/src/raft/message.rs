@@ -1,6 +1,5 @@
-//! What voters say to each other. Postcard is positional, so a message never changes: a new
-//! protocol version appends variants, and they are sent only to a voter that speaks it (see
-//! `hello.rs`).
+//! The messages between voters. Postcard is positional, so a message never changes. A new protocol
+//! version appends variants, which are sent only to voters that support it (see `hello.rs`).
 
 use openraft::error::{InstallSnapshotError, RaftError};
 use openraft::raft::{
@@ -19,10 +18,10 @@ use crate::state::{Proposal, StorageId};
 
 /// The first bytes of a connection between voters.
 pub(crate) const VOTER_MAGIC: [u8; 8] = *b"PALVOTE1";
-/// The oldest version that this build speaks, and the one that its hello begins with.
+/// The oldest protocol version that this build supports. Its hello starts with this version.
 pub(crate) const PROTOCOL_VERSION: u16 = 6;
 
-/// Who calls, and whom.
+/// The caller's first message, which names both sides.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Hello {
     pub(crate) version: u16,
@@ -31,37 +30,37 @@ pub(crate) struct Hello {
     pub(crate) greeting: Greeting,
 }
 
-/// What each side says of itself.
+/// The identity that each side presents in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Greeting {
     pub(crate) id: RaftId,
-    /// Its directory.
+    /// The voter's data directory.
     pub(crate) storage: StorageId,
-    /// Its cluster, once it is in one.
+    /// The voter's cluster, once it has joined one.
     pub(crate) cluster: Option<Uuid>,
-    /// The lineage of its metadata; 0 before it has any.
+    /// The lineage of the voter's metadata, or 0 if it has none.
     pub(crate) lineage: u64,
-    /// The entry that holds the newest membership it has applied; 0 before it has any.
+    /// The log index of the newest membership that the voter has applied, or 0 if there is none.
     pub(crate) membership: u64,
 }
 
-/// The answer to a [`Hello`].
+/// The response to a [`Hello`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum HelloAnswer {
     Welcome(Greeting),
     Refused(HelloRefusal),
 }
 
-/// Why a voter does not talk to another.
+/// The reason why a voter refuses a connection from another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum HelloRefusal {
-    #[error("protocol version {supported} is spoken there")]
+    #[error("it supports protocol version {supported}")]
     OtherVersion { supported: u16 },
     #[error("it belongs to cluster {cluster}")]
     OtherCluster { cluster: Uuid },
     #[error("it is voter {name:?}")]
     OtherVoter { name: String },
-    #[error("{name:?} is no voter of the cluster")]
+    #[error("{name:?} is not a voter of the cluster")]
     UnknownVoter { name: String },
     #[error(
         "voter {name:?} has another data directory than the one the cluster knows: it was wiped \
@@ -70,12 +69,12 @@ pub(crate) enum HelloRefusal {
     )]
     OtherStorage { name: String },
     #[error(
-        "the cluster was recovered without it and is in lineage {lineage}: this directory is refused for good; add the \
+        "the cluster was recovered without it and is in lineage {lineage}: this directory is permanently refused; add the \
          voter again on an empty one"
     )]
     OlderLineage { lineage: u64 },
     /// Since version 7. The voter that was called has halted.
-    #[error("it has stopped voting for good: {reason}")]
+    #[error("it has permanently stopped voting: {reason}")]
     Halted { reason: String },
     /// Since version 7.
     #[error(
@@ -84,7 +83,7 @@ pub(crate) enum HelloRefusal {
     Duplicate { name: String },
 }
 
-/// One question on a connection; each gets one [`Response`], in order.
+/// A request between voters. Each gets one [`Response`], in order.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     Append(AppendEntriesRequest<TypeConfig>),
@@ -100,23 +99,24 @@ pub(crate) enum Request {
         request: VoterRequest,
         deadline_ms: u64,
     },
-    /// The leader has fallen silent on purpose: stand for election.
+    /// The leader has deliberately stopped its heartbeats, and asks this voter to start an
+    /// election.
     TakeOver,
-    /// Behave for so long as if the majority were lost.
+    /// Starts a drill: behave for this long as if the majority were lost.
     Drill {
         for_ms: u64,
     },
-    /// Asks whom this voter follows now.
+    /// Asks which leader the voter currently follows.
     Follows,
-    /// Asks whether it would vote now for a voter whose log ends there.
+    /// A pre-vote: asks whether the voter would vote for a candidate with this last log id.
     WouldVote {
         last_log: Option<LogId<RaftId>>,
     },
-    /// Since version 7, in place of [`Request::Ping`].
+    /// Replaces [`Request::Ping`] since version 7.
     Inquire(PeerReport),
 }
 
-/// One answer.
+/// The response to a [`Request`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Response {
     Append(Result<AppendEntriesResponse<RaftId>, RaftError<RaftId>>),
@@ -124,65 +124,65 @@ pub(crate) enum Response {
     Snapshot(Result<InstallSnapshotResponse<RaftId>, RaftError<RaftId, InstallSnapshotError>>),
     Propose(ProposeAnswer),
     Ping(PeerReport),
-    /// Said to [`Request::TakeOver`] and [`Request::Drill`].
+    /// The response to [`Request::TakeOver`] and [`Request::Drill`].
     Understood,
-    /// The vote it holds; `None` once its Raft core has stopped.
+    /// The voter's current vote, or `None` if its Raft core has stopped.
     Follows(Option<Vote<RaftId>>),
     WouldVote(bool),
     Inquire(PeerReport, Box<Account>),
 }
 
-/// What a voter tells one other voter with the answer to its ping.
+/// The caller-specific part of the response to a ping.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Account {
-    /// What it has applied lately.
+    /// The responder's recently applied entries.
     pub(crate) history: History,
-    /// As the leader: an index that the asking voter has acknowledged and no longer has.
+    /// From the leader: an index that the caller has acknowledged but no longer has.
     pub(crate) lost_index: Option<u64>,
-    /// Where it reaches the asking voter.
+    /// The address at which the responder reaches the caller.
     pub(crate) reaches_you: Option<Reached>,
 }
 
-/// The answer to a forwarded proposal.
+/// The response to a forwarded proposal.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ProposeAnswer {
     /// The leader's answer.
     Answered(Answer),
-    /// Not leading; nothing was proposed.
+    /// The voter is not the leader, and proposed nothing.
     NotLeading,
 }
 
-/// What a voter tells with each ping and its answer.
+/// The status that a voter sends with each ping and each response to one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PeerReport {
     pub(crate) applied_index: u64,
-    /// Whether it leads and a majority acknowledged it lately.
+    /// Whether the voter is the leader and a majority has acknowledged it recently.
     pub(crate) leads: bool,
-    /// As the leader: milliseconds since a change was last admitted.
+    /// From the leader: the milliseconds since a change last committed.
     pub(crate) last_admitted_age_ms: Option<u64>,
     pub(crate) admin_address: String,
-    /// As the leader: the load of both jobs.
+    /// From the leader: the load of the metadata role and of the data path.
     pub(crate) load: Option<LeaderLoad>,
-    /// What is known of its machine.
+    /// Information about the voter's host.
     pub(crate) facts: VoterFacts,
-    /// It is in a drill, for so long.
+    /// The remaining time of a running drill.
     pub(crate) drill_ms_left: Option<u64>,
 }
 
-/// What a voter knows of its process and machine, for `doctor` and `recover`.
+/// Information about a voter's process and host, for `doctor` and `recover`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoterFacts {
     /// The program's version.
     pub(crate) version: String,
-    /// `--failure-domain`; may be empty.
+    /// The value of `--failure-domain`, which may be empty.
     pub(crate) failure_domain: String,
-    /// Its wall clock when it said this, in milliseconds since 1970.
+    /// The voter's wall clock when it sent this, in milliseconds since the Unix epoch.
     pub(crate) clock_ms: u64,
-    /// The kind of file system its directory is on.
+    /// The type of the file system that holds the voter's directory.
     pub(crate) file_system: String,
-    /// How long a synced write of its log takes on average, in microseconds.
+    /// The average time of a synced log write, in microseconds.
     pub(crate) sync_us: u64,
-    /// How long the leases last that it grants as the leader, in milliseconds.
+    /// The duration of the leases that the voter grants as leader, in milliseconds.
     pub(crate) lease_ms: u64,
 }
 

@@ -1,6 +1,7 @@
-//! Makes the metadata durable on a majority: openraft over a redb log, snapshot files and TCP.
+//! Replicates the metadata with openraft, over a redb log, snapshot files and TCP.
 //!
-//! Owns every byte a voter keeps on disk and sends to other voters. Decides nothing about the metadata.
+//! This module defines every byte that a voter stores or sends to other voters. The meaning of the
+//! metadata is defined in `state`.
 
 mod addresses;
 mod appends;
@@ -18,8 +19,8 @@ mod network;
 mod peer;
 #[cfg(test)]
 mod power_tests;
-mod reach;
 mod snapshot;
+mod snapshot_coverage;
 mod state_machine;
 mod stopped;
 #[cfg(test)]

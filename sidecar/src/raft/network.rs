@@ -1,4 +1,4 @@
-//! What openraft sends to the other voters through, and what it must not send.
+//! openraft's network interface, which also blocks the messages that must not be sent.
 
 use openraft::error::{
     InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Timeout, Unreachable,
@@ -17,7 +17,7 @@ use super::message::{Request, Response};
 use super::peer::{CallError, Peers};
 use super::types::{Member, RaftId, TypeConfig, VoterNode};
 
-/// Makes the way to each voter.
+/// Creates a [`VoterNetwork`] for each other voter.
 #[derive(Debug)]
 pub(crate) struct Network {
     peers: Peers,
@@ -27,7 +27,7 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// `log` is where this voter keeps its vote.
+    /// `log` holds this voter's vote.
     pub(crate) fn new(peers: Peers, log: LogStore, followers: Followers, halt: Halt) -> Network {
         Network { peers, log, followers, halt }
     }
@@ -50,7 +50,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// The way to one voter.
+/// The RPC client for one voter.
 #[derive(Debug)]
 pub(crate) struct VoterNetwork {
     peers: Peers,
@@ -70,14 +70,14 @@ impl VoterNetwork {
         action: openraft::RPCTypes,
         option: &RPCOption,
     ) -> Result<Response, RpcError<E>> {
-        self.expect_voting().map_err(|error| self.failed(&error, action, option))?;
+        self.check_not_halted().map_err(|error| self.failed(&error, action, option))?;
         let called = self.peers.call(&self.member, request, option.hard_ttl()).await;
         called.map_err(|error| self.failed(&error, action, option))
     }
 
-    /// The Raft core of a halted voter runs on, and may take itself for the leader. Nothing of it
-    /// leaves the process.
-    fn expect_voting(&self) -> Result<(), CallError> {
+    /// The Raft core of a halted voter keeps running, and may believe that it is the leader. None
+    /// of its messages may leave the process.
+    fn check_not_halted(&self) -> Result<(), CallError> {
         self.halt.reason().map_or(Ok(()), |_| Err(CallError::Halted))
     }
 
@@ -89,7 +89,7 @@ impl VoterNetwork {
     ) -> RpcError<E> {
         match error {
             CallError::TimedOut { .. } => self.timed_out(action, option),
-            // openraft asks again at once after a network error; it waits only for an unreachable one.
+            // openraft retries at once after a network error, and backs off only for `Unreachable`.
             error => RPCError::Unreachable(Unreachable::new(error)),
         }
     }
@@ -107,7 +107,7 @@ impl VoterNetwork {
         RPCError::RemoteError(RemoteError::new(self.member.id, source))
     }
 
-    fn unfitting<E: std::error::Error>(&self) -> RpcError<E> {
+    fn unexpected_response<E: std::error::Error>(&self) -> RpcError<E> {
         let error = CallError::Unfitting { name: self.member.name.clone() };
         RPCError::Network(NetworkError::new(&error))
     }
@@ -119,13 +119,14 @@ impl RaftNetwork<TypeConfig> for VoterNetwork {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<RaftId>, RpcError<RaftError<RaftId>>> {
-        // What a former leader has not got rid of is sent for ever if it was dropped from the log since: openraft sends a
-        // heartbeat in its place. A voter that has heard of no later leader would take that one for live, and never vote again.
+        // A former leader retries undelivered entries forever if they have since been purged,
+        // because openraft sends a heartbeat in their place. A voter that knows no later leader
+        // would then consider the former leader alive, and never vote again.
         if let Some(later) = self.log.vote().filter(|own| *own > rpc.vote) {
             return Ok(AppendEntriesResponse::HigherVote(later));
         }
         let action = openraft::RPCTypes::AppendEntries;
-        self.expect_voting().map_err(|error| self.failed(&error, action, &option))?;
+        self.check_not_halted().map_err(|error| self.failed(&error, action, &option))?;
         match self.appends.append(rpc).await {
             Ok(Some(answer)) => answer.map_err(|error| self.remote(error)),
             Ok(None) => Err(self.timed_out(action, &option)),
@@ -143,7 +144,7 @@ impl RaftNetwork<TypeConfig> for VoterNetwork {
         let (vote, completes) = (rpc.vote, rpc.meta.last_log_id.filter(|_| rpc.done));
         let answer = match self.call(Request::Snapshot(rpc), action, &option).await? {
             Response::Snapshot(answer) => answer.map_err(|error| self.remote(error))?,
-            _ => return Err(self.unfitting()),
+            _ => return Err(self.unexpected_response()),
         };
         if let Some(last) = completes.filter(|_| answer.vote == vote) {
             self.followers.note_acknowledged(vote, self.member.id, last.index);
@@ -158,7 +159,7 @@ impl RaftNetwork<TypeConfig> for VoterNetwork {
     ) -> Result<VoteResponse<RaftId>, RpcError<RaftError<RaftId>>> {
         match self.call(Request::Vote(rpc), openraft::RPCTypes::Vote, &option).await? {
             Response::Vote(answer) => answer.map_err(|error| self.remote(error)),
-            _ => Err(self.unfitting()),
+            _ => Err(self.unexpected_response()),
         }
     }
 

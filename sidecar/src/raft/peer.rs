@@ -1,4 +1,5 @@
-//! Connections to the other voters: opened with a handshake, pooled, one question at a time.
+//! Pooled connections to the other voters. Each starts with a handshake and carries one request at
+//! a time.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,43 +27,43 @@ use super::state_machine::StateMachine;
 use super::types::{Member, RaftId, id_of_disk, is_founder};
 use crate::wire::resolver::Resolver;
 
-/// How many idle connections to one voter are kept.
+/// The maximum number of idle connections to one voter.
 const IDLE_MAX: usize = 8;
 
-/// Why a question has no answer.
+/// An error from a call to another voter.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
     /// Nothing was sent.
     #[error("{name} at {address} cannot be reached: {source}")]
     Connect { name: String, address: String, source: io::Error },
     /// Nothing was sent.
-    #[error("{name} does not talk to this voter: {source}")]
+    #[error("{name} refuses this voter: {source}")]
     Refused { name: String, source: HelloRefusal },
-    /// Nothing was sent: whoever answers there is not the member that was meant.
-    #[error("{name} is not who it was: {source}")]
+    /// Nothing was sent: the process at the address is not the intended member.
+    #[error("{name} has a different identity than before: {source}")]
     NotTheMember { name: String, source: HelloRefusal },
     /// Nothing was sent.
     #[error("no address of voter {name:?} is known")]
     NoAddress { name: String },
-    /// The question may have arrived.
+    /// The request may have arrived.
     #[error("the connection to {name} was lost: {source}")]
     Lost { name: String, source: FrameError },
-    /// The question may have arrived.
+    /// The request may have arrived.
     #[error("{name} did not answer in {after:?}")]
     TimedOut { name: String, after: Duration },
-    /// An answer to another question; the connection is dropped.
-    #[error("{name} gave an answer that does not fit")]
+    /// The response does not match the request.
+    #[error("{name} sent an unexpected response")]
     Unfitting { name: String },
-    /// The question has arrived.
+    /// The request has arrived.
     #[error("{name} lacks entries that it has acknowledged")]
     RolledBack { name: String },
     /// Nothing was sent.
-    #[error("this voter has stopped voting for good")]
+    #[error("this voter has permanently stopped voting")]
     Halted,
 }
 
 impl CallError {
-    /// Whether the question may have arrived.
+    /// Returns whether the request may have arrived.
     pub(crate) fn may_have_arrived(&self) -> bool {
         match self {
             CallError::Connect { .. }
@@ -83,24 +84,25 @@ impl CallError {
 pub(crate) struct Connection {
     name: String,
     stream: TcpStream,
-    /// What the voter told about itself.
+    /// The identity that the voter presented.
     pub(crate) greeting: Greeting,
     /// `None` from a voter of protocol version 6.
     pub(crate) introduction: Option<Introduction>,
 }
 
 impl Connection {
-    /// The process at the other end, if it has said which it is.
+    /// Returns the run id of the peer's process, if it sent one.
     pub(crate) fn run(&self) -> Option<Uuid> {
         self.introduction.as_ref().map(|introduction| introduction.run)
     }
 
-    /// The newest metadata layout that the other end reads.
+    /// Returns the newest metadata layout that the peer reads.
     pub(crate) fn layout(&self) -> u8 {
         self.introduction.as_ref().map_or(LAYOUT_OLDEST, |introduction| introduction.layout)
     }
 
-    /// Pings in the newest way that both ends know. A voter of protocol version 6 gives no account.
+    /// Pings with the newest message that both sides support. A version 6 voter returns no
+    /// [`Account`].
     pub(crate) async fn ping(
         &mut self,
         report: PeerReport,
@@ -116,7 +118,7 @@ impl Connection {
         }
     }
 
-    /// Asks one question. On an error the connection is of no more use.
+    /// Sends one request and reads its response. The connection is unusable after an error.
     pub(crate) async fn call(&mut self, request: &Request) -> Result<Response, CallError> {
         let answered = async {
             write_frame(&mut self.stream, request).await?;
@@ -125,20 +127,20 @@ impl Connection {
         answered.await.map_err(|source| CallError::Lost { name: self.name.clone(), source })
     }
 
-    /// Waits until the other side closes the connection (nothing is ever said unasked).
+    /// Waits until the peer closes the connection. A peer never sends unsolicited data.
     pub(crate) async fn closed(&self) {
-        while self.stream.readable().await.is_ok() && !self.is_spent() {}
+        while self.stream.readable().await.is_ok() && !self.is_closed() {}
     }
 
-    /// Whether the other side has closed it (or said something unasked).
-    fn is_spent(&self) -> bool {
+    /// Returns whether the peer has closed the connection or sent unsolicited data.
+    fn is_closed(&self) -> bool {
         let mut byte = [0];
         !matches!(self.stream.try_read(&mut byte), Err(e) if e.kind() == io::ErrorKind::WouldBlock)
     }
 }
 
-/// A question on its way. It resolves to the answer and the run that gave it. Dropping it loses
-/// only the answer.
+/// A request in flight. It resolves to the response and the responder's run id. Dropping it
+/// discards the response but does not cancel the request.
 #[derive(Debug)]
 pub(super) struct Call {
     name: String,
@@ -158,7 +160,7 @@ impl Future for Call {
     }
 }
 
-/// The other voters, as this one reaches them. Clones share the pool.
+/// The connection pool to the other voters. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
     shared: Arc<Shared>,
@@ -178,7 +180,8 @@ struct Shared {
 }
 
 impl Peers {
-    /// `addresses` are those of `--peers`; for founders they go before what the membership remembers.
+    /// `addresses` come from `--peers`. For founders they take precedence over the membership's
+    /// addresses.
     pub(crate) fn new(
         identity: Identity,
         machine: StateMachine,
@@ -203,33 +206,33 @@ impl Peers {
         Peers { shared: Arc::new(shared) }
     }
 
-    /// Where a member is most likely reached.
+    /// Returns a member's most likely address.
     pub(crate) fn address_of(&self, member: &Member) -> String {
         self.candidates(member).swap_remove(0)
     }
 
-    /// Where a member last answered.
+    /// Returns the address at which a member last responded.
     pub(crate) fn reached(&self, id: RaftId) -> Option<Reached> {
         self.book().reached(id).cloned()
     }
 
-    /// What this process adds to its greeting.
+    /// Returns this process's introduction.
     pub(crate) fn introduction(&self) -> &Introduction {
         &self.shared.introduction
     }
 
-    /// Takes note of how a member has introduced itself.
+    /// Records a member's introduction.
     pub(crate) fn note_introduction(&self, id: RaftId, introduction: Option<&Introduction>) {
         self.book().note_introduction(id, introduction);
     }
 
-    /// Where a member, which may be this voter, believes that it is reached.
+    /// Returns the address at which a member, possibly this voter, believes it is reachable.
     pub(crate) fn told_address(&self, id: RaftId) -> Option<OwnAddress> {
         self.introduction_of(id)?.address
     }
 
-    /// The newest metadata layout that a member was last known to read; the oldest there is if it
-    /// has not said.
+    /// Returns the newest metadata layout that a member is known to read, or the oldest supported
+    /// layout if it has not said.
     pub(crate) fn layout_of(&self, id: RaftId) -> u8 {
         self.introduction_of(id).map_or(LAYOUT_OLDEST, |introduction| introduction.layout)
     }
@@ -241,12 +244,12 @@ impl Peers {
         self.book().introduction(id).cloned()
     }
 
-    /// Forgets what is known of everybody who is no member.
+    /// Forgets every voter that is no longer a member.
     pub(crate) fn retain(&self, is_member: impl Fn(RaftId) -> bool) {
         self.book().retain(is_member);
     }
 
-    /// What this voter says of itself.
+    /// Returns the identity that this voter presents.
     pub(crate) fn greeting(&self) -> Greeting {
         let view = self.shared.machine.view();
         let Identity { id, storage, .. } = self.shared.identity;
@@ -254,8 +257,8 @@ impl Peers {
         Greeting { id, storage, cluster: view.cluster, lineage: view.lineage, membership }
     }
 
-    /// Opens a connection to a member, outside the pool, at the first of its addresses where it
-    /// answers. Otherwise returns the error of the most likely address.
+    /// Opens an unpooled connection to a member, at the first of its addresses that works. If none
+    /// works, returns the error of the most likely address.
     pub(crate) async fn connect(&self, member: &Member) -> Result<Connection, CallError> {
         let mut failure = None;
         for address in self.candidates(member) {
@@ -283,7 +286,7 @@ impl Peers {
         Ok(connection)
     }
 
-    /// Opens a connection to whoever has that name there, member or not.
+    /// Opens a connection to the voter `name` at `address`, without checking its membership.
     pub(crate) async fn greet(&self, name: &str, address: &str) -> Result<Connection, CallError> {
         let name = name.to_owned();
         if address.is_empty() {
@@ -298,7 +301,7 @@ impl Peers {
         }
     }
 
-    /// Takes two round trips, and each has the whole timeout.
+    /// The handshake takes two round trips, and each gets the full timeout.
     async fn handshake(
         &self,
         name: &str,
@@ -321,31 +324,41 @@ impl Peers {
         match answered.await? {
             Ok((answer, introduction)) => Ok((stream, answer, introduction)),
             Err(FrameError::Io { source }) if source.kind() == io::ErrorKind::UnexpectedEof => {
-                Err(io::Error::new(source.kind(), "no voter answered: is it one's --listen?"))
+                Err(io::Error::new(
+                    source.kind(),
+                    "no voter answered: is this a voter's --listen address?",
+                ))
             }
             Err(error) => Err(io::Error::other(error)),
         }
     }
 
-    /// Asks one question over a pooled connection.
+    /// Sends one request over a pooled connection, and waits up to `after` for the response.
     ///
-    /// Whoever stops waiting, after `after` or earlier, loses the answer and not the connection: a voter that answers a
-    /// little late would otherwise be greeted anew for each question, and hear none of them.
+    /// A caller that times out or cancels loses the response but not the connection. Otherwise a
+    /// slightly slow voter would get a new handshake for each request, and never receive one.
     pub(crate) async fn call(
         &self,
         member: &Member,
         request: Request,
         after: Duration,
     ) -> Result<Response, CallError> {
-        match timeout(after, self.begin_call(member, request, after.max(self.patience()))).await {
+        match timeout(after, self.begin_call(member, request, after.max(self.response_timeout())))
+            .await
+        {
             Ok(called) => called.map(|(response, _)| response),
             Err(_elapsed) => Err(CallError::TimedOut { name: member.name.clone(), after }),
         }
     }
 
-    /// Sends one question over a pooled connection, which is given up if no answer comes within
-    /// `patience`.
-    pub(super) fn begin_call(&self, member: &Member, request: Request, patience: Duration) -> Call {
+    /// Sends one request over a pooled connection, which is closed if no response arrives within
+    /// `response_timeout`.
+    pub(super) fn begin_call(
+        &self,
+        member: &Member,
+        request: Request,
+        response_timeout: Duration,
+    ) -> Call {
         let (peers, asked) = (self.clone(), member.clone());
         let asking = async move {
             let mut connection = match peers.take_idle(asked.id) {
@@ -356,12 +369,11 @@ impl Peers {
             peers.put_idle(asked.id, connection);
             Ok(answered)
         };
-        let late = CallError::TimedOut { name: member.name.clone(), after: patience };
+        let late = CallError::TimedOut { name: member.name.clone(), after: response_timeout };
         let (peers, id) = (self.clone(), member.id);
         let task = tokio::spawn(async move {
-            timeout(patience, asking).await.unwrap_or_else(|_elapsed| {
-                // Whatever silenced this connection may have silenced the idle ones, and each would
-                // cost as long again.
+            timeout(response_timeout, asking).await.unwrap_or_else(|_elapsed| {
+                // The idle connections may be dead too, and each would cost another timeout.
                 peers.idle().remove(&id);
                 Err(late)
             })
@@ -369,12 +381,12 @@ impl Peers {
         Call { name: member.name.clone(), task }
     }
 
-    /// How long a connection is kept for an answer at least.
-    pub(super) fn patience(&self) -> Duration {
+    /// Returns the minimum time for which a connection waits for a response.
+    pub(super) fn response_timeout(&self) -> Duration {
         self.shared.connect_timeout * 2
     }
 
-    /// How long to leave a voter alone that cannot be reached.
+    /// Returns the delay before retrying an unreachable voter.
     pub(super) fn backoff(&self) -> Duration {
         self.shared.backoff
     }
@@ -395,7 +407,7 @@ impl Peers {
     fn take_idle(&self, id: RaftId) -> Option<Connection> {
         let mut idle = self.idle();
         let connections = idle.get_mut(&id)?;
-        std::iter::from_fn(|| connections.pop()).find(|connection| !connection.is_spent())
+        std::iter::from_fn(|| connections.pop()).find(|connection| !connection.is_closed())
     }
 
     fn put_idle(&self, id: RaftId, connection: Connection) {
@@ -411,25 +423,25 @@ impl Peers {
     }
 }
 
-/// Tells whether what a voter says of itself fits what is known of the member of that id and name.
+/// Checks a voter's greeting against what is known of the member with that id and name.
 pub(crate) fn check_identity(
     view: &crate::state::View,
     id: RaftId,
     name: &str,
-    told: &Greeting,
+    presented: &Greeting,
 ) -> Result<(), HelloRefusal> {
-    if let (Some(ours), Some(theirs)) = (view.cluster, told.cluster) {
+    if let (Some(ours), Some(theirs)) = (view.cluster, presented.cluster) {
         if ours != theirs {
             return Err(HelloRefusal::OtherCluster { cluster: ours });
         }
-        if told.lineage < view.lineage {
+        if presented.lineage < view.lineage {
             return Err(HelloRefusal::OlderLineage { lineage: view.lineage });
         }
     }
     let is_known_disk = if is_founder(id) {
-        view.voter_storage(name).is_none_or(|known| known == told.storage)
+        view.voter_storage(name).is_none_or(|known| known == presented.storage)
     } else {
-        id == id_of_disk(told.storage)
+        id == id_of_disk(presented.storage)
     };
     if is_known_disk { Ok(()) } else { Err(HelloRefusal::OtherStorage { name: name.to_owned() }) }
 }

@@ -1,5 +1,5 @@
-//! The log of a voter on a simulated disk that forgets, in part, what was not synced: openraft's storage suite with a power
-//! cut after every change, and a power cut at every write.
+//! Tests the Raft log on a simulated disk that loses some unsynced writes: openraft's storage suite
+//! with a power loss after every change, and a power loss at every single write.
 
 use std::fmt::Debug;
 use std::io;
@@ -19,7 +19,7 @@ use super::types::{RaftId, TypeConfig};
 
 type Entry = openraft::Entry<TypeConfig>;
 
-/// What the disk writes whole or not at all.
+/// The unit that the disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 
 #[derive(Clone, Debug)]
@@ -43,13 +43,13 @@ impl Change {
 
 #[derive(Debug)]
 struct Medium {
-    /// What a reader finds.
+    /// The content that reads return.
     now: Vec<u8>,
     durable: Vec<u8>,
     unsynced: Vec<Change>,
-    /// Writes, lengths and syncs so far.
+    /// The number of writes, resizes and syncs so far.
     changes: u64,
-    /// The power goes before this change.
+    /// The power fails before the change with this number.
     cut_at: u64,
     random: fastrand::Rng,
 }
@@ -58,7 +58,7 @@ impl Medium {
     fn count(&mut self) -> io::Result<()> {
         self.changes += 1;
         if self.changes >= self.cut_at {
-            return Err(io::Error::other("the power is gone"));
+            return Err(io::Error::other("the power has failed"));
         }
         Ok(())
     }
@@ -71,7 +71,7 @@ impl Medium {
     }
 }
 
-/// A file on the simulated disk; clones are the same file.
+/// A file on the simulated disk. Clones refer to the same file.
 #[derive(Clone, Debug)]
 struct SimulatedFile(Arc<Mutex<Medium>>);
 
@@ -95,7 +95,7 @@ impl SimulatedFile {
         self.medium().cut_at = 0;
     }
 
-    /// What was synced is there; of the rest, some sectors.
+    /// Keeps the synced content and a random subset of the unsynced sectors.
     fn restore_power(&self) {
         let medium = &mut *self.medium();
         for change in std::mem::take(&mut medium.unsynced) {
@@ -152,18 +152,18 @@ impl StorageBackend for SimulatedFile {
     }
 }
 
-/// A log whose machine loses its power after every change.
+/// A log whose machine loses power after every change.
 #[derive(Clone, Debug)]
-struct Unlucky {
+struct CrashingLog {
     file: SimulatedFile,
     store: Arc<Mutex<LogStore>>,
 }
 
-impl Unlucky {
-    fn new() -> Unlucky {
+impl CrashingLog {
+    fn new() -> CrashingLog {
         let file = SimulatedFile::new(1);
         let store = Arc::new(Mutex::new(file.open().unwrap()));
-        Unlucky { file, store }
+        CrashingLog { file, store }
     }
 
     fn store(&self) -> LogStore {
@@ -179,7 +179,7 @@ impl Unlucky {
     }
 }
 
-impl RaftLogReader<TypeConfig> for Unlucky {
+impl RaftLogReader<TypeConfig> for CrashingLog {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -188,14 +188,14 @@ impl RaftLogReader<TypeConfig> for Unlucky {
     }
 }
 
-impl RaftLogStorage<TypeConfig> for Unlucky {
-    type LogReader = Unlucky;
+impl RaftLogStorage<TypeConfig> for CrashingLog {
+    type LogReader = CrashingLog;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError<RaftId>> {
         self.store().get_log_state().await
     }
 
-    async fn get_log_reader(&mut self) -> Unlucky {
+    async fn get_log_reader(&mut self) -> CrashingLog {
         self.clone()
     }
 
@@ -239,11 +239,11 @@ impl RaftLogStorage<TypeConfig> for Unlucky {
 
 struct Machines;
 
-impl StoreBuilder<TypeConfig, Unlucky, StateMachine, TempDir> for Machines {
-    async fn build(&self) -> Result<(TempDir, Unlucky, StateMachine), StorageError<RaftId>> {
+impl StoreBuilder<TypeConfig, CrashingLog, StateMachine, TempDir> for Machines {
+    async fn build(&self) -> Result<(TempDir, CrashingLog, StateMachine), StorageError<RaftId>> {
         let directory = scratch();
         let machine = StateMachine::open(directory.path().to_owned()).unwrap();
-        Ok((directory, Unlucky::new(), machine))
+        Ok((directory, CrashingLog::new(), machine))
     }
 }
 
@@ -252,9 +252,9 @@ fn the_storage_suite_passes_with_a_power_cut_after_every_change() {
     Suite::test_all(Machines).unwrap();
 }
 
-/// What a log holds: its vote, the last purged index, and the indexes of its entries.
+/// The content of a log: its vote, the last purged index, and the indexes of its entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Found {
+struct LogContent {
     vote: Option<Vote<RaftId>>,
     purged: Option<u64>,
     entries: Vec<u64>,
@@ -290,7 +290,7 @@ impl Step {
         }
     }
 
-    fn note(self, found: &mut Found) {
+    fn note(self, found: &mut LogContent) {
         match self {
             Step::Vote(term) => found.vote = Some(Vote::new(term, 1)),
             Step::Append { from, to } => found.entries.extend(from..to),
@@ -303,24 +303,24 @@ impl Step {
     }
 }
 
-async fn look(log: &mut LogStore) -> Found {
+async fn read_content(log: &mut LogStore) -> LogContent {
     let state = log.get_log_state().await.unwrap();
     let entries = log.try_get_log_entries(..).await.unwrap();
-    Found {
+    LogContent {
         vote: log.read_vote().await.unwrap(),
         purged: state.last_purged_log_id.map(|purged| purged.index),
         entries: entries.iter().map(|entry| entry.log_id.index).collect(),
     }
 }
 
-/// Takes all steps, with the power gone before the change number `cut_at`. Returns how many changes there were.
-async fn work_until(cut_at: u64) -> u64 {
+/// Runs all steps, with a power loss before change number `cut_at`. Returns the number of changes.
+async fn run_until(cut_at: u64) -> u64 {
     let file = SimulatedFile::new(cut_at);
-    // The file has its name only once it is whole.
+    // The real file gets its name only after it has been fully created.
     file.open().unwrap().close();
     let made = file.medium().changes;
     file.medium().cut_at = made.saturating_add(cut_at);
-    let (mut before, mut after) = (Found::default(), Found::default());
+    let (mut before, mut after) = (LogContent::default(), LogContent::default());
     if let Ok(mut log) = file.open() {
         for step in STEPS {
             step.note(&mut after);
@@ -336,18 +336,18 @@ async fn work_until(cut_at: u64) -> u64 {
     file.restore_power();
 
     let mut log = file.open().unwrap();
-    let found = look(&mut log).await;
+    let found = read_content(&mut log).await;
     assert!(found == before || found == after, "{found:?} is neither {before:?} nor {after:?}");
     let next = found.entries.last().or(found.purged.as_ref()).map_or(0, |last| last + 1);
     log.blocking_append([entry(next)]).await.unwrap();
-    assert_eq!(look(&mut log).await.entries.last(), Some(&next));
+    assert_eq!(read_content(&mut log).await.entries.last(), Some(&next));
     changes
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_survives_a_power_cut_at_every_write() {
-    let changes = work_until(u64::MAX).await;
+async fn acknowledged_changes_survive_a_power_cut_at_every_write() {
+    let changes = run_until(u64::MAX).await;
     for cut_at in 1..=changes {
-        work_until(cut_at).await;
+        run_until(cut_at).await;
     }
 }

@@ -1,13 +1,14 @@
-//! Snapshots as files: written aside, synced, renamed, the directory synced; only then may the log be purged.
+//! Snapshot files. The log may be purged only after a snapshot was written to a temporary file,
+//! synced and renamed, and its directory was synced.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
 //! | 8 | magic `PALSNAP1` |
 //! | 4 | version |
-//! | 4 | CRC-32 of everything behind it |
-//! | 8 | bytes of the meta part |
-//! | n | postcard: last log id, membership, snapshot id |
-//! | m | the view: version byte, postcard |
+//! | 4 | CRC-32 of everything that follows |
+//! | 8 | length of the meta part |
+//! | n | the meta part, in postcard: last log id, membership, snapshot id |
+//! | m | the view: version byte, then postcard |
 
 use std::fs::{self, File};
 use std::io;
@@ -24,23 +25,23 @@ use crate::state::{DecodeError, View};
 
 const MAGIC: [u8; 8] = *b"PALSNAP1";
 const VERSION: u32 = 2;
-/// Magic, version and checksum.
+/// The size of the magic, version and checksum.
 const CHECKED_FROM: usize = 16;
-/// The above and the length of the meta part.
+/// The size of those fields and of the meta part's length.
 const HEADER_BYTES: usize = 24;
 
 pub(crate) type Meta = SnapshotMeta<RaftId, VoterNode>;
 
-/// Why a snapshot is refused. It is kept where it is.
+/// An error from reading or writing a snapshot. A rejected file is left in place.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
     #[error("{path}: {source}")]
     Io { path: PathBuf, source: io::Error },
-    #[error("the snapshot is cut short")]
-    CutShort,
-    #[error("it is no snapshot")]
+    #[error("the snapshot is truncated")]
+    Truncated,
+    #[error("it is not a snapshot")]
     NotASnapshot,
-    #[error("the snapshot has version {found}; this program knows up to {supported}")]
+    #[error("the snapshot has version {found}; this build supports up to {supported}")]
     NewerVersion { found: u32, supported: u32 },
     #[error("the snapshot does not match its checksum")]
     Checksum,
@@ -61,11 +62,11 @@ pub(crate) enum SnapshotError {
         #[from]
         source: tokio::task::JoinError,
     },
-    #[error("the snapshot is not the one it was announced as")]
+    #[error("the snapshot does not match its announced log id")]
     OtherSnapshot,
 }
 
-/// Encodes a snapshot as it is kept and sent.
+/// Encodes a snapshot in the form in which it is stored and sent.
 pub(crate) fn encode(meta: &Meta, view: &View) -> Vec<u8> {
     let meta = postcard::to_stdvec(meta).expect("plain values encode");
     let mut bytes = Vec::new();
@@ -82,7 +83,7 @@ pub(crate) fn encode(meta: &Meta, view: &View) -> Vec<u8> {
 
 /// Checks and decodes a snapshot.
 pub(crate) fn decode(bytes: &[u8]) -> Result<(Meta, View), SnapshotError> {
-    let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or(SnapshotError::CutShort)?;
+    let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or(SnapshotError::Truncated)?;
     if header[..8] != MAGIC {
         return Err(SnapshotError::NotASnapshot);
     }
@@ -99,7 +100,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<(Meta, View), SnapshotError> {
     let (meta, view) = usize::try_from(meta_bytes)
         .ok()
         .and_then(|meta_bytes| bytes[HEADER_BYTES..].split_at_checked(meta_bytes))
-        .ok_or(SnapshotError::CutShort)?;
+        .ok_or(SnapshotError::Truncated)?;
     let meta = match word(8) {
         1 => postcard::from_bytes::<version1::Meta>(meta)?.into(),
         _ => postcard::from_bytes(meta)?,
@@ -107,7 +108,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<(Meta, View), SnapshotError> {
     Ok((meta, View::decode(view)?))
 }
 
-/// A snapshot file that is held open: it can be read for as long as that, also when a newer one has taken its place.
+/// An open snapshot file. It stays readable after a newer snapshot has replaced it.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotFile {
     pub(crate) path: PathBuf,
@@ -115,7 +116,7 @@ pub(crate) struct SnapshotFile {
 }
 
 impl SnapshotFile {
-    /// Reads all of it.
+    /// Reads the whole file.
     pub(crate) fn read(&self) -> Result<Vec<u8>, SnapshotError> {
         let at = |source| SnapshotError::Io { path: self.path.clone(), source };
         let length = self.file.metadata().map_err(at)?.len();
@@ -137,7 +138,7 @@ pub(crate) fn store(
     let file = replace_file(&path, bytes)
         .map_err(|source| SnapshotError::Io { path: path.clone(), source })?;
     for older in list(directory)?.into_iter().filter(|older| *older < path) {
-        // A file left behind costs space only; the newest is the one that is read.
+        // A leftover file only wastes space, because only the newest is read.
         let _ = fs::remove_file(older);
     }
     Ok(SnapshotFile { path, file: Arc::new(file) })
@@ -145,7 +146,8 @@ pub(crate) fn store(
 
 /// Loads the newest snapshot, if there is one.
 ///
-/// A damaged one is an error, not a reason to fall back: what it held may have been purged from the log.
+/// A damaged snapshot is an error. There is no fallback, because its entries may have been purged
+/// from the log.
 pub(crate) fn load(directory: &Path) -> Result<Option<(Meta, View, SnapshotFile)>, SnapshotError> {
     let Some(path) = list(directory)?.pop() else { return Ok(None) };
     let opened = File::open(&path);
@@ -157,7 +159,7 @@ pub(crate) fn load(directory: &Path) -> Result<Option<(Meta, View, SnapshotFile)
     }
 }
 
-/// All snapshot files, oldest first.
+/// Lists the snapshot files, oldest first.
 fn list(directory: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
     let at = |source| SnapshotError::Io { path: directory.to_owned(), source };
     let mut paths = Vec::new();

@@ -1,4 +1,5 @@
-//! The metadata state machine as openraft drives it: applies entries to the view, writes and takes snapshots.
+//! openraft's state machine interface: applies entries to the view, and builds and installs
+//! snapshots.
 
 use std::io::Cursor;
 use std::path::PathBuf;
@@ -13,33 +14,33 @@ use openraft::{
 use tokio::sync::watch;
 
 use super::history::Authors;
-use super::reach::SnapshotReach;
 use super::snapshot::{self, Meta, SnapshotError, SnapshotFile};
+use super::snapshot_coverage::SnapshotCoverage;
 use super::types::{Applied, RaftId, TypeConfig, VoterNode};
 use crate::state::View;
 
-/// The view at each multiple of this index is kept until the next, for voters to compare.
+/// The view at each multiple of this index is kept until the next, so that voters can compare it.
 const CHECKPOINT_ENTRIES: u64 = 256;
 
-/// A handle of the state machine; clones share it.
+/// A handle to the state machine. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct StateMachine {
     directory: Arc<PathBuf>,
-    /// Held for as long as entries are applied. Who only looks takes `published` and never waits for it.
+    /// Locked while entries are applied. Readers use `published` and never wait for this lock.
     machine: Arc<Mutex<Machine>>,
     published: Arc<RwLock<Arc<View>>>,
-    /// Who wrote the entries that were applied.
+    /// The leaders that wrote the applied entries.
     authors: Arc<Mutex<Authors>>,
     checkpoint: Arc<Mutex<Arc<View>>>,
     applied: Arc<watch::Sender<u64>>,
-    /// The entry that holds the newest membership applied.
+    /// The log index of the newest applied membership.
     membership_index: Arc<AtomicU64>,
-    reach: SnapshotReach,
+    coverage: SnapshotCoverage,
 }
 
 #[derive(Debug)]
 pub(crate) struct Machine {
-    /// Published ones are shared with readers; applying copies what it changes.
+    /// Shared with readers once published, so `apply` copies whatever it changes.
     view: Arc<View>,
     last_applied: Option<LogId<RaftId>>,
     membership: StoredMembership<RaftId, VoterNode>,
@@ -47,7 +48,7 @@ pub(crate) struct Machine {
 }
 
 impl StateMachine {
-    /// Starts from the newest snapshot of the directory; openraft applies the log behind it again.
+    /// Starts from the directory's newest snapshot. openraft then replays the log after it.
     pub(crate) fn open(directory: PathBuf) -> Result<StateMachine, SnapshotError> {
         let machine = match snapshot::load(&directory)? {
             None => Machine {
@@ -66,8 +67,8 @@ impl StateMachine {
         Ok(StateMachine::on(directory, machine))
     }
 
-    /// One that shows what a snapshot file says, and belongs to no voter.
-    pub(crate) fn showing(view: View, meta: &Meta) -> StateMachine {
+    /// Creates a detached state machine with the content of a snapshot file.
+    pub(crate) fn detached(view: View, meta: &Meta) -> StateMachine {
         let machine = Machine {
             view: Arc::new(view),
             last_applied: meta.last_log_id,
@@ -82,7 +83,7 @@ impl StateMachine {
         let kept = machine.snapshot.as_ref().and_then(|(meta, _)| meta.last_log_id);
         StateMachine {
             membership_index: Arc::new(machine.membership_index().into()),
-            reach: SnapshotReach::new(kept.map(|last| last.index)),
+            coverage: SnapshotCoverage::new(kept.map(|last| last.index)),
             directory: Arc::new(directory),
             published: Arc::new(RwLock::new(Arc::clone(&machine.view))),
             authors: Arc::new(Mutex::new(Authors::beginning_at(machine.last_applied))),
@@ -92,43 +93,44 @@ impl StateMachine {
         }
     }
 
-    /// The view as of the last entries that were applied whole. Never waits for those that are being applied.
+    /// Returns the view after the last fully applied batch. It never waits for a batch in progress.
     pub(crate) fn view(&self) -> Arc<View> {
         Arc::clone(&self.published.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Which leaders wrote the entries that were applied lately.
+    /// Returns the leaders that wrote the recently applied entries.
     pub(crate) fn authors(&self) -> Authors {
         self.authors.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The view at the last index that every voter keeps one of; empty before the first.
+    /// Returns the view at the last multiple of [`CHECKPOINT_ENTRIES`], or an empty view before the
+    /// first.
     pub(crate) fn checkpoint(&self) -> Arc<View> {
         Arc::clone(&self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The entry that holds the newest membership that was applied; 0: none.
+    /// Returns the log index of the newest applied membership, or 0 if there is none.
     pub(crate) fn membership_index(&self) -> u64 {
         self.membership_index.load(Ordering::Acquire)
     }
 
-    /// How far its snapshots on disk reach.
-    pub(super) fn reach(&self) -> SnapshotReach {
-        self.reach.clone()
+    /// Returns a handle to the last index that a durable snapshot covers.
+    pub(super) fn coverage(&self) -> SnapshotCoverage {
+        self.coverage.clone()
     }
 
-    /// A snapshot of the view as of now, as it would be kept and sent.
+    /// Encodes a snapshot of the current view.
     pub(crate) fn encode_now(&self) -> Vec<u8> {
         let (meta, view) = self.lock().describe();
         snapshot::encode(&meta, &view)
     }
 
-    /// The applied index, as it rises.
+    /// Subscribes to the applied index.
     pub(crate) fn applied(&self) -> watch::Receiver<u64> {
         self.applied.subscribe()
     }
 
-    /// Keeps entries from being applied, as a huge one would, for as long as the answer is held.
+    /// Blocks `apply` while the guard is held, as a huge entry would.
     #[cfg(test)]
     pub(crate) fn stall(&self) -> MutexGuard<'_, Machine> {
         self.lock()
@@ -143,7 +145,7 @@ impl StateMachine {
             if id.index.is_multiple_of(CHECKPOINT_ENTRIES) {
                 let mut checkpoint = self.checkpoint.lock().unwrap_or_else(PoisonError::into_inner);
                 let before = std::mem::replace(&mut *checkpoint, Arc::clone(&machine.view));
-                // The lock first: freeing the old view takes a while.
+                // Release the lock first, because freeing the old view is slow.
                 drop((checkpoint, before));
             }
             applied
@@ -157,14 +159,14 @@ impl StateMachine {
         let mut published = self.published.write().unwrap_or_else(PoisonError::into_inner);
         let before = std::mem::replace(&mut *published, Arc::clone(&machine.view));
         drop(published);
-        // Freeing what only the old view had takes a while; by now nobody waits for it.
+        // Freeing the old view is slow, so do it outside the lock.
         drop(before);
         self.membership_index.store(machine.membership_index(), Ordering::Release);
         self.applied.send_replace(machine.view.index);
     }
 
     fn lock(&self) -> MutexGuard<'_, Machine> {
-        // A panic in `apply` is our mistake and ends openraft's worker; readers may still look.
+        // A panic in `apply` is a bug and ends openraft's worker, but reading stays possible.
         self.machine.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -174,7 +176,7 @@ impl Machine {
         self.membership.log_id().map_or(0, |id| id.index)
     }
 
-    /// The view and what a snapshot of it is called.
+    /// Returns the snapshot metadata and the view.
     fn describe(&self) -> (Meta, Arc<View>) {
         let (index, term) = self.last_applied.map_or((0, 0), |id| (id.index, id.leader_id.term));
         let meta = Meta {
@@ -226,8 +228,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         I: IntoIterator<Item = openraft::Entry<TypeConfig>> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        // Never on the runtime's own threads: heartbeats and leases go through them, and one entry may create a hundred
-        // thousand partitions.
+        // Stay off the runtime's worker threads: they handle heartbeats and leases, and one entry
+        // may create 100,000 partitions.
         let (machine, entries) = (self.clone(), entries.into_iter().collect());
         let applied = blocking(move || Ok(machine.apply_all(entries))).await;
         Ok(applied.map_err(|error| StorageIOError::write_state_machine(&error))?)
@@ -261,11 +263,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             Ok((view, file))
         });
         let refused = |error| {
-            self.reach.fail();
+            self.coverage.fail();
             StorageIOError::write_snapshot(Some(meta.signature()), &error)
         };
         let (view, file) = installed.await.map_err(refused)?;
-        self.reach.extend_to(meta.last_log_id.map(|last| last.index));
+        self.coverage.extend_to(meta.last_log_id.map(|last| last.index));
         let mut machine = self.lock();
         machine.view = Arc::new(view);
         machine.last_applied = meta.last_log_id;
@@ -294,7 +296,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// The view at one index, to be written as a snapshot while later entries are applied.
+/// The view at one index, which is written as a snapshot while later entries are applied.
 #[derive(Debug)]
 pub(crate) struct SnapshotBuilder {
     machine: StateMachine,
@@ -306,11 +308,11 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError<RaftId>> {
         let machine = self.machine.clone();
         let (meta, view) = (self.meta.clone(), Arc::clone(&self.view));
-        // The machine is locked on that thread, too: entries may be being applied.
+        // Lock the machine on the blocking thread too, because `apply` may be holding the lock.
         let written = blocking(move || {
             let bytes = snapshot::encode(&meta, &view);
             let file = snapshot::store(&machine.directory, &meta, &bytes)?;
-            machine.reach.extend_to(meta.last_log_id.map(|last| last.index));
+            machine.coverage.extend_to(meta.last_log_id.map(|last| last.index));
             machine.lock().note_snapshot(meta, file);
             Ok(bytes)
         });

@@ -1,7 +1,8 @@
-//! The directory of a stopped voter: read whole, and given a new beginning.
+//! Reads the directory of a stopped voter, and starts a new lineage in it.
 //!
-//! A new beginning is one snapshot with an index above everything in the log. It is renamed into place: before that the
-//! voter is what it was, afterwards openraft drops the log behind it at the next start.
+//! A new lineage starts as one snapshot with an index above every log entry. Renaming it into place
+//! is the commit point: before that the voter is unchanged, and afterwards openraft purges the old
+//! log at the next start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,7 +17,7 @@ use super::state_machine::StateMachine;
 use super::types::{Member, RaftId, VoterNode};
 use crate::state::{Recovery, View};
 
-/// Why a stopped voter's directory cannot be read or changed.
+/// An error from reading or changing a stopped voter's directory.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoppedError {
     #[error(transparent)]
@@ -29,20 +30,20 @@ pub(crate) enum StoppedError {
     Log(#[from] openraft::StorageError<RaftId>),
 }
 
-/// A locked directory with everything its log says, whether or not it was known to be committed.
+/// A locked directory with its whole log applied, including entries not known to be committed.
 #[derive(Debug)]
 pub(crate) struct StoppedVoter {
     directory: VoterDirectory,
     log: LogStore,
     pub(crate) machine: StateMachine,
     pub(crate) last: Option<LogId<RaftId>>,
-    /// Known to be committed; more may be.
+    /// The last entry that is known to be committed. Later entries may be committed too.
     pub(crate) committed: Option<LogId<RaftId>>,
     vote: Vote<RaftId>,
     membership: StoredMembership<RaftId, VoterNode>,
 }
 
-/// Everybody a membership names, voting or not.
+/// Returns the voters and learners of a membership.
 pub(crate) fn members_of(membership: &StoredMembership<RaftId, VoterNode>) -> Vec<Member> {
     let member = |(id, node): (&RaftId, &VoterNode)| {
         let VoterNode { name, address } = node.clone();
@@ -52,7 +53,7 @@ pub(crate) fn members_of(membership: &StoredMembership<RaftId, VoterNode>) -> Ve
 }
 
 impl StoppedVoter {
-    /// Reads the directory of a voter that does not run.
+    /// Locks and reads the directory of a stopped voter.
     pub(crate) async fn open(path: &Path) -> Result<StoppedVoter, StoppedError> {
         let directory = VoterDirectory::open_stopped(path)?;
         let mut machine = StateMachine::open(directory.snapshots_path())?;
@@ -78,7 +79,7 @@ impl StoppedVoter {
         self.directory.identity()
     }
 
-    /// The voters of the newest membership in its log.
+    /// Returns the voters of the newest membership in the log.
     pub(crate) fn voters(&self) -> Vec<Member> {
         let voters: BTreeSet<_> = self.membership.membership().voter_ids().collect();
         let mut members = members_of(&self.membership);
@@ -86,13 +87,14 @@ impl StoppedVoter {
         members
     }
 
-    /// This voter in that membership, voting or about to; `None`: it has been removed.
+    /// Returns this voter's entry in that membership, as a voter or a learner, or `None` if it was
+    /// removed.
     pub(crate) fn own_member(&self) -> Option<Member> {
         let members = members_of(&self.membership);
         members.into_iter().find(|member| member.id == self.identity().id)
     }
 
-    /// Makes this voter the only one of a new lineage that goes on from `view`.
+    /// Makes this voter the only voter of a new lineage that continues from `view`.
     pub(crate) async fn begin(
         mut self,
         address: String,
@@ -111,13 +113,13 @@ impl StoppedVoter {
             snapshot_id: format!("{term}-{index}"),
         };
         view.begin_lineage(Recovery { index, ..recovery });
-        // The vote first: a higher one alone changes nothing, a log above the vote would.
+        // Save the vote first. A higher vote alone is harmless, but a log above the vote is not.
         self.log.save_vote(&Vote::new(term, id)).await?;
         if let Some(cluster) = view.cluster {
             self.directory.join(cluster)?;
         }
         snapshot::store(&self.directory.snapshots_path(), &meta, &snapshot::encode(&meta, &view))?;
-        self.directory.halt()?.lift()?;
+        self.directory.halt()?.clear()?;
         self.log.close();
         Ok(())
     }

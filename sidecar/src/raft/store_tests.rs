@@ -1,4 +1,5 @@
-//! openraft's storage suite over the redb log and the snapshot files, and what the suite misses.
+//! Runs openraft's storage suite on the redb log and the snapshot files, and tests what the suite
+//! misses.
 
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -59,7 +60,7 @@ fn membership(index: u64) -> openraft::Entry<TypeConfig> {
     openraft::Entry::new_membership(id(index), Membership::new(vec![[1].into()], nodes))
 }
 
-// The suite never purges a log whose snapshot lives in memory only; such a voter could not start again.
+// The suite never purges a log whose snapshot is only in memory. Such a voter could not restart.
 #[tokio::test]
 async fn a_voter_restarts_after_its_log_was_purged() {
     let directory = scratch();
@@ -96,21 +97,22 @@ async fn purged_entries_are_never_read_again_although_they_are_removed_later() {
     log.close();
     let (mut log, _) = open(&directory);
     assert_eq!(log.try_get_log_entries(..).await.unwrap().len(), 50);
-    // As after a snapshot that reaches further than the log.
+    // This happens after installing a snapshot that extends beyond the log.
     log.purge(id(400)).await.unwrap();
     let state = log.get_log_state().await.unwrap();
     assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(id(400)), Some(id(400))));
 }
 
 #[tokio::test]
-async fn a_snapshot_whose_place_a_newer_one_takes_can_still_be_sent() {
+async fn replaced_snapshot_can_still_be_sent() {
     let directory = scratch();
     let (_log, mut machine) = open(&directory);
     machine.apply([membership(0), entry(1)]).await.unwrap();
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     machine.apply([entry(2)]).await.unwrap();
 
-    // The newer one is on the disk and the older one removed; the machine has not heard of it yet.
+    // The newer snapshot is on disk and the older one is removed, but the machine does not know
+    // yet.
     let newer = machine.encode_now();
     let (meta, _) = snapshot::decode(&newer).unwrap();
     snapshot::store(directory.path(), &meta, &newer).unwrap();
@@ -127,7 +129,7 @@ async fn the_vote_and_the_entries_are_there_after_a_kill() {
     let mut writer = log.clone();
     writer.save_vote(&openraft::Vote::new(3, 2)).await.unwrap();
     writer.blocking_append([entry(0), entry(1)]).await.unwrap();
-    // What a killed process leaves behind: the file as it is now.
+    // A killed process leaves the file exactly as it is now.
     let copy = scratch();
     std::fs::copy(directory.path().join("log.redb"), copy.path().join("log.redb")).unwrap();
 
@@ -160,7 +162,8 @@ async fn a_snapshot_with_any_flipped_bit_is_refused() {
     assert!(StateMachine::open(directory.path().to_owned()).is_err());
 }
 
-// openraft asks for both at once. A voter that ended between them would have neither the old log nor the new snapshot.
+// openraft requests both concurrently. A voter that crashed between them would have neither the old
+// log nor the new snapshot.
 #[tokio::test]
 async fn the_log_is_kept_until_the_snapshot_that_replaces_it_is_on_disk() {
     let (elsewhere, directory) = (scratch(), scratch());
@@ -183,7 +186,7 @@ async fn the_log_is_kept_until_the_snapshot_that_replaces_it_is_on_disk() {
     appending.await.unwrap();
     assert_eq!(log.first_index(), 10);
 
-    // One that is not what was announced is not written.
+    // A snapshot that differs from its announcement is not written.
     let announced = snapshot::Meta { last_log_id: Some(id(20)), ..meta };
     machine.install_snapshot(&announced, Box::new(Cursor::new(bytes))).await.unwrap_err();
     log.purge(id(20)).await.unwrap();
@@ -191,9 +194,9 @@ async fn the_log_is_kept_until_the_snapshot_that_replaces_it_is_on_disk() {
     assert_eq!(log.first_index(), 10);
 }
 
-// It would vote a second time in a term, or pass on what nobody has written.
+// The voter would vote twice in a term, or replicate entries that were never written.
 #[tokio::test]
-async fn a_damaged_log_is_neither_empty_nor_believed() {
+async fn damaged_log_is_refused_or_intact() {
     let directory = scratch();
     let path = directory.path().join("log.redb");
     let entries: Vec<_> = (0..50).map(entry).collect();
@@ -218,7 +221,7 @@ async fn a_damaged_log_is_neither_empty_nor_believed() {
         assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries, "{position}");
         log.close();
     }
-    assert!(refused > 0, "no flipped bit met anything in {} bytes", whole.len());
+    assert!(refused > 0, "no flipped bit was detected in {} bytes", whole.len());
     std::fs::write(&path, []).unwrap();
     LogStore::open(&path).unwrap_err();
 }

@@ -1,4 +1,4 @@
-//! The types openraft is made of here.
+//! The type configuration for openraft.
 
 use std::io::Cursor;
 
@@ -6,21 +6,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::{AnyProposal, Outcome, StorageId};
 
-/// A member's id in the Raft group. Founders have their rank among the sorted names of the first `--peers`, from 1;
-/// whoever was added later has [`id_of_disk`].
+/// A member's id in the Raft group. A founder's id is its rank among the sorted names of the
+/// initial `--peers`, from 1. A member that was added later has [`id_of_disk`].
 pub(crate) type RaftId = u64;
 
-/// Ids from here on are drawn from disks.
+/// Ids from this value up are derived from storage ids.
 const DISK_IDS_FROM: RaftId = 1 << 63;
 
-/// The id of a member that is added to a running group. The disk's identity is drawn at random, so an id never comes
-/// back, and the membership itself says which disk is meant.
+/// Returns the Raft id of a member that joins a running group. Storage ids are random, so a Raft id
+/// is never reused, and the membership itself identifies the disk.
 pub(crate) fn id_of_disk(storage: StorageId) -> RaftId {
     let (high, low) = storage.0.as_u64_pair();
     (high ^ low) | DISK_IDS_FROM
 }
 
-/// Tells whether a member was among the first `--peers`.
+/// Returns whether a member is a founder: one of the initial `--peers`.
 pub(crate) fn is_founder(id: RaftId) -> bool {
     id < DISK_IDS_FROM
 }
@@ -37,7 +37,7 @@ openraft::declare_raft_types!(
         AsyncRuntime = openraft::TokioRuntime,
 );
 
-/// One entry of the log: many proposals, applied in order.
+/// One log entry: a batch of proposals, which are applied in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Change {
     pub(crate) proposals: Vec<AnyProposal>,
@@ -49,7 +49,8 @@ pub(crate) struct Applied {
     pub(crate) outcomes: Vec<Outcome>,
 }
 
-/// What the membership says about a voter or learner. A founder's address is a hint: `--peers` goes first.
+/// The membership's record of a voter or learner. A founder's address is only a hint, and `--peers`
+/// takes precedence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoterNode {
     pub(crate) name: String,

@@ -1,4 +1,4 @@
-//! Entries of the log and the meta part of snapshots as version 1 laid them out. Never changed.
+//! The version 1 layout of log entries and of the meta part of snapshots. It must never change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,12 +59,12 @@ struct VoterNode {
 #[derive(Debug, Deserialize)]
 pub(super) struct Meta {
     last_log_id: Option<LogId<RaftId>>,
-    last_membership: Stated,
+    last_membership: StoredMembershipV1,
     snapshot_id: String,
 }
 
 #[derive(Debug, Deserialize)]
-struct Stated {
+struct StoredMembershipV1 {
     log_id: Option<LogId<RaftId>>,
     membership: Membership,
 }
@@ -97,7 +97,7 @@ impl From<Membership> for openraft::Membership<RaftId, types::VoterNode> {
 
 impl From<Meta> for snapshot::Meta {
     fn from(old: Meta) -> Self {
-        let Stated { log_id, membership } = old.last_membership;
+        let StoredMembershipV1 { log_id, membership } = old.last_membership;
         snapshot::Meta {
             last_log_id: old.last_log_id,
             last_membership: StoredMembership::new(log_id, membership.into()),
@@ -111,8 +111,8 @@ mod tests {
     use super::*;
     use crate::state::{View, decode};
 
-    /// What the release with version 1 wrote: the entries of a log, each behind its length, and the snapshot of the
-    /// view they led to.
+    /// Files that a version 1 build wrote: length-prefixed log entries, and the snapshot of the
+    /// resulting view.
     const LOG: &[u8] = include_bytes!("golden/version1.log");
     const SNAPSHOT: &[u8] = include_bytes!("golden/version1.snapshot");
 
@@ -126,7 +126,7 @@ mod tests {
         entries
     }
 
-    // One voter starts from the snapshot, another applies the log again: they must not part.
+    // One voter starts from the snapshot and another replays the log. They must not diverge.
     #[test]
     fn a_log_of_version_1_leads_to_the_view_of_its_snapshot() {
         let (meta, stored) = snapshot::decode(SNAPSHOT).unwrap();

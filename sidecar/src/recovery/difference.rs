@@ -1,4 +1,4 @@
-//! What two states of the metadata differ in, for people who are about to go back to one of them.
+//! Compares two states of the metadata, for an operator who is about to restore one of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,18 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::View;
 
-/// One thing that is not the same in both.
+/// One item that differs between two states of the metadata.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Difference {
-    /// What it is: `stream orders`, `node n1`, `setting canary.interval`.
+    /// The item, such as `stream orders`, `node n1` or `setting canary.interval`.
     pub what: String,
-    /// As it is in the first; `None`: not there.
+    /// The item's description in the first state, or `None` if it is absent there.
     pub first: Option<String>,
-    /// As it is in the second.
+    /// The item's description in the second state, or `None` if it is absent there.
     pub second: Option<String>,
 }
 
-/// Compares two states. Equal ones give nothing.
+/// Lists the differences in lineage, streams, nodes and settings between two states.
 #[must_use]
 pub fn differences(first: &View, second: &View) -> Vec<Difference> {
     let (first, second) = (described(first), described(second));
@@ -29,7 +29,7 @@ pub fn differences(first: &View, second: &View) -> Vec<Difference> {
     compared.collect()
 }
 
-/// Everything people have named, in words.
+/// Describes every user-visible item of a view, by name.
 fn described(view: &View) -> BTreeMap<String, String> {
     let mut described = BTreeMap::new();
     described.insert("lineage".to_owned(), view.lineage.to_string());

@@ -1,9 +1,14 @@
-//! When a majority of the voters is lost for good: what is left, what a new beginning would cost, and the new beginning.
+//! Disaster recovery after a majority of the voters is permanently lost.
 //!
-//! Works on directories of stopped voters and on snapshot files (ADR-0017). Nothing here runs in a voter.
+//! Use [`probe`] and [`rank`] to find the best surviving voter, [`plan`] to see what a recovery
+//! would lose, and [`apply`] to start a new lineage from that voter. Without a survivor,
+//! [`restore`] starts one from a snapshot file.
+//!
+//! These functions work on the directories of stopped voters and on snapshot files, never inside a
+//! running voter. `docs/design/voter-changes.md` explains the design.
 
-mod asking;
 mod difference;
+mod liveness;
 mod new_lineage;
 mod snapshot_file;
 mod survivor;

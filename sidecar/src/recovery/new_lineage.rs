@@ -1,92 +1,91 @@
-//! A new lineage from one survivor: planned, confirmed by the plan's id, then begun.
+//! Starts a new lineage from one surviving voter, after the operator confirms a plan by its id.
 
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::asking::expect_no_majority;
+use super::liveness::check_no_majority;
 use super::survivor::Survivor;
 use crate::raft::{StoppedError, StoppedVoter};
 use crate::state::{Recovery, View};
 
-/// Why a recovery was not planned or begun; nothing was changed.
+/// An error from planning or applying a recovery. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoveryError {
-    /// The directory is in use, damaged, or none of a voter.
+    /// The directory or file is in use, is damaged, or does not belong to a voter.
     #[error("{path}: {source}")]
     Unreadable {
-        /// The directory.
+        /// The directory or file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// There is nothing to go on with.
-    #[error("{path} holds no metadata: its voter never took part in a cluster")]
+    /// The directory holds no metadata to recover.
+    #[error("{path} holds no metadata: its voter never joined a cluster")]
     NoLog {
-        /// The directory.
+        /// The directory or file.
         path: PathBuf,
     },
-    /// The cluster has gone on without this directory already.
-    #[error("{path} was superseded by lineage {lineage}: probe the voters of that one")]
+    /// The cluster has already been recovered without this directory.
+    #[error("{path} was superseded by lineage {lineage}: probe the voters of that lineage")]
     Superseded {
-        /// The directory.
+        /// The directory or file.
         path: PathBuf,
         /// The newer lineage.
         lineage: u64,
     },
-    /// The voter ran, or another plan was made, since this one.
-    #[error("the plan is {found}, not {given:?}: look at it again with `palisade recover plan`")]
+    /// The plan id does not match: the voter has run since, or the id belongs to another plan.
+    #[error("the plan is {found}, not {given:?}: review it again with `palisade recover plan`")]
     OtherPlan {
-        /// What was given.
+        /// The id that was given.
         given: String,
-        /// What it is now.
+        /// The id of the current plan.
         found: String,
     },
-    /// With this voter there would be a majority.
-    #[error("{} answer: start this voter instead, and the majority is back", live.join(", "))]
+    /// This voter and the running ones would form a majority.
+    #[error("{} still answer: start this voter instead to restore the majority", live.join(", "))]
     MajorityIsThere {
-        /// Who answers.
+        /// The voters that responded.
         live: Vec<String>,
     },
-    /// Somebody leads.
+    /// The cluster has a leader.
     #[error("{name} leads the metadata role: nothing is lost")]
     LeaderIsThere {
-        /// Who.
+        /// The voter's name.
         name: String,
     },
-    /// Somebody runs who has a say in this cluster, and this directory has none in his eyes.
+    /// A running voter of the cluster rejects this directory.
     #[error(
-        "{name} runs and keeps this directory out: {reason}. Its cluster may be whole; if it is lost, too, stop {name} first"
+        "{name} is running and rejects this directory: {reason}. Its cluster may be healthy; if that cluster is also lost, stop {name} first"
     )]
     KeptOut {
-        /// Who.
+        /// The voter's name.
         name: String,
-        /// Why, in his words.
+        /// The reason that it gave.
         reason: String,
     },
-    /// The cluster has gone on without this voter.
+    /// This voter was removed from the cluster.
     #[error(
-        "{path} belongs to a voter that was removed from the cluster: probe those that are in it"
+        "{path} belongs to a voter that was removed from the cluster: probe the current members"
     )]
     Removed {
-        /// The directory.
+        /// The directory or file.
         path: PathBuf,
     },
-    /// A snapshot was to be restored beside voters that are alive.
+    /// A snapshot cannot be restored while voters of its cluster are running.
     #[error(
-        "{} of its cluster run, and would give way to the older state of the snapshot for good: add or replace a voter \
-         while there is a majority, or go on from one of them with `palisade recover`",
+        "cannot restore: voters {} are still running, and the older snapshot would permanently replace their state; add or replace a voter while there is a majority, or recover from one of them with `palisade recover`",
         live.join(", ")
     )]
     ClusterIsThere {
-        /// Who answers.
+        /// The voters that responded.
         live: Vec<String>,
     },
-    /// The directory a snapshot was to be restored to has been used.
+    /// The target directory of a restore is not empty.
     #[error("{path} is not empty; a snapshot is restored to an empty directory")]
     NotEmpty {
-        /// The directory.
+        /// The directory or file.
         path: PathBuf,
     },
 }
@@ -100,20 +99,20 @@ impl RecoveryError {
     }
 }
 
-/// What a recovery would do. Its id confirms it.
+/// A description of what a recovery would do. Pass its id to [`apply`] to confirm it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// To be given to `apply`; another one as soon as anything it rests on has changed.
+    /// The id for [`apply`]. It changes whenever the survivor's log or membership changes.
     pub id: String,
-    /// Whose metadata goes on.
+    /// The voter whose metadata is kept.
     pub survivor: Survivor,
-    /// The lineage it goes on in.
+    /// The lineage that the recovery starts.
     pub new_lineage: u64,
-    /// Voters whose directories are refused for good afterwards.
+    /// The voters whose directories are permanently rejected afterwards.
     pub refused: Vec<String>,
-    /// Entries at the end of its log that may never have been admitted; they are kept.
+    /// The number of entries at the end of the log that may never have committed. They are kept.
     pub unsure_entries: u64,
-    /// What is lost, or may be, in sentences.
+    /// Human-readable descriptions of what is or may be lost.
     pub losses: Vec<String>,
 }
 
@@ -124,16 +123,15 @@ impl Plan {
         let unsure_entries = survivor.log_index.saturating_sub(survivor.committed_index);
         let losses = vec![
             format!(
-                "changes admitted after index {} by {} alone are lost: streams created then have no metadata \
-                 (their data stays on the nodes, set aside), deleted ones are back",
+                "changes committed after index {} by {} alone are lost: streams created since then have no metadata (their data stays on the nodes, offline), and deleted streams reappear",
                 survivor.log_index,
                 refused.join(", ")
             ),
             format!(
-                "every partition gets a new term; {} of them wait for that",
+                "every partition needs a new term before it is served; partitions affected: {}",
                 survivor.partitions
             ),
-            format!("the directories of {} are refused for good", refused.join(", ")),
+            format!("the directories of {} are permanently refused", refused.join(", ")),
         ];
         let basis = (
             (survivor.cluster, storage, survivor.lineage),
@@ -151,11 +149,11 @@ impl Plan {
     }
 }
 
-/// Tells what going on with this voter alone would do and cost. Changes nothing.
+/// Describes what a recovery from this voter alone would do and lose. It changes nothing.
 ///
 /// # Errors
 ///
-/// [`RecoveryError`], as for [`probe`](super::probe).
+/// As for [`probe`](super::probe), or [`RecoveryError::Superseded`].
 pub async fn plan(data_dir: &Path) -> Result<Plan, RecoveryError> {
     Ok(open(data_dir).await?.1)
 }
@@ -171,14 +169,15 @@ async fn open(data_dir: &Path) -> Result<(StoppedVoter, Plan), RecoveryError> {
     Ok((stopped, plan))
 }
 
-/// Makes the stopped voter the only one of a new lineage. Start it afterwards, and add others to it.
+/// Makes the stopped voter the only voter of a new lineage. Start it afterwards, then add voters.
 ///
-/// Refused while the other voters could still be a majority with it. Voters that are cut off from here cannot be asked:
-/// whoever confirms the plan vouches for it that they never run again.
+/// The recovery is refused while the other voters could still form a majority with this one. Voters
+/// that are only partitioned from this host cannot be detected: by confirming the plan, the
+/// operator guarantees that they never run again.
 ///
 /// # Errors
 ///
-/// [`RecoveryError`]; nothing was changed.
+/// [`RecoveryError`]. Nothing was changed.
 pub async fn apply(data_dir: &Path, id: &str) -> Result<Plan, RecoveryError> {
     let (stopped, plan) = open(data_dir).await?;
     if plan.id != id {
@@ -187,7 +186,7 @@ pub async fn apply(data_dir: &Path, id: &str) -> Result<Plan, RecoveryError> {
     let own = stopped.own_member();
     let own = own.ok_or_else(|| RecoveryError::Removed { path: data_dir.to_owned() })?;
     let (identity, machine) = (stopped.identity().clone(), stopped.machine.clone());
-    expect_no_majority(data_dir, identity, machine, &stopped.voters()).await?;
+    check_no_majority(data_dir, identity, machine, &stopped.voters()).await?;
     let view = View::clone(&stopped.machine.view());
     let recovery = Recovery {
         lineage: plan.new_lineage,

@@ -1,41 +1,41 @@
-//! Snapshot files outside a voter: looked at, and made the beginning of a new lineage on an empty directory.
+//! Inspects a snapshot file, or restores it into an empty directory as the start of a new lineage.
 
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::asking::expect_nobody;
+use super::liveness::check_none_running;
 use super::new_lineage::RecoveryError;
 use crate::raft::{
     Identity, SnapshotMeta, StateMachine, StoppedVoter, VoterDirectory, decode_snapshot, members_of,
 };
 use crate::state::{Recovery, View};
 
-/// What a snapshot file says.
+/// A summary of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotSummary {
-    /// Its cluster; `None`: taken before the cluster was formed.
+    /// The cluster, or `None` if the snapshot was taken before the cluster was formed.
     pub cluster: Option<Uuid>,
-    /// Its lineage.
+    /// The lineage of the metadata.
     pub lineage: u64,
-    /// The last index in it.
+    /// The last log index that the snapshot covers.
     pub index: u64,
     /// The voters at that time.
     pub voters: Vec<String>,
-    /// Live streams.
+    /// The number of streams.
     pub streams: usize,
-    /// Their partitions.
+    /// The number of partitions.
     pub partitions: u64,
-    /// Nodes ever registered.
+    /// The number of nodes that have ever registered.
     pub nodes: usize,
 }
 
-/// Checks a snapshot and tells what is in it.
+/// Verifies a snapshot file and returns its summary and content.
 ///
 /// # Errors
 ///
-/// [`RecoveryError::Unreadable`]: it is damaged or none; not one byte of it is believed.
+/// [`RecoveryError::Unreadable`] if the file is damaged or is not a snapshot.
 pub fn inspect(file: &Path) -> Result<(SnapshotSummary, View), RecoveryError> {
     let (summary, view, _) = read(file)?;
     Ok((summary, view))
@@ -58,28 +58,30 @@ fn read(file: &Path) -> Result<(SnapshotSummary, View, SnapshotMeta), RecoveryEr
     Ok((summary, view, meta))
 }
 
-/// The voter a snapshot is restored to.
+/// The voter to which a snapshot is restored.
 #[derive(Clone, Debug)]
 pub struct RestoreTarget {
     /// An empty directory.
     pub data_dir: PathBuf,
     /// The voter's name.
     pub name: String,
-    /// Where the other voters will reach it.
+    /// The address at which the other voters will reach this one.
     pub address: String,
-    /// The highest lineage the cluster is known to have had; the new one is above it and above the snapshot's.
+    /// The highest lineage that the cluster is known to have had. The new lineage is above both
+    /// this and the snapshot's.
     pub lineage_before: u64,
 }
 
-/// Makes a voter that begins a new lineage from a snapshot. Start it with `--join`, and add others to it. Returns the
-/// lineage.
+/// Creates a voter that starts a new lineage from a snapshot, and returns the lineage. Start the
+/// voter with `--join`, then add voters.
 ///
-/// Refused while any voter that the snapshot names runs. Voters that are cut off from here, or came later, cannot be
-/// asked.
+/// The restore is refused while any voter named in the snapshot is running. Voters that are
+/// partitioned from this host, or that joined after the snapshot, cannot be detected.
 ///
 /// # Errors
 ///
-/// [`RecoveryError`]: the file or the directory is not usable, or the cluster is alive; nothing was changed.
+/// [`RecoveryError`] if the file or the directory is unusable, or the cluster is running. Nothing
+/// was changed.
 pub async fn restore(file: &Path, target: &RestoreTarget) -> Result<u64, RecoveryError> {
     let (summary, view, meta) = read(file)?;
     let path = &target.data_dir;
@@ -95,9 +97,10 @@ pub async fn restore(file: &Path, target: &RestoreTarget) -> Result<u64, Recover
     if is_used {
         return Err(RecoveryError::NotEmpty { path: path.clone() });
     }
-    let asks = Identity::asking(&target.name, summary.cluster);
+    let probe_identity = Identity::asking(&target.name, summary.cluster);
     let members = members_of(&meta.last_membership);
-    expect_nobody(asks, StateMachine::showing(view.clone(), &meta), &members).await?;
+    check_none_running(probe_identity, StateMachine::detached(view.clone(), &meta), &members)
+        .await?;
     let made = VoterDirectory::open(path, &target.name, None);
     drop(made.map_err(|source| RecoveryError::unreadable(path, source))?);
     let stopped = StoppedVoter::open(path).await.map_err(unreadable)?;

@@ -1,4 +1,4 @@
-//! What one stopped voter still has, and which of several has most.
+//! Summarises the metadata of stopped voters, and ranks them by how recent their logs are.
 
 use std::path::{Path, PathBuf};
 
@@ -11,32 +11,32 @@ use crate::raft::StoppedVoter;
 /// The metadata in the directory of a stopped voter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Survivor {
-    /// Its directory.
+    /// The voter's data directory.
     pub data_dir: PathBuf,
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Its cluster.
+    /// The voter's cluster.
     pub cluster: Uuid,
-    /// The lineage of its metadata.
+    /// The lineage of the voter's metadata.
     pub lineage: u64,
-    /// Raft term of the last entry of its log.
+    /// The Raft term of the last log entry.
     pub log_term: u64,
-    /// Index of that entry.
+    /// The index of the last log entry.
     pub log_index: u64,
-    /// The last index it knows to have been admitted.
+    /// The last index that the voter knows to be committed.
     pub committed_index: u64,
-    /// The voters it knows, itself included.
+    /// The voters in its membership, including itself.
     pub voters: Vec<String>,
-    /// Live streams.
+    /// The number of streams.
     pub streams: usize,
-    /// Their partitions.
+    /// The number of partitions.
     pub partitions: u64,
-    /// Nodes ever registered.
+    /// The number of nodes that have ever registered.
     pub nodes: usize,
 }
 
 impl Survivor {
-    /// What decides which log goes on: the newer lineage, then as Raft compares logs.
+    /// Returns the sort key: the lineage, then Raft's order of logs.
     fn position(&self) -> (u64, u64, u64) {
         (self.lineage, self.log_term, self.log_index)
     }
@@ -64,18 +64,18 @@ impl Survivor {
     }
 }
 
-/// Looks at the directory of a stopped voter. Changes nothing of what it says.
+/// Summarises the directory of a stopped voter, without changing its metadata.
 ///
 /// # Errors
 ///
-/// [`RecoveryError`]: the voter runs, its files are damaged, or it holds no metadata.
+/// [`RecoveryError`] if the voter is running, its files are damaged, or it holds no metadata.
 pub async fn probe(data_dir: &Path) -> Result<Survivor, RecoveryError> {
     let stopped = StoppedVoter::open(data_dir).await;
     let stopped = stopped.map_err(|source| RecoveryError::unreadable(data_dir, source))?;
     Survivor::of(data_dir, &stopped)
 }
 
-/// Puts the survivor with the newest log first: it is the one to go on with.
+/// Sorts the survivors, most recent log first. Recover from the first one.
 pub fn rank(survivors: &mut [Survivor]) {
     survivors.sort_by_key(|survivor| std::cmp::Reverse(survivor.position()));
 }
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_newer_term_goes_before_a_longer_log() {
+    fn newer_term_ranks_above_a_longer_log() {
         let survivor = |name: &str, lineage, log_term, log_index| Survivor {
             data_dir: PathBuf::new(),
             name: name.into(),

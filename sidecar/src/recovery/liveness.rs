@@ -1,0 +1,107 @@
+//! Checks that the voters presumed lost really are, by pinging each once at its last known address.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use super::new_lineage::RecoveryError;
+use crate::raft::{
+    CallError, HelloRefusal, Identity, Member, PeerReport, Peers, Request, Response, StateMachine,
+};
+
+/// How long each voter has to respond before it counts as lost.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The result of probing one voter.
+#[derive(Debug)]
+enum Liveness {
+    /// The voter does not respond or has halted, or the address now has another voter, cluster or
+    /// disk.
+    Lost,
+    /// The voter is running on its own disk.
+    Live { leads: bool },
+    /// The voter is running in this cluster and rejects the caller.
+    Refused(HelloRefusal),
+}
+
+/// Checks that `members` cannot form a majority, with or without the calling directory, and that no
+/// running member rejects that directory.
+pub(super) async fn check_no_majority(
+    directory: &Path,
+    identity: Identity,
+    machine: StateMachine,
+    members: &[Member],
+) -> Result<(), RecoveryError> {
+    let own_id = identity.id;
+    let answers = probe_all(identity, machine, members.iter().filter(|m| m.id != own_id)).await;
+    let mut live = Vec::new();
+    for (name, liveness) in answers {
+        match liveness {
+            Liveness::Lost => {}
+            Liveness::Live { leads: true } => return Err(RecoveryError::LeaderIsThere { name }),
+            Liveness::Live { leads: false } => live.push(name),
+            Liveness::Refused(HelloRefusal::OlderLineage { lineage }) => {
+                let path = directory.to_owned();
+                return Err(RecoveryError::Superseded { path, lineage });
+            }
+            Liveness::Refused(refusal) => {
+                return Err(RecoveryError::KeptOut { name, reason: refusal.to_string() });
+            }
+        }
+    }
+    if live.len() + 1 > members.len() / 2 && !live.is_empty() {
+        return Err(RecoveryError::MajorityIsThere { live });
+    }
+    Ok(())
+}
+
+/// Checks that none of `members` is running in the cluster that `identity` names.
+pub(super) async fn check_none_running(
+    identity: Identity,
+    machine: StateMachine,
+    members: &[Member],
+) -> Result<(), RecoveryError> {
+    let answers = probe_all(identity, machine, members.iter()).await;
+    let is_live = |liveness: &Liveness| !matches!(liveness, Liveness::Lost);
+    let live = answers.into_iter().filter(|(_, liveness)| is_live(liveness));
+    let live: Vec<_> = live.map(|(name, _)| name).collect();
+    if live.is_empty() { Ok(()) } else { Err(RecoveryError::ClusterIsThere { live }) }
+}
+
+async fn probe_all<'m>(
+    identity: Identity,
+    machine: StateMachine,
+    members: impl Iterator<Item = &'m Member>,
+) -> Vec<(String, Liveness)> {
+    let peers =
+        Peers::new(identity, machine, BTreeMap::new(), None, RESPONSE_TIMEOUT, RESPONSE_TIMEOUT);
+    let asked =
+        members.map(async |member| (member.name.clone(), probe_member(&peers, member).await));
+    futures_util::future::join_all(asked).await
+}
+
+async fn probe_member(peers: &Peers, member: &Member) -> Liveness {
+    let ping = Request::Ping(PeerReport::default());
+    match peers.call(member, ping, RESPONSE_TIMEOUT).await {
+        Ok(Response::Ping(report)) => Liveness::Live { leads: report.leads },
+        // The handshake succeeded, so the voter is running. A superseded voter closes the
+        // connection at the first request.
+        Ok(_)
+        | Err(
+            CallError::Lost { .. } | CallError::Unfitting { .. } | CallError::RolledBack { .. },
+        ) => Liveness::Live { leads: false },
+        Err(CallError::Refused { source, .. }) => match source {
+            HelloRefusal::OtherVoter { .. }
+            | HelloRefusal::OtherCluster { .. }
+            | HelloRefusal::Halted { .. } => Liveness::Lost,
+            refusal => Liveness::Refused(refusal),
+        },
+        Err(
+            CallError::Connect { .. }
+            | CallError::TimedOut { .. }
+            | CallError::NoAddress { .. }
+            | CallError::Halted
+            | CallError::NotTheMember { .. },
+        ) => Liveness::Lost,
+    }
+}
