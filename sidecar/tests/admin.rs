@@ -1,15 +1,15 @@
-//! The admin API over real sockets: answers, refusals and bad input.
+//! Tests the admin API over real sockets: responses, refusals and bad input.
 
 use std::time::Duration;
 
-use crate::harness::{PATIENCE, TWO_SECONDS, Voters, admit, register, until};
+use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, register, until};
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, AdminError, CreateStreamRequest};
 use palisade_sidecar::state::{Command, OperationId, Policy, StreamKind};
 use palisade_sidecar::voter::Voter;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
 
-/// Three whole voters, with sessions and admin API.
+/// Three complete voters, with sessions and the admin API.
 struct Cluster {
     voters: Voters,
     running: Vec<Option<Voter>>,
@@ -18,11 +18,11 @@ struct Cluster {
 impl Cluster {
     async fn start() -> Cluster {
         let mut voters = Voters::new(3);
-        // The node of these tests is registered and never renews: it must not be declared gone meanwhile.
-        voters.configs.iter_mut().for_each(|config| config.timings.lease = 4 * PATIENCE);
+        // The node in these tests registers but never renews, and must not be declared gone.
+        voters.configs.iter_mut().for_each(|config| config.timings.lease = 4 * TIMEOUT);
         let mut cluster = Cluster { voters, running: (0..3).map(|_| None).collect() };
-        for place in 0..3 {
-            cluster.start_one(place).await;
+        for position in 0..3 {
+            cluster.start_one(position).await;
         }
         let role = cluster.running[0].as_ref().unwrap().role().clone();
         until("the majority is held", || role.quorum_status().majority.held).await;
@@ -30,39 +30,39 @@ impl Cluster {
         cluster
     }
 
-    async fn start_one(&mut self, place: usize) {
-        let config = self.voters.configs[place].clone();
-        self.running[place] = Some(Voter::start(config).await.unwrap());
+    async fn start_one(&mut self, position: usize) {
+        let config = self.voters.configs[position].clone();
+        self.running[position] = Some(Voter::start(config).await.unwrap());
     }
 
-    async fn stop_one(&mut self, place: usize) {
-        self.running[place].take().unwrap().stop().await;
+    async fn stop_one(&mut self, position: usize) {
+        self.running[position].take().unwrap().stop().await;
     }
 
-    fn url(&self, place: usize) -> String {
-        format!("http://{}", self.voters.configs[place].admin_listen)
+    fn url(&self, position: usize) -> String {
+        format!("http://{}", self.voters.configs[position].admin_listen)
     }
 
     fn client(&self) -> AdminClient {
-        AdminClient::new((0..3).map(|place| self.url(place)).collect())
+        AdminClient::new((0..3).map(|position| self.url(position)).collect())
     }
 
-    /// Sends raw text and returns everything that comes back.
-    async fn raw(&self, place: usize, text: &[u8]) -> String {
-        let address = self.voters.configs[place].admin_listen;
+    /// Sends raw bytes and returns the whole response.
+    async fn raw(&self, position: usize, text: &[u8]) -> String {
+        let address = self.voters.configs[position].admin_listen;
         let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
         // The server may answer and close before it has read everything.
         let _ = stream.write_all(text).await;
         let mut answer = Vec::new();
         let read = stream.read_to_end(&mut answer);
-        let _ = tokio::time::timeout(PATIENCE, read).await.unwrap();
+        let _ = tokio::time::timeout(TIMEOUT, read).await.unwrap();
         String::from_utf8_lossy(&answer).into_owned()
     }
 
-    async fn get(&self, place: usize, path: &str) -> String {
+    async fn get(&self, position: usize, path: &str) -> String {
         let request =
             format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
-        self.raw(place, request.as_bytes()).await
+        self.raw(position, request.as_bytes()).await
     }
 }
 
@@ -77,13 +77,13 @@ async fn streams_are_created_listed_shown_and_deleted_through_any_voter() {
 
     let operation = OperationId::random();
     let request = CreateStreamRequest { operation_id: Some(operation), ..request("orders") };
-    let created = client.create_stream(&request, PATIENCE).await.unwrap();
+    let created = client.create_stream(&request, TIMEOUT).await.unwrap();
     let AdminAnswer::Admitted { stream: Some(uuid), .. } = created else { panic!("{created:?}") };
-    for place in 0..3 {
-        let one = AdminClient::new(vec![cluster.url(place)]);
-        let again = one.create_stream(&request, PATIENCE).await.unwrap();
+    for position in 0..3 {
+        let one = AdminClient::new(vec![cluster.url(position)]);
+        let again = one.create_stream(&request, TIMEOUT).await.unwrap();
         assert!(matches!(again, AdminAnswer::Admitted { stream, .. } if stream == Some(uuid)));
-        let role = cluster.running[place].as_ref().unwrap().role();
+        let role = cluster.running[position].as_ref().unwrap().role();
         until("it is applied", || role.view().stream_by_name("orders").is_some()).await;
         assert_eq!(one.streams(TWO_SECONDS).await.unwrap()[0].partitions, 3);
         let partitions = one.partitions(Some("orders"), TWO_SECONDS).await.unwrap();
@@ -97,12 +97,12 @@ async fn streams_are_created_listed_shown_and_deleted_through_any_voter() {
 
     let shown = client.stream("orders", TWO_SECONDS).await.unwrap().unwrap();
     assert_eq!((shown.kind, shown.policy), (StreamKind::Log, Policy::ServeSettled));
-    let stale = client.delete_stream("orders", Some(shown.version + 1), PATIENCE).await.unwrap();
+    let stale = client.delete_stream("orders", Some(shown.version + 1), TIMEOUT).await.unwrap();
     assert!(matches!(stale, AdminAnswer::Refused { reason, .. } if reason == "version_mismatch"));
-    let deleted = client.delete_stream("orders", Some(shown.version), PATIENCE).await.unwrap();
+    let deleted = client.delete_stream("orders", Some(shown.version), TIMEOUT).await.unwrap();
     assert!(matches!(deleted, AdminAnswer::Admitted { .. }), "{deleted:?}");
     let last = AdminClient::new(vec![cluster.url(2)]);
-    let gone = last.delete_stream("orders", None, PATIENCE).await.unwrap();
+    let gone = last.delete_stream("orders", None, TIMEOUT).await.unwrap();
     assert!(matches!(gone, AdminAnswer::Refused { reason, .. } if reason == "stream_not_found"));
     assert_eq!(last.stream("orders", TWO_SECONDS).await.unwrap(), None);
 }
@@ -111,7 +111,7 @@ async fn streams_are_created_listed_shown_and_deleted_through_any_voter() {
 async fn without_a_majority_every_call_on_every_process_answers_within_two_seconds() {
     let mut cluster = Cluster::start().await;
     let client = cluster.client();
-    let created = client.create_stream(&request("before"), PATIENCE).await.unwrap();
+    let created = client.create_stream(&request("before"), TIMEOUT).await.unwrap();
     assert!(matches!(created, AdminAnswer::Admitted { .. }), "{created:?}");
     let role = cluster.running[2].as_ref().unwrap().role().clone();
     until("it is applied", || role.view().stream_by_name("before").is_some()).await;
@@ -127,7 +127,7 @@ async fn without_a_majority_every_call_on_every_process_answers_within_two_secon
     assert_eq!((json["live"].as_u64(), json["needed"].as_u64()), (Some(1), Some(2)));
     assert_eq!(json["missing"], serde_json::json!(["v1", "v2"]));
     assert!(json["retry_after_ms"].as_u64().unwrap() > 0);
-    // One that takes connections and answers nobody leaves the answer as clear as it is.
+    // An address that accepts connections but never responds does not obscure the refusal.
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent = format!("http://{}", silent.local_addr().unwrap());
     for urls in [[silent.clone(), cluster.url(2)], [cluster.url(2), silent]] {
@@ -155,7 +155,7 @@ async fn without_a_majority_every_call_on_every_process_answers_within_two_secon
     cluster.start_one(0).await;
     cluster.start_one(1).await;
     until("the majority is back", || role.quorum_status().majority.held).await;
-    let admitted = client.create_stream(&request("later"), PATIENCE).await.unwrap();
+    let admitted = client.create_stream(&request("later"), TIMEOUT).await.unwrap();
     assert!(matches!(admitted, AdminAnswer::Admitted { .. }), "{admitted:?}");
     assert!(cluster.get(2, "/ready/admin").await.starts_with("HTTP/1.1 200"));
     let page = cluster.get(2, "/").await;
@@ -197,7 +197,7 @@ async fn bad_requests_get_typed_refusals_and_change_nothing() {
     for (request, expected) in refusals {
         for dry_run in [true, false] {
             let request = CreateStreamRequest { dry_run, ..request.clone() };
-            let answer = client.create_stream(&request, PATIENCE).await.unwrap();
+            let answer = client.create_stream(&request, TIMEOUT).await.unwrap();
             let AdminAnswer::Refused { reason, retry_after_ms, .. } = answer else {
                 panic!("{request:?}: {answer:?}");
             };
@@ -205,25 +205,29 @@ async fn bad_requests_get_typed_refusals_and_change_nothing() {
         }
     }
     let tried = CreateStreamRequest { dry_run: true, ..request("s") };
-    let tried = client.create_stream(&tried, PATIENCE).await.unwrap();
+    let tried = client.create_stream(&tried, TIMEOUT).await.unwrap();
     assert!(matches!(tried, AdminAnswer::Admitted { dry_run: true, .. }), "{tried:?}");
     assert!(client.streams(TWO_SECONDS).await.unwrap().is_empty());
 
     let post = |body: &str| {
         let bytes = body.len();
         format!(
-            "POST /v1/streams HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-length: {bytes}\r\n\r\n{body}"
+            "POST /v1/streams HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\
+             content-length: {bytes}\r\n\r\n{body}"
         )
+    };
+    let empty = |request: &str| {
+        format!("{request} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")
     };
     for (text, status) in [
         (post("{\"name\":\"s\",\"no_such_setting\":1}"), "400"),
         (post("{\"name\":"), "400"),
         (post(&"[".repeat(60_000)), "400"),
         (post(&"x".repeat(70_000)), "413"),
-        ("DELETE /v1/streams/s?deadline_ms=soon HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".into(), "400"),
-        ("GET /v1/operations/7 HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".into(), "400"),
-        ("GET /v1/no-such HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".into(), "404"),
-        ("PUT /v1/streams HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".into(), "405"),
+        (empty("DELETE /v1/streams/s?deadline_ms=soon"), "400"),
+        (empty("GET /v1/operations/7"), "400"),
+        (empty("GET /v1/no-such"), "404"),
+        (empty("PUT /v1/streams"), "405"),
         ("\u{1}\u{2} nonsense\r\n\r\n".into(), "400"),
     ] {
         let answer = cluster.raw(0, text.as_bytes()).await;
@@ -234,7 +238,7 @@ async fn bad_requests_get_typed_refusals_and_change_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_that_never_come_to_an_end_keep_nobody_out() {
+async fn unfinished_requests_do_not_block_other_clients() {
     let cluster = Cluster::start().await;
     let address = cluster.voters.configs[0].admin_listen;
     let post = "POST /v1/changes HTTP/1.1\r\nhost: localhost\r\ncontent-length: 50\r\n\r\n{";
@@ -246,7 +250,7 @@ async fn requests_that_never_come_to_an_end_keep_nobody_out() {
             stream.write_all(beginning.as_bytes()).await.unwrap();
             unfinished.push(stream);
         }
-        let status = AdminClient::new(vec![cluster.url(0)]).status(PATIENCE).await;
+        let status = AdminClient::new(vec![cluster.url(0)]).status(TIMEOUT).await;
         assert!(status.is_ok(), "{beginning}: {status:?}");
     }
 }
@@ -254,7 +258,7 @@ async fn requests_that_never_come_to_an_end_keep_nobody_out() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wiped_voter_does_not_show_an_empty_cluster() {
     let mut cluster = Cluster::start().await;
-    let created = cluster.client().create_stream(&request("orders"), PATIENCE).await.unwrap();
+    let created = cluster.client().create_stream(&request("orders"), TIMEOUT).await.unwrap();
     assert!(matches!(created, AdminAnswer::Admitted { .. }), "{created:?}");
     let role = cluster.running[1].as_ref().unwrap().role().clone();
     until("it is applied", || role.view().stream_by_name("orders").is_some()).await;
@@ -272,7 +276,7 @@ async fn a_wiped_voter_does_not_show_an_empty_cluster() {
     assert_eq!(others.streams(TWO_SECONDS).await.unwrap().len(), 1);
 }
 
-// A few hundred thousand partitions with their histories.
+// A snapshot of a few hundred thousand partitions with their histories has this size.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_snapshots_are_read() {
     const BYTES: usize = 65 << 20;
@@ -287,7 +291,7 @@ async fn large_snapshots_are_read() {
         stream.write_all(&vec![7; BYTES]).await.unwrap();
     });
 
-    assert_eq!(client.snapshot(PATIENCE).await.unwrap().len(), BYTES);
+    assert_eq!(client.snapshot(TIMEOUT).await.unwrap().len(), BYTES);
     served.await.unwrap();
 }
 
@@ -304,7 +308,8 @@ async fn the_client_says_why_there_is_no_answer() {
     assert!(matches!(bad, AdminError::BadUrl { .. }), "{bad}");
     assert!(matches!(&away, AdminError::Unreachable { tried } if tried.len() == 1), "{away}");
 
-    // An address that takes connections and never answers: the outcome is unknown, at the deadline.
+    // An address that accepts connections but never responds gives an unknown outcome at the
+    // deadline.
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent = AdminClient::new(vec![format!("http://{}", silent.local_addr().unwrap())]);
     let asked = Instant::now();

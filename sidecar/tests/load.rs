@@ -1,8 +1,9 @@
-//! Many nodes and partitions on voters that snapshot, create and change their leader. `benches/metadata` has the full size.
+//! Many nodes and partitions, while the voters take snapshots, create streams and fail over.
+//! `benches/metadata` runs this at full size.
 
 use std::time::Duration;
 
-use crate::harness::{PATIENCE, Voters, create, until};
+use crate::harness::{TIMEOUT, Voters, create, until};
 use palisade_sidecar::agent::SimulatedNode;
 use palisade_sidecar::role::{Answer, Timings, VoterConfig};
 use palisade_sidecar::voter::Voter;
@@ -15,7 +16,7 @@ const NODES: usize = 60;
 const STREAMS: usize = 20;
 const PARTITIONS: u32 = 500;
 
-/// A voter on threads of its own, so that it can end as a process does.
+/// A voter on its own runtime, so that it can be killed like a process.
 struct Process {
     runtime: Runtime,
     voter: Voter,
@@ -29,7 +30,8 @@ impl Process {
         Process { runtime, voter }
     }
 
-    /// Ends between any two steps: nothing is handed over, and its connections break.
+    /// Kills the voter at an arbitrary point: there is no leadership transfer, and its connections
+    /// break.
     fn crash(self) {
         self.runtime.shutdown_background();
     }
@@ -52,15 +54,15 @@ fn leading(voters: &[Option<Process>]) -> Option<usize> {
 // M22
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshots_creates_and_a_leader_that_dies_cost_no_lease() {
-    let places = Voters::new(3);
+    let group = Voters::new(3);
     let timings = Timings::default();
     let mut voters = Vec::new();
-    for config in &places.configs {
+    for config in &group.configs {
         let mut config = config.clone();
         config.timings = timings;
         voters.push(Some(Process::start(config).await));
     }
-    let sidecars: Vec<String> = places.configs.iter().map(|c| c.listen.to_string()).collect();
+    let sidecars: Vec<String> = group.configs.iter().map(|c| c.listen.to_string()).collect();
     let (stop, stopping) = watch::channel(false);
     let mut nodes = JoinSet::new();
     for number in 0..NODES {
@@ -79,7 +81,7 @@ async fn snapshots_creates_and_a_leader_that_dies_cost_no_lease() {
     let role = voters[stays].as_ref().unwrap().voter.role().clone();
     let creating = tokio::spawn(async move {
         for number in 0..STREAMS {
-            let answer = role.propose(create(&format!("s{number}"), PARTITIONS), PATIENCE).await;
+            let answer = role.propose(create(&format!("s{number}"), PARTITIONS), TIMEOUT).await;
             assert!(matches!(answer, Answer::Admitted { .. }), "s{number}: {answer:?}");
         }
     });
@@ -87,11 +89,11 @@ async fn snapshots_creates_and_a_leader_that_dies_cost_no_lease() {
         process.voter.role().begin_snapshot().await.unwrap();
     }
     let view = || voters[stays].as_ref().unwrap().voter.role().view();
-    until("creates are on their way", || view().partition_count() > 0).await;
+    until("stream creation has started", || view().partition_count() > 0).await;
     voters[leader].take().unwrap().crash();
     until("another leads", || leading(&voters).is_some_and(|next| next != leader)).await;
     let changed = Instant::now();
-    until("all nodes have gone over", || sessions(&voters) == NODES).await;
+    until("all nodes have a session with the new leader", || sessions(&voters) == NODES).await;
     creating.await.unwrap();
     until("two leases have passed", || changed.elapsed() > timings.lease * 2).await;
 

@@ -1,8 +1,9 @@
-//! Voters, nodes and clients over real sockets and disks, one file a concern.
+//! Integration tests of voters, nodes and clients over real sockets and disks.
 //!
-//! One binary: most of these tests wait for elections and leases, and do so side by side.
+//! They share one binary, because most of them wait for elections and leases and can do so in
+//! parallel.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails by panicking")]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod admin;
 mod harness;

@@ -1,15 +1,16 @@
-//! Changes of the voters over real sockets and directories: who comes in, who leaves, who leads, who is kept out.
+//! Tests voter changes over real sockets and directories: adding, removing, leadership transfer,
+//! and rejecting old disks.
 
 use std::time::Duration;
 
-use crate::harness::{PATIENCE, TWO_SECONDS, Voters, admit, create, free_address, register, until};
+use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, create, free_address, register, until};
 use palisade_sidecar::role::{Answer, MetadataRole, VoterChange, VoterConfig, VoterRequest};
 use palisade_sidecar::state::{OperationId, Refusal};
 use tokio::time::Instant;
 
 async fn change(voter: &MetadataRole, change: VoterChange) -> Answer {
     let request = VoterRequest { operation: OperationId::random(), change, dry_run: false };
-    voter.change_voters(request, PATIENCE).await
+    voter.change_voters(request, TIMEOUT).await
 }
 
 async fn admitted(voter: &MetadataRole, wanted: VoterChange) {
@@ -32,7 +33,7 @@ fn maintain(name: &str, on: bool) -> VoterChange {
     VoterChange::Maintain { name: name.into(), on }
 }
 
-/// Starts a voter that waits to be added; returns its place.
+/// Starts a voter that waits to be added, and returns its index.
 async fn start_waiting(voters: &mut Voters, name: &str) -> usize {
     let config = VoterConfig {
         name: name.into(),
@@ -48,25 +49,26 @@ async fn start_waiting(voters: &mut Voters, name: &str) -> usize {
     voters.configs.len() - 1
 }
 
-fn add(voters: &Voters, place: usize) -> VoterChange {
-    let config = &voters.configs[place];
+fn add(voters: &Voters, position: usize) -> VoterChange {
+    let config = &voters.configs[position];
     VoterChange::Add { name: config.name.clone(), address: config.listen.to_string() }
 }
 
-/// Waits until every running voter knows a leader. (The harness finds its place by name, which is not unique here.)
+/// Waits until every running voter knows a leader. `Voters::leader` cannot be used, because it
+/// needs unique names.
 async fn until_led(voters: &Voters) {
-    until("somebody leads", || voters.live().all(|voter| voter.quorum_status().majority.held))
+    until("a leader is elected", || voters.live().all(|voter| voter.quorum_status().majority.held))
         .await;
 }
 
-/// The names of those that vote, as one of them sees it.
+/// Returns the names of the voting members, as `voter` sees them.
 fn voting(voter: &MetadataRole) -> Vec<String> {
     let seen = voter.quorum_status().voters;
     seen.into_iter().filter(|voter| !voter.learner).map(|voter| voter.name).collect()
 }
 
-/// Waits until all of these, which are live, know that they are the voters, and no change is between its two steps:
-/// then the old set counts, too.
+/// Waits until each of the running voters `names` sees exactly that membership, and joint consensus
+/// has ended, so that the old set no longer counts.
 async fn until_voting(voters: &Voters, names: &[&str]) {
     let margin = i64::try_from(names.len() - (names.len() / 2 + 1)).unwrap();
     for voter in voters.live().filter(|voter| names.contains(&voter.name())) {
@@ -78,35 +80,36 @@ async fn until_voting(voters: &Voters, names: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_voter_is_replaced_under_its_old_name_and_its_disk_stays_out() {
+async fn lost_voter_is_replaced_under_its_old_name_and_its_old_disk_is_rejected() {
     let mut voters = Voters::formed(3).await;
     admit(voters.voter(0), register("n1", 1)).await;
     admit(voters.voter(0), create("s", 2)).await;
     voters.stop(2).await;
     until("the loss is seen", || voters.voter(0).quorum_status().majority.live == 2).await;
-    let place = start_waiting(&mut voters, "v3").await;
-    assert!(!voters.voter(place).quorum_status().majority.held);
-    let taken = refused(voters.voter(0), add(&voters, place)).await;
+    let position = start_waiting(&mut voters, "v3").await;
+    assert!(!voters.voter(position).quorum_status().majority.held);
+    let taken = refused(voters.voter(0), add(&voters, position)).await;
     assert!(matches!(taken, Refusal::VoterExists { .. }), "{taken}");
 
     admitted(voters.voter(1), remove("v3", false)).await;
     until_voting(&voters, &["v1", "v2"]).await;
-    admitted(voters.voter(0), add(&voters, place)).await;
+    admitted(voters.voter(0), add(&voters, position)).await;
     until_voting(&voters, &["v1", "v2", "v3"]).await;
 
-    until("it has the metadata", || voters.voter(place).view().stream_by_name("s").is_some()).await;
-    // It counts: with it, one of the two old ones can go.
+    until("it has the metadata", || voters.voter(position).view().stream_by_name("s").is_some())
+        .await;
+    // The new voter counts towards the majority, so one of the old two can stop.
     voters.stop(0).await;
-    admit(voters.voter(place), create("t", 1)).await;
+    admit(voters.voter(position), create("t", 1)).await;
     voters.start(0).await;
-    // A restart needs no `--peers`: the voter knows who it is and who the others are.
-    voters.stop(place).await;
-    voters.start(place).await;
+    // A restart needs no `--peers`, because the voter has stored its identity and the membership.
+    voters.stop(position).await;
+    voters.start(position).await;
     until_led(&voters).await;
-    until("it has everything", || voters.voter(place).view().streams().count() == 2).await;
+    until("it has everything", || voters.voter(position).view().streams().count() == 2).await;
     // The lost disk comes back.
     voters.start(2).await;
-    until("it is kept out", || {
+    until("the old disk is rejected", || {
         let status = voters.voter(2).quorum_status();
         status.voters.iter().any(|voter| voter.name == "v3" && voter.refused.is_some())
     })
@@ -120,7 +123,7 @@ async fn a_lost_voter_is_replaced_under_its_old_name_and_its_disk_stays_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_goes_where_it_is_asked_to_and_no_change_is_lost_meanwhile() {
+async fn leadership_transfer_reaches_its_target_and_loses_no_change() {
     let voters = Voters::formed(3).await;
     admit(voters.voter(0), register("n1", 1)).await;
     let first = voters.leader().await;
@@ -136,10 +139,10 @@ async fn leadership_goes_where_it_is_asked_to_and_no_change_is_lost_meanwhile() 
     assert!(matches!(answer, Answer::Admitted { .. }), "{answer:?}");
     let leader = voters.leader().await;
     assert_eq!(voters.configs[leader].name, next, "after {:?}", asked.elapsed());
-    let confirmed = voters.voter(leader).confirm_leadership(PATIENCE).await.unwrap();
+    let confirmed = voters.voter(leader).confirm_leadership(TIMEOUT).await.unwrap();
     assert!(confirmed.index >= index);
     assert!(voters.voter(leader).view().stream_by_name("meanwhile").is_some());
-    assert!(voters.voter(leader).hand_over().await, "an orderly stop finds a successor by itself");
+    assert!(voters.voter(leader).hand_over().await, "a graceful stop chooses a successor");
     assert_ne!(voters.leader().await, leader);
 }
 
@@ -151,7 +154,7 @@ async fn voters_are_removed_one_at_a_time_until_the_majority_would_be_in_danger(
     admitted(voters.voter(0), add(&voters, fourth)).await;
     until_voting(&voters, &["v1", "v2", "v3", "v4"]).await;
 
-    // The leader may be the one that goes.
+    // The leader itself can be removed.
     let leader = voters.leader().await;
     let leader = voters.configs[leader].name.clone();
     admitted(voters.voter(0), remove(&leader, false)).await;
@@ -162,10 +165,11 @@ async fn voters_are_removed_one_at_a_time_until_the_majority_would_be_in_danger(
 
     let thin = refused(&inside, remove(left[2], false)).await;
     assert!(matches!(thin, Refusal::LeavesNoMargin { .. }), "{thin}");
-    let place = voters.configs.iter().position(|config| config.name == left[2]).unwrap();
-    voters.stop(place).await;
+    let position = voters.configs.iter().position(|config| config.name == left[2]).unwrap();
+    voters.stop(position).await;
     until("the loss is seen", || inside.quorum_status().majority.live == 2).await;
-    // Nobody leaves by being away, and who is needed cannot be removed by force either.
+    // A voter that is down stays a member, and not even `force` removes a voter that the majority
+    // needs.
     assert_eq!(voting(&inside), left);
     let needed = refused(&inside, remove(left[1], true)).await;
     assert!(matches!(needed, Refusal::EndangersMajority { left: 1, needed: 2, .. }), "{needed}");
@@ -174,7 +178,7 @@ async fn voters_are_removed_one_at_a_time_until_the_majority_would_be_in_danger(
 
 // M13
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_voter_is_not_let_into_maintenance_and_the_first_ends_its_own() {
+async fn second_voter_cannot_enter_maintenance_until_the_first_has_left_it() {
     let mut voters = Voters::formed(3).await;
     admitted(voters.voter(0), maintain("v1", true)).await;
     until("it is known", || {
@@ -192,10 +196,10 @@ async fn a_second_voter_is_not_let_into_maintenance_and_the_first_ends_its_own()
     voters.start(0).await;
     voters.leader().await;
     admitted(voters.voter(0), maintain("v1", false)).await;
-    // Whoever leads decides by what it sees itself.
+    // Any voter may be the leader, and the leader decides from its own view.
     until("it is steady again for all", || {
-        (0..3).all(|place| {
-            let status = voters.voter(place).quorum_status();
+        (0..3).all(|position| {
+            let status = voters.voter(position).quorum_status();
             status.majority.live == 3 && status.voters.iter().all(|voter| !voter.in_maintenance)
         })
     })
@@ -210,7 +214,7 @@ async fn a_wiped_voter_says_what_to_do_and_its_vote_does_not_count() {
     voters.stop(0).await;
     std::fs::remove_dir_all(voters.path(0)).unwrap();
     voters.start(0).await;
-    until("it is told", || {
+    until("the wiped voter learns that it is rejected", || {
         let status = voters.voter(0).quorum_status();
         status.voters.iter().any(|voter| voter.name == "v1" && voter.refused.is_some())
     })
@@ -223,15 +227,15 @@ async fn a_wiped_voter_says_what_to_do_and_its_vote_does_not_count() {
     };
     assert!(why.contains("wiped") && why.contains("replace the voter"), "{why}");
     assert_eq!((live, needed, missing), (2, 2, vec!["v1".to_owned()]));
-    // With one of the others gone its vote would be needed.
+    // With another voter down, the wiped voter's vote would be needed for a majority.
     voters.stop(1).await;
-    for place in [0, 2] {
+    for position in [0, 2] {
         until("no majority anywhere", || {
-            let majority = voters.voter(place).quorum_status().majority;
+            let majority = voters.voter(position).quorum_status().majority;
             (majority.live, majority.held) == (1, false)
         })
         .await;
-        let answer = voters.voter(place).propose(create("s", 1), TWO_SECONDS).await;
+        let answer = voters.voter(position).propose(create("s", 1), TWO_SECONDS).await;
         let Answer::Refused { reason, missing, .. } = answer else { panic!("{answer:?}") };
         assert_eq!((reason, missing.len()), (Refusal::NoMajority, 2));
     }
@@ -279,9 +283,9 @@ async fn a_voter_that_is_started_during_a_drill_takes_part_in_it() {
     voters.leader().await;
 }
 
-// The leader alone replicates the log, and may be one that the returning voter has never heard of.
+// Only the leader replicates the log, and the returning voter may never have heard of that leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_was_away_follows_a_leader_that_came_meanwhile() {
+async fn returning_voter_follows_a_leader_that_joined_in_its_absence() {
     let mut voters = Voters::formed(3).await;
     admit(voters.voter(0), register("n1", 1)).await;
     voters.stop(2).await;
@@ -297,5 +301,5 @@ async fn a_voter_that_was_away_follows_a_leader_that_came_meanwhile() {
 
     until("it knows the fourth", || voting(voters.voter(2)).len() == 4).await;
     let leader = voters.voter(0).quorum_status().majority.leader;
-    assert_eq!(leader.as_deref(), Some("v4"), "nobody else had to tell it");
+    assert_eq!(leader.as_deref(), Some("v4"), "the new leader itself caught the voter up");
 }

@@ -1,11 +1,12 @@
-//! Nodes over real sockets and disks, beside three voters: records flow, leases end, majorities are lost.
+//! Tests nodes with three voters over real sockets and disks: appends and reads, lease expiry, and
+//! majority loss.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::harness::cluster::{Cluster, append, append_soon, batch, read_all};
+use crate::harness::cluster::{Cluster, append, append_retrying, batch, read_all};
 use crate::harness::losing_proxy::LosingProxy;
-use crate::harness::{PATIENCE, TWO_SECONDS, admit, create, timings, until};
+use crate::harness::{TIMEOUT, TWO_SECONDS, admit, create, timings, until};
 use palisade_sidecar::admin::{
     AdminAnswer, AdminClient, AdminServer, CreateStreamRequest, VoterAdmin,
 };
@@ -22,14 +23,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn records_flow_over_the_loss_of_the_majority_and_everything_comes_back() {
+async fn appends_continue_through_a_majority_loss_and_the_cluster_recovers() {
     let mut cluster = Cluster::formed(3).await;
     cluster.create("orders", 6, Policy::ServeSettled).await;
     let client = cluster.client();
     let mut expected: BTreeMap<u32, Vec<String>> = BTreeMap::new();
     for number in 0..60u32 {
         let (partition, record) = (number % 6, format!("record {number}"));
-        append_soon(&client, "orders", partition, &record).await;
+        append_retrying(&client, "orders", partition, &record).await;
         expected.entry(partition).or_default().push(record);
     }
     let owners = client.owners("orders").await.unwrap();
@@ -64,21 +65,21 @@ async fn records_flow_over_the_loss_of_the_majority_and_everything_comes_back() 
     cluster.voters.leader().await;
     admit(cluster.voters.voter(2), create("later", 1)).await;
     for node in &cluster.nodes {
-        node.ready(PATIENCE).await.unwrap();
+        node.ready(TIMEOUT).await.unwrap();
     }
-    append_soon(&client, "later", 0, "first").await;
+    append_retrying(&client, "later", 0, "first").await;
     append(&client, "orders", 0, "last").await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_majority_fail_closed_ends_with_the_lease_and_serve_settled_goes_on() {
+async fn without_a_majority_fail_closed_ends_with_the_lease_and_serve_settled_continues() {
     let mut cluster = Cluster::formed(1).await;
     cluster.create("closed", 1, Policy::FailClosed).await;
     cluster.create("settled", 1, Policy::ServeSettled).await;
     let client = cluster.client();
-    append_soon(&client, "closed", 0, "before").await;
-    append_soon(&client, "settled", 0, "before").await;
+    append_retrying(&client, "closed", 0, "before").await;
+    append_retrying(&client, "settled", 0, "before").await;
 
     cluster.stop_voter(0).await;
     cluster.stop_voter(1).await;
@@ -86,18 +87,20 @@ async fn without_a_majority_fail_closed_ends_with_the_lease_and_serve_settled_go
     until("the lease has ended", || !node.status().lease.is_usable).await;
 
     let config = DataClientConfig::new(vec![node.data_address().unwrap().to_string()]);
-    let hasty = DataClient::new(DataClientConfig { deadline: Duration::from_secs(3), ..config });
-    let refused = hasty.append("closed", 0, batch(&[b"after"]), AppendOptions::default()).await;
+    let short_deadline =
+        DataClient::new(DataClientConfig { deadline: Duration::from_secs(3), ..config });
+    let refused =
+        short_deadline.append("closed", 0, batch(&[b"after"]), AppendOptions::default()).await;
     assert!(matches!(refused, Err(ClientError::Data(DataError::LeaseExpired))), "{refused:?}");
-    let refused = hasty.read("closed", 0, 0, 1, Duration::ZERO).await;
+    let refused = short_deadline.read("closed", 0, 0, 1, Duration::ZERO).await;
     assert!(matches!(refused, Err(ClientError::Data(DataError::LeaseExpired))), "{refused:?}");
     append(&client, "settled", 0, "after").await;
     assert_eq!(read_all(&client, "settled", 0).await, ["before", "after"]);
 
     cluster.start_voter(0).await;
     cluster.voters.leader().await;
-    cluster.nodes[0].ready(PATIENCE).await.unwrap();
-    append_soon(&client, "closed", 0, "again").await;
+    cluster.nodes[0].ready(TIMEOUT).await.unwrap();
+    append_retrying(&client, "closed", 0, "again").await;
     assert_eq!(read_all(&client, "closed", 0).await, ["before", "again"]);
     cluster.stop().await;
 }
@@ -109,37 +112,37 @@ async fn a_deleted_stream_leaves_every_disk_and_its_name_can_be_used_again() {
     let streams = [("copied", (3, 2)), ("alone", (1, 1))];
     let mut deleted = Vec::new();
     for (name, copies) in streams {
-        cluster.create_copies(name, 2, Policy::ServeSettled, copies).await;
-        append_soon(&client, name, 0, "old").await;
-        append_soon(&client, name, 1, "old").await;
+        cluster.create_replicated(name, 2, Policy::ServeSettled, copies).await;
+        append_retrying(&client, name, 0, "old").await;
+        append_retrying(&client, name, 1, "old").await;
         until("it is applied", || voter.view().stream_by_name(name).is_some()).await;
         let stream = voter.view().stream_by_name(name).unwrap().uuid;
         deleted.push(stream.as_u128());
         admit(voter, Command::DeleteStream { stream, expected_version: None }).await;
-        cluster.create_copies(name, 2, Policy::ServeSettled, copies).await;
+        cluster.create_replicated(name, 2, Policy::ServeSettled, copies).await;
     }
 
     let is_clean = |node: &NodeAgent| {
         let partitions = node.engine().unwrap().partitions();
         partitions.iter().all(|partition| !deleted.contains(&partition.id.stream.0))
     };
-    until("every copy is deleted", || cluster.nodes.iter().all(is_clean)).await;
+    until("every replica is deleted", || cluster.nodes.iter().all(is_clean)).await;
 
     let client = cluster.client();
     for (name, _) in streams {
-        append_soon(&client, name, 1, "new").await;
+        append_retrying(&client, name, 1, "new").await;
         assert_eq!(read_all(&client, name, 1).await, ["new"]);
     }
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_node_is_a_new_run_with_new_epochs_and_all_its_records() {
+async fn restarted_node_is_a_new_incarnation_with_new_epochs_and_all_its_records() {
     let mut cluster = Cluster::formed(1).await;
     cluster.create("orders", 2, Policy::ServeSettled).await;
     let client = cluster.client();
-    append_soon(&client, "orders", 0, "one").await;
-    append_soon(&client, "orders", 1, "other").await;
+    append_retrying(&client, "orders", 0, "one").await;
+    append_retrying(&client, "orders", 1, "other").await;
     let before = cluster.nodes[0].status();
     let epoch = client.owners("orders").await.unwrap().owners[0].epoch;
 
@@ -162,11 +165,11 @@ async fn a_restarted_node_is_a_new_run_with_new_epochs_and_all_its_records() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bad_requests_get_typed_answers_and_harm_nobody() {
+async fn bad_requests_get_typed_errors_and_do_not_affect_other_clients() {
     let cluster = Cluster::formed(1).await;
     cluster.create("orders", 1, Policy::ServeSettled).await;
     let client = cluster.client();
-    append_soon(&client, "orders", 0, "one").await;
+    append_retrying(&client, "orders", 0, "one").await;
     let options = AppendOptions::default();
 
     let answer = client.append("nothing", 0, batch(&[b"x"]), options).await;
@@ -189,8 +192,8 @@ async fn bad_requests_get_typed_answers_and_harm_nobody() {
         let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
         stream.write_all(garbage).await.unwrap();
         stream.shutdown().await.unwrap();
-        // Closed or reset: nothing of use comes back and nothing is kept.
-        let _ = timeout(PATIENCE, stream.read_to_end(&mut Vec::new())).await.unwrap();
+        // The node closes or resets the connection without a useful response.
+        let _ = timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await.unwrap();
     }
     let mut config = DataClientConfig::new(vec![address.to_string()]);
     config.cluster = Some(1);
@@ -202,9 +205,10 @@ async fn bad_requests_get_typed_answers_and_harm_nobody() {
     cluster.stop().await;
 }
 
-/// Before the greeting a frame as long as an append would cost memory for anybody who comes by.
+/// If append-sized frames were allowed before the handshake, any peer could make the node allocate
+/// them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stranger_can_send_a_node_no_more_than_a_greeting() {
+async fn frames_before_the_handshake_are_limited_to_the_size_of_a_hello() {
     let cluster = Cluster::formed(1).await;
     let address = cluster.nodes[0].data_address().unwrap();
     let greet = async |more_bytes: usize| {
@@ -212,7 +216,7 @@ async fn a_stranger_can_send_a_node_no_more_than_a_greeting() {
         let hello = head(0, &Request::Hello(Hello::of_client("stranger", None)));
         // The node may close before it has read everything.
         write_frame(&mut stream, &[hello, vec![0; more_bytes].into()]).await?;
-        timeout(PATIENCE, read_frame(&mut stream, HELLO_BYTES_MAX)).await.unwrap()
+        timeout(TIMEOUT, read_frame(&mut stream, HELLO_BYTES_MAX)).await.unwrap()
     };
 
     let short = greet(HELLO_BYTES_MAX / 2).await;
@@ -228,10 +232,10 @@ async fn a_tail_read_waits_and_many_appends_are_in_flight_in_order() {
     let cluster = Cluster::formed(1).await;
     cluster.create("orders", 1, Policy::ServeSettled).await;
     let client = cluster.client();
-    append_soon(&client, "orders", 0, "0").await;
+    append_retrying(&client, "orders", 0, "0").await;
 
     let waiting = client.clone();
-    let tail = tokio::spawn(async move { waiting.read("orders", 0, 1, 1, PATIENCE).await });
+    let tail = tokio::spawn(async move { waiting.read("orders", 0, 1, 1, TIMEOUT).await });
     let mut pending = Vec::new();
     for number in 1..500 {
         let batch = batch(&[number.to_string().as_bytes()]);
@@ -249,12 +253,13 @@ async fn a_tail_read_waits_and_many_appends_are_in_flight_in_order() {
     cluster.stop().await;
 }
 
-/// The connection breaks each time between the append and its answer, and once for a client that does not count.
+/// The connection breaks between the append and its response: repeatedly for an idempotent
+/// producer, and once for a plain client.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_append_whose_answer_was_lost_is_sent_again_and_is_in_the_log_once() {
     let cluster = Cluster::formed(1).await;
     cluster.create("orders", 1, Policy::ServeSettled).await;
-    append_soon(&cluster.client(), "orders", 0, "0").await;
+    append_retrying(&cluster.client(), "orders", 0, "0").await;
     let proxy = LosingProxy::start(cluster.nodes[0].data_address().unwrap()).await;
     let client = DataClient::new(DataClientConfig::new(vec![proxy.address.to_string()]));
     let options = AppendOptions::default();
@@ -276,11 +281,11 @@ async fn an_append_whose_answer_was_lost_is_sent_again_and_is_in_the_log_once() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_batch_out_of_its_turn_is_refused_over_the_wire_and_a_new_run_goes_on() {
+async fn out_of_order_batch_is_refused_and_a_new_producer_epoch_continues() {
     let cluster = Cluster::formed(1).await;
     cluster.create("orders", 1, Policy::ServeSettled).await;
     let client = cluster.client();
-    append_soon(&client, "orders", 0, "0").await;
+    append_retrying(&client, "orders", 0, "0").await;
     let send = async |epoch, sequence| {
         let producer = Some(Producer { id: 9, epoch, sequence });
         let options = AppendOptions { producer, ..AppendOptions::default() };
@@ -319,32 +324,32 @@ async fn a_node_needs_its_own_directory_and_waits_for_voters_that_are_not_there(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_clone_of_a_running_node_gives_up_and_says_why() {
+async fn clone_of_a_running_node_fails_with_a_reason() {
     let cluster = Cluster::formed(1).await;
     cluster.create("orders", 1, Policy::ServeSettled).await;
-    append_soon(&cluster.client(), "orders", 0, "one").await;
+    append_retrying(&cluster.client(), "orders", 0, "one").await;
     let (original, copy) = (cluster.node_directory(0), cluster.node_directory(8));
     let copied = std::process::Command::new("cp").arg("-r").arg(&original).arg(&copy).status();
     assert!(copied.unwrap().success());
 
     let config = NodeConfig { data_directory: copy, ..cluster.node_config(0) };
     let clone = NodeAgent::start(config).await.unwrap();
-    let reason = timeout(PATIENCE, clone.failed()).await.unwrap();
+    let reason = timeout(TIMEOUT, clone.failed()).await.unwrap();
 
     assert!(matches!(reason, NodeError::Refused { .. }), "{reason}");
     assert!(reason.to_string().contains("another process with this name"), "{reason}");
     let partitions = clone.engine().unwrap().partitions();
     assert!(partitions.iter().all(|partition| partition.owned.is_none()), "{partitions:?}");
-    append_soon(&cluster.client(), "orders", 0, "two").await;
+    append_retrying(&cluster.client(), "orders", 0, "two").await;
     assert_eq!(read_all(&cluster.client(), "orders", 0).await, ["one", "two"]);
     clone.stop().await.unwrap();
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_shows_the_majority_without_asking_it_and_passes_changes_on() {
+async fn node_reports_the_majority_from_its_cache_and_forwards_changes() {
     let mut cluster = Cluster::formed(1).await;
-    // These voters run no admin API of their own; one of them gets one here.
+    // The harness's voters have no admin API, so start one for a single voter.
     let address = cluster.voters.configs[2].admin_listen;
     let sessions = cluster.servers[2].as_ref().unwrap().observer();
     let source = VoterAdmin::new(cluster.voters.voter(2).clone(), sessions);
@@ -355,26 +360,26 @@ async fn a_node_shows_the_majority_without_asking_it_and_passes_changes_on() {
     let request = CreateStreamRequest { name: "orders".to_owned(), ..Default::default() };
     let started = Instant::now();
     loop {
-        match admin.create_stream(&request, PATIENCE).await.unwrap() {
+        match admin.create_stream(&request, TIMEOUT).await.unwrap() {
             AdminAnswer::Admitted { .. } => break,
-            // The voter whose admin API runs is not known to be live yet.
-            other => assert!(started.elapsed() < PATIENCE, "{other:?}"),
+            // The node does not know yet that the voter with the admin API is up.
+            other => assert!(started.elapsed() < TIMEOUT, "{other:?}"),
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    append_soon(&cluster.client(), "orders", 0, "one").await;
+    append_retrying(&cluster.client(), "orders", 0, "one").await;
 
     cluster.stop_voter(0).await;
     cluster.stop_voter(1).await;
     let lost = async |live| {
         let started = Instant::now();
         loop {
-            let status = admin.status(PATIENCE).await.unwrap();
+            let status = admin.status(TIMEOUT).await.unwrap();
             let majority = &status.majority;
             if (majority.held, majority.live, majority.needed) == (false, live, 2) {
                 return status;
             }
-            assert!(started.elapsed() < PATIENCE, "{majority:?}");
+            assert!(started.elapsed() < TIMEOUT, "{majority:?}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
@@ -398,13 +403,13 @@ async fn a_node_shows_the_majority_without_asking_it_and_passes_changes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_started_with_other_clock_values_goes_by_those_of_the_voters() {
+async fn node_adopts_the_lease_timings_of_the_voters() {
     let cluster = Cluster::formed(0).await;
     let mut config = cluster.node_config(0);
     config.timings = Timings::default();
 
     let node = NodeAgent::start(config).await.unwrap();
-    node.ready(PATIENCE).await.unwrap();
+    node.ready(TIMEOUT).await.unwrap();
 
     let lease = node.status().lease;
     assert_eq!(Duration::from_millis(lease.lasts_ms), timings().lease);
@@ -418,10 +423,10 @@ async fn a_node_that_looks_for_voters_at_another_port_says_so() {
     let data = cluster.nodes[0].data_address().unwrap();
     let admin = cluster.nodes[0].admin_address();
 
-    for (place, (wrong, said)) in
+    for (position, (wrong, said)) in
         (1..).zip([(data, "it takes a voter's port"), (admin, "this is an admin API")])
     {
-        let mut config = cluster.node_config(place);
+        let mut config = cluster.node_config(position);
         config.sidecars = vec![wrong.to_string()];
         let node = NodeAgent::start(config).await.unwrap();
         until(said, || node.status().reason.is_some_and(|reason| reason.contains(said))).await;
@@ -430,12 +435,12 @@ async fn a_node_that_looks_for_voters_at_another_port_says_so() {
     cluster.stop().await;
 }
 
-/// Thousands of connections that say nothing are there before a client comes, and more come all the time.
+/// Thousands of silent connections are open before the client connects.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn silent_connections_take_no_place_of_a_client() {
+async fn silent_connections_do_not_crowd_out_a_client() {
     let cluster = Cluster::formed(1).await;
     cluster.create("orders", 1, Policy::ServeSettled).await;
-    append_soon(&cluster.client(), "orders", 0, "first").await;
+    append_retrying(&cluster.client(), "orders", 0, "first").await;
     let address = cluster.nodes[0].data_address().unwrap();
     let mut silent = Vec::new();
     for _ in 0..2_500 {
@@ -443,18 +448,19 @@ async fn silent_connections_take_no_place_of_a_client() {
     }
 
     let nodes = vec![address.to_string()];
-    // Shorter than a connection may be silent.
+    // This is shorter than the node's handshake timeout.
     let deadline = Duration::from_secs(3);
-    let hasty = DataClient::new(DataClientConfig { deadline, ..DataClientConfig::new(nodes) });
+    let short_deadline =
+        DataClient::new(DataClientConfig { deadline, ..DataClientConfig::new(nodes) });
 
-    assert_eq!(hasty.watermarks("orders", 0).await.unwrap().committed, 1);
+    assert_eq!(short_deadline.watermarks("orders", 0).await.unwrap().committed, 1);
     drop(silent);
     cluster.stop().await;
 }
 
-// Nobody is left to declare it gone, so the metadata has it for live.
+// Without a majority the node cannot be declared gone, so the metadata still lists it as up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_fails_after_the_majority_is_not_said_to_serve() {
+async fn node_that_fails_after_a_majority_loss_is_not_reported_as_serving() {
     let mut cluster = Cluster::formed(2).await;
     cluster.create("s", 8, Policy::ServeSettled).await;
     let voter = cluster.voters.voter(2).clone();

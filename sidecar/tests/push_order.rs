@@ -1,8 +1,9 @@
-//! A node against voters made of frames: pushes of a deposed leader that arrive late, voters that do not listen.
+//! Tests a node against scripted voters: late pushes from a deposed leader, and voters that stop
+//! reading.
 
 use std::time::Duration;
 
-use crate::harness::{PATIENCE, timings, until};
+use crate::harness::{TIMEOUT, timings, until};
 use palisade_sidecar::agent::{NodeAgent, NodeConfig};
 use palisade_sidecar::role::SESSION_MAGIC;
 use palisade_sidecar::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
@@ -42,7 +43,8 @@ fn grant(index: u32, term: u64, storage_id: u128) -> GrantFrame {
     }
 }
 
-/// Accepts whatever the node opens; leases are always renewed, control lanes go to the test.
+/// Accepts the node's connections. It always renews leases, and passes control connections to the
+/// test.
 async fn serve(listener: TcpListener, lanes: mpsc::Sender<(TcpStream, u128)>) {
     loop {
         let (mut stream, _) = listener.accept().await.unwrap();
@@ -69,13 +71,13 @@ async fn serve(listener: TcpListener, lanes: mpsc::Sender<(TcpStream, u128)>) {
                     send(&mut stream, &FromVoter::Registered(registered)).await.unwrap();
                     lanes.send((stream, registration.storage_id)).await.unwrap();
                 }
-                _ => renew_for_ever(stream).await,
+                _ => renew_forever(stream).await,
             }
         });
     }
 }
 
-async fn renew_for_ever(mut stream: TcpStream) {
+async fn renew_forever(mut stream: TcpStream) {
     while let Ok(renewal) = receive::<Renewal, _>(&mut stream, MESSAGE_BYTES_MAX).await {
         let outcome = RenewalOutcome::Renewed { at: at(1), lease_us: 1_000_000 };
         let answer = RenewalAnswer { sequence: renewal.sequence, outcome };
@@ -90,24 +92,27 @@ async fn push(lane: &mut TcpStream, index: u64, grants: Vec<GrantFrame>) {
     send(lane, &FromVoter::Push(push)).await.unwrap();
 }
 
-/// Has the node want to say more than the connection and its queue take, while nobody listens.
-async fn clog(lane: &mut TcpStream, node: &NodeAgent, index: u64, storage: u128) {
-    // Each is answered with a few words about its name, and with nothing else.
+/// Makes the node send more than the connection and its queue can hold, while the voter reads
+/// nothing.
+async fn fill_send_queue(lane: &mut TcpStream, node: &NodeAgent, index: u64, storage: u128) {
+    // The node answers each invalid request with a short error about its name, and does nothing
+    // else.
     let nonsense = GrantFrame { stream_name: String::new(), replicas: vec![], ..grant(0, 1, 0) };
     for count in std::iter::once(100_000).chain([1; 100]) {
         send(lane, &FromVoter::Promise(vec![nonsense.clone(); count])).await.unwrap();
     }
     push(lane, index, vec![grant(0, index, storage)]).await;
-    until("the grant is taken up", || node.status().applied == at(index)).await;
+    until("the grant is applied", || node.status().applied == at(index)).await;
 }
 
-/// The next session in which the node is open: the first contact registers again with the real port.
+/// Returns the next session in which the node's engine is open. After the first contact, the node
+/// registers again with its real port.
 async fn session(
     lanes: &mut mpsc::Receiver<(TcpStream, u128)>,
     node: &NodeAgent,
 ) -> (TcpStream, u128) {
     loop {
-        let lane = timeout(PATIENCE, lanes.recv()).await.unwrap().unwrap();
+        let lane = timeout(TIMEOUT, lanes.recv()).await.unwrap().unwrap();
         if node.data_address().is_some() {
             return lane;
         }
@@ -133,14 +138,14 @@ async fn pushes_of_a_deposed_leader_are_dropped_and_counted() {
     let (mut lane, storage) = session(&mut lanes, &node).await;
 
     push(&mut lane, 9, vec![grant(0, 3, storage)]).await;
-    until("the grant is taken up", || node.status().applied == at(9)).await;
+    until("the grant is applied", || node.status().applied == at(9)).await;
     let epochs = |node: &NodeAgent| -> Vec<_> {
         node.status().partitions.into_iter().map(|p| (p.name, p.epoch)).collect()
     };
     let held = vec![("orders/0".to_owned(), Some("3.0.1".to_owned()))];
     assert_eq!(epochs(&node), held);
 
-    // The old leader's connection comes last, with what it had queued.
+    // The old leader's connection arrives last, with its queued pushes.
     drop(lane);
     let (mut lane, _) = session(&mut lanes, &node).await;
     push(&mut lane, 7, vec![grant(0, 2, storage), grant(1, 2, storage)]).await;
@@ -148,20 +153,20 @@ async fn pushes_of_a_deposed_leader_are_dropped_and_counted() {
     assert_eq!(epochs(&node), held);
     assert_eq!(node.status().applied, at(9));
 
-    // Once that voter has caught up, it is followed.
+    // The node follows that voter once it has caught up.
     push(&mut lane, 10, vec![grant(0, 3, storage), grant(1, 4, storage)]).await;
-    until("the new grant is taken up", || node.status().applied == at(10)).await;
+    until("the new grant is applied", || node.status().applied == at(10)).await;
     assert_eq!(epochs(&node).len(), 2);
 
-    // M3: a view without anything in it takes the right to serve, and not a byte.
+    // M3: an empty view revokes the grants but deletes no data.
     push(&mut lane, 11, vec![]).await;
-    until("the empty view is taken up", || node.status().applied == at(11)).await;
+    until("the empty view is applied", || node.status().applied == at(11)).await;
     let mut kept = epochs(&node);
     kept.sort();
     assert_eq!(kept, [("orders/0".to_owned(), None), ("orders/1".to_owned(), None)]);
-    // Nor does one of a cluster that seems to know nothing of them.
+    // A view that seems to know nothing of the partitions deletes no data either.
     push(&mut lane, 12, vec![grant(7, 5, storage)]).await;
-    until("the strange view is taken up", || node.status().applied == at(12)).await;
+    until("the unrelated view is applied", || node.status().applied == at(12)).await;
     let mut kept = epochs(&node);
     kept.sort();
     assert_eq!(kept[..2], [("orders/0".to_owned(), None), ("orders/1".to_owned(), None)]);
@@ -176,23 +181,24 @@ async fn a_session_that_is_over_is_closed_at_once_and_its_pushes_are_only_counte
     let (mut old, storage) = session(&mut lanes, &node).await;
     send(&mut old, &FromVoter::NotLeading(NotLeading { leader: None })).await.unwrap();
     push(&mut old, 20, vec![]).await;
-    timeout(PATIENCE, old.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+    timeout(TIMEOUT, old.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
     let (mut new, _) = session(&mut lanes, &node).await;
     push(&mut new, 9, vec![grant(0, 3, storage)]).await;
-    until("the grant is taken up", || node.status().applied == at(9)).await;
+    until("the grant is applied", || node.status().applied == at(9)).await;
 
-    // By its point alone it would take effect.
+    // Judged by its metadata position alone, this push would take effect.
     push(&mut old, 21, vec![]).await;
 
     until("both are counted", || node.status().pushes_dropped == 2).await;
     assert_eq!(node.status().applied, at(9));
     assert_eq!(node.status().partitions[0].epoch.as_deref(), Some("3.0.1"));
-    timeout(PATIENCE, node.stop()).await.unwrap().unwrap();
+    timeout(TIMEOUT, node.stop()).await.unwrap().unwrap();
 }
 
-// A machine that lost its power closes nothing: the node notices by its lease, and must not wait to be heard.
+// A machine that loses power closes no sockets. The node notices through its lease, and must not
+// block on sending.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_takes_nothing_more_holds_up_neither_the_next_session_nor_a_stop() {
+async fn voter_that_stops_reading_blocks_neither_the_next_session_nor_a_stop() {
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let sidecars = vec![listener.local_addr().unwrap().to_string()];
@@ -202,26 +208,27 @@ async fn a_voter_that_takes_nothing_more_holds_up_neither_the_next_session_nor_a
     config.timings = timings();
     config.arena_bytes = 16 << 20;
     let node = NodeAgent::start(config).await.unwrap();
-    let (mut deaf, storage) = session(&mut lanes, &node).await;
-    clog(&mut deaf, &node, 9, storage).await;
+    let (mut unread, storage) = session(&mut lanes, &node).await;
+    fill_send_queue(&mut unread, &node, 9, storage).await;
 
-    send(&mut deaf, &FromVoter::NotLeading(NotLeading { leader: None })).await.unwrap();
+    send(&mut unread, &FromVoter::NotLeading(NotLeading { leader: None })).await.unwrap();
     let (mut next, _) = session(&mut lanes, &node).await;
 
-    clog(&mut next, &node, 10, storage).await;
-    timeout(PATIENCE, node.stop()).await.unwrap().unwrap();
+    fill_send_queue(&mut next, &node, 10, storage).await;
+    timeout(TIMEOUT, node.stop()).await.unwrap().unwrap();
 }
 
-// Each of many changes takes a partition away, as when the nodes of a large cluster find a new leader.
+// Each of many pushes revokes one partition, as when the nodes of a large cluster move to a new
+// leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_taken_from_a_node_at_a_time_is_asked_about_once() {
+async fn node_batches_its_queries_about_revoked_partitions() {
     const PARTITIONS: u32 = 60;
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let (node, mut lanes) = start_node(&directory).await;
     let (mut lane, storage) = session(&mut lanes, &node).await;
     let grants: Vec<_> = (0..PARTITIONS).map(|index| grant(index, 3, storage)).collect();
     push(&mut lane, 9, grants.clone()).await;
-    until("the grants are taken up", || node.status().applied == at(9)).await;
+    until("the grants are applied", || node.status().applied == at(9)).await;
 
     let began = Instant::now();
     for taken in 1..=PARTITIONS {
@@ -229,7 +236,7 @@ async fn what_is_taken_from_a_node_at_a_time_is_asked_about_once() {
     }
     let mut asked = 0;
     loop {
-        match timeout(PATIENCE, receive(&mut lane, MESSAGE_BYTES_MAX)).await.unwrap().unwrap() {
+        match timeout(TIMEOUT, receive(&mut lane, MESSAGE_BYTES_MAX)).await.unwrap().unwrap() {
             FromNode::Holds(_) => asked += 1,
             FromNode::Applied(point) if point == at(9 + u64::from(PARTITIONS)) => break,
             _ => {}

@@ -1,12 +1,12 @@
-//! Partitions with three replicas over real sockets and disks: owners go, are moved and drained, and every record that
-//! was acknowledged is where it was.
+//! Tests replicated partitions over real sockets and disks. Owners fail, move and are drained, and
+//! every acknowledged record stays at its offset.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::harness::cluster::{Cluster, append, append_soon, read_all};
-use crate::harness::{PATIENCE, admit, timings, until};
+use crate::harness::cluster::{Cluster, append, append_retrying, read_all};
+use crate::harness::{TIMEOUT, admit, timings, until};
 use palisade_engine::engine::ShardIndex;
 use palisade_sidecar::admin::can_stop;
 use palisade_sidecar::client::DataClient;
@@ -25,12 +25,13 @@ impl Acknowledged {
     async fn append(&mut self, client: &DataClient, stream: &str, count: usize) {
         for _ in 0..count {
             let record = format!("record {}", self.0.len());
-            let offset = append_soon(client, stream, 0, &record).await;
+            let offset = append_retrying(client, stream, 0, &record).await;
             assert!(self.0.insert(offset, record).is_none(), "one offset for two records");
         }
     }
 
-    /// An append whose answer was lost may be there twice; what was acknowledged is at its offset.
+    /// Checks that every acknowledged record is at its offset. An append whose response was lost
+    /// may appear twice.
     async fn check(&self, client: &DataClient, stream: &str) {
         let found = read_all(client, stream, 0).await;
         for (offset, record) in &self.0 {
@@ -50,22 +51,22 @@ async fn owned(voter: &MetadataRole, stream: &str) -> (PartitionId, Partition) {
     only(&voter.view(), stream)
 }
 
-/// The place of a node among those of the cluster, which registered in that order.
-fn place(view: &Arc<View>, node: NodeId) -> usize {
+/// Returns a node's index in the cluster, which is the number in its name.
+fn node_index(view: &Arc<View>, node: NodeId) -> usize {
     view.node(node).unwrap().name[1..].parse().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn when_the_owner_goes_a_replica_serves_with_every_acknowledged_record() {
+async fn after_a_fail_over_a_replica_serves_every_acknowledged_record() {
     let cluster = Cluster::formed(3).await;
-    cluster.create_copies("copies", 1, Policy::ServeSettled, (3, 2)).await;
+    cluster.create_replicated("copies", 1, Policy::ServeSettled, (3, 2)).await;
     let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "copies", 20).await;
     let (_, before) = owned(voter, "copies").await;
 
     let old = before.owner().unwrap();
-    cluster.nodes[place(&voter.view(), old)].stop().await.unwrap();
+    cluster.nodes[node_index(&voter.view(), old)].stop().await.unwrap();
     let gone = Instant::now();
     acknowledged.append(&client, "copies", 1).await;
     println!("served again after {:?}", gone.elapsed());
@@ -82,7 +83,7 @@ async fn when_the_owner_goes_a_replica_serves_with_every_acknowledged_record() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_partition_is_moved_and_its_node_drained_while_records_flow() {
     let cluster = Cluster::formed(3).await;
-    cluster.create_copies("copies", 1, Policy::ServeSettled, (3, 2)).await;
+    cluster.create_replicated("copies", 1, Policy::ServeSettled, (3, 2)).await;
     let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "copies", 10).await;
@@ -108,23 +109,23 @@ async fn a_partition_is_moved_and_its_node_drained_while_records_flow() {
     cluster.stop().await;
 }
 
-/// What a reader finds behind what it has read already.
-async fn read_on(client: &DataClient, from: u64) -> String {
-    let read = client.read("copies", 0, from, 1, PATIENCE).await.unwrap();
+/// Returns the first record at or after `from`, waiting for it if necessary.
+async fn read_next(client: &DataClient, from: u64) -> String {
+    let read = client.read("copies", 0, from, 1, TIMEOUT).await.unwrap();
     let records = read.batches.iter().flat_map(|batch| batch.records());
     let mut records = records.filter(|(offset, _)| *offset >= from);
     String::from_utf8(records.next().unwrap().1.to_vec()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lone_copy_is_moved_and_a_lost_one_replaced_where_all_acknowledge() {
+async fn sole_replica_is_moved_and_a_lost_one_replaced_where_all_acknowledge() {
     let cluster = Cluster::formed(3).await;
     let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
     let change = |partition, replicas| {
         admit(voter, Command::ChangeReplicas { partition, expected_epoch: None, replicas })
     };
 
-    cluster.create_copies("alone", 1, Policy::ServeSettled, (1, 1)).await;
+    cluster.create_replicated("alone", 1, Policy::ServeSettled, (1, 1)).await;
     let mut alone = Acknowledged::default();
     alone.append(&client, "alone", 10).await;
     let (partition, found) = owned(voter, "alone").await;
@@ -134,14 +135,14 @@ async fn a_lone_copy_is_moved_and_a_lost_one_replaced_where_all_acknowledge() {
         let found = only(&voter.view(), "alone").1;
         found.owner() == to && found.descriptor.replica_set.len() == 1
     };
-    until("the only copy is another", is_moved).await;
+    until("the sole replica has moved", is_moved).await;
     alone.append(&client, "alone", 10).await;
     alone.check(&client, "alone").await;
-    let old = cluster.nodes[place(&voter.view(), found.owner().unwrap())].engine().unwrap();
+    let old = cluster.nodes[node_index(&voter.view(), found.owner().unwrap())].engine().unwrap();
     let has_records = || old.partitions().iter().any(|copy| copy.segments > 0);
-    until("the old copy has given its room back", || !has_records()).await;
+    until("the old replica has freed its disk space", || !has_records()).await;
 
-    cluster.create_copies("both", 1, Policy::ServeSettled, (2, 2)).await;
+    cluster.create_replicated("both", 1, Policy::ServeSettled, (2, 2)).await;
     let mut both = Acknowledged::default();
     both.append(&client, "both", 10).await;
     let (partition, found) = owned(voter, "both").await;
@@ -150,7 +151,7 @@ async fn a_lone_copy_is_moved_and_a_lost_one_replaced_where_all_acknowledge() {
     let others = || view.nodes().map(|node| node.id).filter(|id| *id != owner);
     let lost = others().find(|id| found.has_replica(*id)).unwrap();
     let next = others().find(|id| !found.has_replica(*id)).unwrap();
-    cluster.nodes[place(&view, lost)].stop().await.unwrap();
+    cluster.nodes[node_index(&view, lost)].stop().await.unwrap();
     change(partition, vec![owner, next]).await;
     both.append(&client, "both", 10).await;
     both.check(&client, "both").await;
@@ -159,25 +160,26 @@ async fn a_lone_copy_is_moved_and_a_lost_one_replaced_where_all_acknowledge() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_leaves_a_node_that_has_no_replica_any_more() {
     let cluster = Cluster::formed(3).await;
-    cluster.create_copies("copies", 1, Policy::ServeSettled, (2, 1)).await;
+    cluster.create_replicated("copies", 1, Policy::ServeSettled, (2, 1)).await;
     let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "copies", 1).await;
-    assert_eq!(read_on(&client, 0).await, "record 0");
+    assert_eq!(read_next(&client, 0).await, "record 0");
     let (partition, found) = owned(voter, "copies").await;
     let old = found.owner().unwrap();
 
     let replicas = voter.view().nodes().map(|node| node.id).filter(|node| *node != old).collect();
     let expected_epoch = Some(found.epoch);
     admit(voter, Command::ChangeReplicas { partition, expected_epoch, replicas }).await;
-    // Another client: the reader has learned nothing of the change.
+    // Append through another client, so that the reader knows nothing of the change.
     acknowledged.append(&cluster.client(), "copies", 1).await;
 
-    assert_eq!(read_on(&client, 1).await, "record 1");
+    assert_eq!(read_next(&client, 1).await, "record 1");
     cluster.stop().await;
 }
 
-/// The checkpoint of a node's copies: without it they are set aside.
+/// Returns the checkpoint files of a node's replicas. A replica with a damaged checkpoint stays
+/// offline.
 fn checkpoints(directory: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let found = entries.flat_map(|path| match path.is_dir() {
@@ -187,11 +189,12 @@ fn checkpoints(directory: &Path) -> Vec<PathBuf> {
     found.filter(|path| path.ends_with("checkpoint")).collect()
 }
 
-/// One of three copies was set aside: the partition goes on, but nobody may count on that copy.
+/// One of three replicas is offline. The partition stays available, but no safety check may count
+/// that replica.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_that_was_set_aside_is_not_counted_on() {
+async fn offline_replica_is_not_counted() {
     let mut cluster = Cluster::formed(3).await;
-    cluster.create_copies("copies", 1, Policy::ServeSettled, (3, 2)).await;
+    cluster.create_replicated("copies", 1, Policy::ServeSettled, (3, 2)).await;
     let client = cluster.client();
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "copies", 10).await;
@@ -199,30 +202,30 @@ async fn a_copy_that_was_set_aside_is_not_counted_on() {
     let owner = owned(&voter, "copies").await.1.owner().unwrap();
     let view = voter.view();
     let names = view.nodes().filter(|node| node.id != owner).map(|node| node.name.clone());
-    let [lame, well] = names.collect::<Vec<_>>().try_into().unwrap();
+    let [offline, healthy] = names.collect::<Vec<_>>().try_into().unwrap();
     let may_stop = |name: &str| can_stop(&voter.view(), &voter.quorum_status(), name);
-    until("all copies are open", || may_stop(&well).is_ok()).await;
+    until("all replicas are open", || may_stop(&healthy).is_ok()).await;
 
-    let place = lame[1..].parse::<usize>().unwrap();
-    cluster.nodes.remove(place).stop().await.unwrap();
-    for checkpoint in checkpoints(&cluster.node_directory(place)) {
+    let position = offline[1..].parse::<usize>().unwrap();
+    cluster.nodes.remove(position).stop().await.unwrap();
+    for checkpoint in checkpoints(&cluster.node_directory(position)) {
         std::fs::write(checkpoint, [0xff; 64 << 10]).unwrap();
     }
-    let node = cluster.start_node(place).await;
-    cluster.nodes.insert(place, node);
+    let node = cluster.start_node(position).await;
+    cluster.nodes.insert(position, node);
 
-    until("the copy is known to have failed", || voter.quorum_status().failed_copies.count == 1)
+    until("the replica is reported offline", || voter.quorum_status().failed_copies.count == 1)
         .await;
     let failed = voter.quorum_status().failed_copies.first.remove(0);
-    assert_eq!((&*failed.partition, &failed.node), ("copies/0", &lame));
+    assert_eq!((&*failed.partition, &failed.node), ("copies/0", &offline));
     assert_eq!(failed.fault, CopyFault::SetAside);
-    let refused = may_stop(&well).unwrap_err();
+    let refused = may_stop(&healthy).unwrap_err();
     assert!(matches!(refused, Refusal::StopsPartitions { .. }), "{refused}");
-    may_stop(&lame).unwrap();
+    may_stop(&offline).unwrap();
     assert!(voter.examine().iter().any(|finding| finding.code == "copy_failed"));
 
-    // Nor can it take over when the others are drained.
-    for id in [voter.view().node_by_name(&well).unwrap().id, owner] {
+    // The offline replica cannot take over either when the others are drained.
+    for id in [voter.view().node_by_name(&healthy).unwrap().id, owner] {
         let duty = Duty::Drained;
         admit(&voter, Command::SetDuty { node: id, duty, expected_version: None }).await;
     }
@@ -230,23 +233,23 @@ async fn a_copy_that_was_set_aside_is_not_counted_on() {
     acknowledged.check(&client, "copies").await;
     let keeper = owned(&voter, "copies").await.1.owner().unwrap();
     let kept = voter.view().kept_by(voter.view().node(keeper).unwrap());
-    let because = KeptBecause::CopyFailed { copy: lame, fault: CopyFault::SetAside };
+    let because = KeptBecause::CopyFailed { copy: offline, fault: CopyFault::SetAside };
     assert_eq!(kept, [Kept { partition: "copies/0".to_owned(), reason: because }]);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_stops_in_order_gives_back_what_it_owns_and_no_lease_is_waited_for() {
-    let lease = PATIENCE * 2;
+async fn graceful_stop_releases_partitions_without_waiting_for_the_lease() {
+    let lease = TIMEOUT * 2;
     let cluster = Cluster::formed_with(3, Timings { lease, ..timings() }).await;
-    cluster.create_copies("closed", 1, Policy::FailClosed, (3, 2)).await;
+    cluster.create_replicated("closed", 1, Policy::FailClosed, (3, 2)).await;
     let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "closed", 5).await;
     let (_, before) = owned(voter, "closed").await;
     let old = before.owner().unwrap();
 
-    let report = cluster.nodes[place(&voter.view(), old)].stop().await.unwrap();
+    let report = cluster.nodes[node_index(&voter.view(), old)].stop().await.unwrap();
     assert_eq!(report.released, 1);
     let is_replaced = || only(&voter.view(), "closed").1.owner().is_some_and(|owner| owner != old);
     until("the partition has another owner", is_replaced).await;
@@ -255,16 +258,17 @@ async fn a_node_that_stops_in_order_gives_back_what_it_owns_and_no_lease_is_wait
     acknowledged.check(&client, "closed").await;
 }
 
-/// The thread of one shard hangs. Others own what was there, and the node goes on with the rest, its lease included.
+/// One shard's thread hangs. Its partitions fail over, and the node keeps its lease and its other
+/// partitions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shard_that_stands_still_holds_up_none_of_the_others() {
+async fn stalled_shard_does_not_block_the_other_shards() {
     let cluster = Cluster::formed(3).await;
-    cluster.create_copies("closed", 2, Policy::FailClosed, (3, 2)).await;
+    cluster.create_replicated("closed", 2, Policy::FailClosed, (3, 2)).await;
     let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
     for index in 0..2 {
-        append_soon(&client, "closed", index, "before").await;
+        append_retrying(&client, "closed", index, "before").await;
     }
-    // The one with two shards is to own both.
+    // Make the node with two shards the owner of both partitions.
     let node = voter.view().node_by_name("n1").unwrap().id;
     let stream = voter.view().stream_by_name("closed").unwrap().uuid;
     let owner = |index| voter.view().partition(PartitionId { stream, index }).unwrap().owner();
@@ -272,29 +276,32 @@ async fn a_shard_that_stands_still_holds_up_none_of_the_others() {
         let partition = PartitionId { stream, index };
         admit(voter, Command::HandOver { partition, expected_epoch: None, to: node }).await;
         until("it is handed over", || owner(index) == Some(node)).await;
-        append_soon(&client, "closed", index, "before").await;
+        append_retrying(&client, "closed", index, "before").await;
     }
     let engine = cluster.nodes[1].engine().unwrap();
     let copies = engine.partitions();
     let on = |shard| copies.iter().find(|copy| copy.shard == shard).unwrap().id.index.0;
-    let (well, stuck) = (on(ShardIndex(0)), on(ShardIndex(1)));
+    let (healthy, stuck) = (on(ShardIndex(0)), on(ShardIndex(1)));
 
-    let (goes_on, hangs) = std::sync::mpsc::channel::<()>();
-    engine.spawn_on(ShardIndex(1), move || async move { _ = hangs.recv() }).unwrap();
-    until("another node owns what was there", || owner(stuck).is_some_and(|it| it != node)).await;
+    let (release, blocked) = std::sync::mpsc::channel::<()>();
+    engine.spawn_on(ShardIndex(1), move || async move { _ = blocked.recv() }).unwrap();
+    until("the stalled shard's partition has failed over", || {
+        owner(stuck).is_some_and(|it| it != node)
+    })
+    .await;
     tokio::time::sleep(timings().lease * 2).await;
 
-    append(&client, "closed", well, "after").await;
-    assert_eq!(owner(well), Some(node));
-    append_soon(&client, "closed", stuck, "after").await;
-    drop(goes_on);
+    append(&client, "closed", healthy, "after").await;
+    assert_eq!(owner(healthy), Some(node));
+    append_retrying(&client, "closed", stuck, "after").await;
+    drop(release);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_majority_a_successor_takes_over_and_is_recorded_when_it_is_back() {
     let mut cluster = Cluster::formed(3).await;
-    cluster.create_copies("elects", 1, Policy::SelfElect, (3, 2)).await;
+    cluster.create_replicated("elects", 1, Policy::SelfElect, (3, 2)).await;
     let client = cluster.client();
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "elects", 20).await;
@@ -305,13 +312,13 @@ async fn without_a_majority_a_successor_takes_over_and_is_recorded_when_it_is_ba
     cluster.stop_voter(1).await;
     let last = cluster.voters.voter(2).clone();
     until("the majority is lost", || !last.quorum_status().majority.held).await;
-    cluster.nodes[place(&last.view(), old)].stop().await.unwrap();
+    cluster.nodes[node_index(&last.view(), old)].stop().await.unwrap();
     let gone = Instant::now();
     acknowledged.append(&client, "elects", 1).await;
     println!("served again after {:?}", gone.elapsed());
     acknowledged.append(&client, "elects", 20).await;
     acknowledged.check(&client, "elects").await;
-    assert_eq!(only(&last.view(), "elects").1.epoch, before.epoch, "nobody could record it");
+    assert_eq!(only(&last.view(), "elects").1.epoch, before.epoch, "no majority could record it");
 
     cluster.start_voter(0).await;
     cluster.start_voter(1).await;

@@ -1,8 +1,9 @@
-//! Sessions over real sockets: registration, leases confirmed by a majority, pushes, expiry, strangers.
+//! Tests sessions over real sockets: registration, leases confirmed by a majority, pushes, expiry
+//! and bad input.
 
 use std::time::Duration;
 
-use crate::harness::{PATIENCE, Voters, admit, create, until};
+use crate::harness::{TIMEOUT, Voters, admit, create, until};
 use palisade_sidecar::role::{Answer, SESSION_MAGIC};
 use palisade_sidecar::session::{SessionServer, SessionStatus};
 use palisade_sidecar::state::{Command, Duty, Refusal};
@@ -30,37 +31,37 @@ impl Cluster {
         Cluster { voters, servers }
     }
 
-    async fn stop_voter(&mut self, place: usize) {
-        self.servers[place].take().unwrap().stop().await;
-        self.voters.stop(place).await;
+    async fn stop_voter(&mut self, position: usize) {
+        self.servers[position].take().unwrap().stop().await;
+        self.voters.stop(position).await;
     }
 
-    fn status(&self, place: usize) -> SessionStatus {
-        self.servers[place].as_ref().unwrap().status()
+    fn status(&self, position: usize) -> SessionStatus {
+        self.servers[position].as_ref().unwrap().status()
     }
 
-    fn address(&self, place: usize) -> String {
-        self.voters.configs[place].listen.to_string()
+    fn address(&self, position: usize) -> String {
+        self.voters.configs[position].listen.to_string()
     }
 
     fn cluster(&self) -> u128 {
         self.voters.live().next().unwrap().view().cluster.unwrap().as_u128()
     }
 
-    /// The place of a voter that serves sessions as the leader.
+    /// Returns the index of the leader.
     async fn leader(&self) -> usize {
         self.voters.leader().await
     }
 
-    /// Registers with whoever leads.
+    /// Registers with the current leader.
     async fn register(&self, node: &FakeNode) -> (TcpStream, Registered, usize) {
         let started = Instant::now();
         loop {
-            let place = self.leader().await;
-            let mut lane = node.control_lane(&self.address(place)).await;
-            match say(&mut lane).await {
-                FromVoter::Registered(registered) => return (lane, registered, place),
-                other => assert!(started.elapsed() < PATIENCE, "{other:?}"),
+            let position = self.leader().await;
+            let mut lane = node.control_lane(&self.address(position)).await;
+            match next_message(&mut lane).await {
+                FromVoter::Registered(registered) => return (lane, registered, position),
+                other => assert!(started.elapsed() < TIMEOUT, "{other:?}"),
             }
         }
     }
@@ -76,7 +77,7 @@ impl FakeNode {
         Hello { lane, cluster, name: self.name.to_owned(), node, incarnation: self.incarnation }
     }
 
-    /// Opens a control lane and sends the registration.
+    /// Opens a control connection and sends the registration.
     async fn control_lane(&self, address: &str) -> TcpStream {
         let hello = self.hello(Lane::Control, None, None);
         let (mut lane, answer) = open(address, &hello).await;
@@ -105,12 +106,12 @@ async fn open(address: &str, hello: &Hello) -> (TcpStream, HelloAnswer) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(&SESSION_MAGIC).await.unwrap();
     send(&mut stream, hello).await.unwrap();
-    let answer = timeout(PATIENCE, receive(&mut stream, MESSAGE_BYTES_MAX)).await;
+    let answer = timeout(TIMEOUT, receive(&mut stream, MESSAGE_BYTES_MAX)).await;
     (stream, answer.unwrap().unwrap())
 }
 
-async fn say(lane: &mut TcpStream) -> FromVoter {
-    timeout(PATIENCE, receive(lane, MESSAGE_BYTES_MAX)).await.unwrap().unwrap()
+async fn next_message(lane: &mut TcpStream) -> FromVoter {
+    timeout(TIMEOUT, receive(lane, MESSAGE_BYTES_MAX)).await.unwrap().unwrap()
 }
 
 async fn renew(lane: &mut TcpStream, sequence: u64) -> RenewalOutcome {
@@ -118,12 +119,12 @@ async fn renew(lane: &mut TcpStream, sequence: u64) -> RenewalOutcome {
         Renewal { sequence, applied: Default::default(), shards: vec![], load: Default::default() };
     send(lane, &renewal).await.unwrap();
     let answer: RenewalAnswer =
-        timeout(PATIENCE, receive(lane, MESSAGE_BYTES_MAX)).await.unwrap().unwrap();
+        timeout(TIMEOUT, receive(lane, MESSAGE_BYTES_MAX)).await.unwrap().unwrap();
     assert_eq!(answer.sequence, sequence);
     answer.outcome
 }
 
-/// Follows pushes until the granted set satisfies `wanted`.
+/// Applies pushes until the set of grants satisfies `wanted`.
 async fn follow(
     lane: &mut TcpStream,
     held: &mut Vec<GrantFrame>,
@@ -131,7 +132,7 @@ async fn follow(
 ) {
     let mut last = None;
     while !wanted(held) {
-        let FromVoter::Push(Push { at, change, .. }) = say(lane).await else { panic!() };
+        let FromVoter::Push(Push { at, change, .. }) = next_message(lane).await else { panic!() };
         assert!(last.is_none_or(|last| last <= at), "{last:?} then {at:?}");
         last = Some(at);
         match change {
@@ -158,13 +159,13 @@ async fn a_lease_is_renewed_only_while_a_majority_confirms_the_leader() {
     assert!(at >= registered.at);
     assert_eq!(lease_us, registered.lease_us);
 
-    let others: Vec<usize> = (0..3).filter(|place| *place != leader).collect();
-    for place in others {
-        cluster.stop_voter(place).await;
+    let others: Vec<usize> = (0..3).filter(|position| *position != leader).collect();
+    for position in others {
+        cluster.stop_voter(position).await;
     }
     let outcome = renew(&mut lane, 2).await;
 
-    assert_eq!(outcome, RenewalOutcome::Later, "nobody has told it of another leader");
+    assert_eq!(outcome, RenewalOutcome::Later, "the voter knows no other leader");
     let status = cluster.status(leader);
     assert_eq!((status.renewals, status.renewals_refused), (1, 1));
 }
@@ -178,18 +179,18 @@ async fn a_voter_that_follows_names_the_leader() {
 
     let mut lane = node.control_lane(&cluster.address(follower)).await;
 
-    let FromVoter::NotLeading(answer) = say(&mut lane).await else { panic!() };
+    let FromVoter::NotLeading(answer) = next_message(&mut lane).await else { panic!() };
     assert_eq!(answer.leader.unwrap().address, cluster.address(leader));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn grants_are_pushed_whole_then_as_differences_and_a_new_run_gets_new_epochs() {
+async fn grants_are_pushed_in_full_then_as_deltas_and_a_new_incarnation_gets_new_epochs() {
     let cluster = Cluster::formed().await;
     let node = FakeNode { name: "n1", incarnation: 1 };
     let (mut lane, _, leader) = cluster.register(&node).await;
     let mut held = Vec::new();
 
-    let FromVoter::Push(first) = say(&mut lane).await else { panic!() };
+    let FromVoter::Push(first) = next_message(&mut lane).await else { panic!() };
     assert_eq!(first.change, GrantChange::Full(vec![]));
     admit(cluster.voters.voter(leader), create("orders", 6)).await;
     follow(&mut lane, &mut held, |held| held.len() == 6).await;
@@ -212,13 +213,13 @@ async fn grants_are_pushed_whole_then_as_differences_and_a_new_run_gets_new_epoc
     let refused = HelloRefusal::Incarnation { incarnation: 1 };
     assert_eq!(answer, HelloAnswer::Refused(refused));
     let mut leftover = node.control_lane(&cluster.address(leader)).await;
-    let answer = say(&mut leftover).await;
+    let answer = next_message(&mut leftover).await;
     let superseded = RegistrationRefusal::Superseded { current: 2 };
     assert_eq!(answer, FromVoter::Refused(superseded));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_silent_node_is_gone_only_after_its_lease_and_its_run_never_comes_back() {
+async fn silent_node_is_gone_only_after_its_lease_and_its_incarnation_never_returns() {
     let cluster = Cluster::formed().await;
     let node = FakeNode { name: "n1", incarnation: 1 };
     let (_control, registered, leader) = cluster.register(&node).await;
@@ -269,7 +270,7 @@ async fn a_renewing_node_is_never_declared_gone_and_keeps_its_lease_over_a_new_l
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_waits_until_it_is_admitted_where_that_is_done_by_hand() {
+async fn node_waits_to_be_admitted_under_manual_admission() {
     let cluster = Cluster::formed().await;
     let leader = cluster.leader().await;
     let voter = cluster.voters.voter(leader);
@@ -278,12 +279,12 @@ async fn a_node_waits_until_it_is_admitted_where_that_is_done_by_hand() {
     let node = FakeNode { name: "n1", incarnation: 1 };
 
     let mut lane = node.control_lane(&cluster.address(leader)).await;
-    let answer = say(&mut lane).await;
+    let answer = next_message(&mut lane).await;
     let FromVoter::Refused(RegistrationRefusal::Later { reason, .. }) = answer else {
         panic!("{answer:?}");
     };
     assert!(reason.contains("palisade node admit n1"), "{reason}");
-    let refused = voter.propose(create("orders", 1), PATIENCE).await;
+    let refused = voter.propose(create("orders", 1), TIMEOUT).await;
     let is_refused = matches!(
         refused,
         Answer::Refused { reason: Refusal::TooFewNodes { needed: 1, live: 0 }, .. }
@@ -296,12 +297,12 @@ async fn a_node_waits_until_it_is_admitted_where_that_is_done_by_hand() {
     let (_lane, registered, _) = cluster.register(&node).await;
     assert_eq!(registered.node, id.0);
     admit(voter, create("orders", 1)).await;
-    let again = voter.propose(duty(Duty::Waiting), PATIENCE).await;
+    let again = voter.propose(duty(Duty::Waiting), TIMEOUT).await;
     assert!(matches!(again, Answer::Refused { reason: Refusal::NodeAdmitted { .. }, .. }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn any_voter_answers_who_owns_what_and_strangers_harm_nobody() {
+async fn any_voter_answers_owner_lookups_and_survives_bad_input() {
     let mut cluster = Cluster::formed().await;
     let node = FakeNode { name: "n1", incarnation: 1 };
     let (_control, _, leader) = cluster.register(&node).await;
@@ -314,17 +315,17 @@ async fn any_voter_answers_who_owns_what_and_strangers_harm_nobody() {
     cluster.stop_voter(leader).await;
     cluster.stop_voter((leader + 2) % 3).await;
 
-    // A frame length of 4 GiB, bytes of no kind, and a client of another cluster.
+    // A frame length of 4 GiB, meaningless bytes, and a client of another cluster.
     for garbage in [[0xff; 64].as_slice(), &[0; 64], b"GET / HTTP/1.1\r\n\r\n"] {
         let mut stream = TcpStream::connect(cluster.address(last)).await.unwrap();
         stream.write_all(&SESSION_MAGIC).await.unwrap();
         stream.write_all(garbage).await.unwrap();
         stream.shutdown().await.unwrap();
-        // Closed or reset, but not answered with anything of use and not kept.
-        let _ = timeout(PATIENCE, stream.read_to_end(&mut Vec::new())).await.unwrap();
+        // The voter closes or resets the connection without a useful response.
+        let _ = timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await.unwrap();
     }
-    let stranger = node.hello(Lane::Lookup, Some(1), None);
-    let (_, answer) = open(&cluster.address(last), &stranger).await;
+    let outsider = node.hello(Lane::Lookup, Some(1), None);
+    let (_, answer) = open(&cluster.address(last), &outsider).await;
     assert!(matches!(answer, HelloAnswer::Refused(HelloRefusal::OtherCluster { .. })));
 
     let hello = node.hello(Lane::Lookup, Some(cluster.cluster()), None);
@@ -336,7 +337,7 @@ async fn any_voter_answers_who_owns_what_and_strangers_harm_nobody() {
     assert!(owners.owners.iter().all(|owner| owner.address == "127.0.0.1:1"));
 }
 
-// M3: the metadata was restored from too long ago, or is another cluster's.
+// M3: the metadata was restored from an old backup, or belongs to another cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_that_the_metadata_does_not_know_are_an_alarm_and_are_kept() {
     let cluster = Cluster::formed().await;
@@ -353,11 +354,11 @@ async fn streams_that_the_metadata_does_not_know_are_an_alarm_and_are_kept() {
 
     send(&mut lane, &FromNode::Holds(vec![live, deleted, 5])).await.unwrap();
 
-    let told = loop {
-        match say(&mut lane).await {
+    let reported = loop {
+        match next_message(&mut lane).await {
             FromVoter::Deleted(streams) => break streams,
             other => assert!(matches!(other, FromVoter::Push(_)), "{other:?}"),
         }
     };
-    assert_eq!((told, cluster.status(leader).unclaimed_streams), (vec![deleted], 1));
+    assert_eq!((reported, cluster.status(leader).unclaimed_streams), (vec![deleted], 1));
 }

@@ -1,8 +1,8 @@
-//! Voters over real sockets and directories: forming, losing the majority, coming back, restarting.
+//! Tests voters over real sockets and directories: formation, majority loss, recovery and restarts.
 
 use std::time::Duration;
 
-use crate::harness::{PATIENCE, TWO_SECONDS, Voters, admit, create, register, until};
+use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, create, register, until};
 use palisade_sidecar::role::{Answer, MetadataRole, StartError};
 use palisade_sidecar::state::{OperationId, Refusal};
 use tokio::time::Instant;
@@ -36,16 +36,16 @@ async fn a_lost_majority_is_refused_with_counts_and_names_and_the_same_create_ad
     assert_eq!(status.majority.leader, None);
     assert!(!status.stops.is_empty() && !status.continues.is_empty());
     assert!(voters.voter(2).view().stream_by_name("before").is_some(), "lists are answered");
-    until("the age of what is listed grows", || voters.voter(2).quorum_status().age_ms > 300).await;
+    until("the age of the status grows", || voters.voter(2).quorum_status().age_ms > 300).await;
 
     voters.start(0).await;
     voters.start(1).await;
-    let answer = voters.voter(2).propose_as(operation, create("later", 3), PATIENCE).await;
+    let answer = voters.voter(2).propose_as(operation, create("later", 3), TIMEOUT).await;
     let answer = match answer {
-        // Refused while the others were still coming up: the caller tries again.
+        // The proposal was refused while the other voters were still starting, so retry it.
         Answer::Refused { reason: Refusal::NoMajority, .. } => {
             voters.leader().await;
-            voters.voter(2).propose_as(operation, create("later", 3), PATIENCE).await
+            voters.voter(2).propose_as(operation, create("later", 3), TIMEOUT).await
         }
         answer => answer,
     };
@@ -83,21 +83,25 @@ async fn everything_is_there_after_all_were_restarted() {
     admit(voters.voter(0), register("n1", 1)).await;
     admit(voters.voter(0), create("s", 4)).await;
     let cluster = voters.voter(0).view().cluster;
-    for place in 0..3 {
-        voters.stop(place).await;
+    for position in 0..3 {
+        voters.stop(position).await;
     }
 
-    for place in [2, 0, 1] {
-        voters.start(place).await;
+    for position in [2, 0, 1] {
+        voters.start(position).await;
     }
     voters.leader().await;
 
-    for place in 0..3 {
+    for position in 0..3 {
         until("the stream is back", || {
-            voters.voter(place).view().stream_by_name("s").is_some_and(|s| s.partitions.len() == 4)
+            voters
+                .voter(position)
+                .view()
+                .stream_by_name("s")
+                .is_some_and(|s| s.partitions.len() == 4)
         })
         .await;
-        assert_eq!(voters.voter(place).view().cluster, cluster, "no second cluster was formed");
+        assert_eq!(voters.voter(position).view().cluster, cluster, "no second cluster was formed");
     }
 }
 
@@ -106,17 +110,17 @@ async fn only_the_leader_confirms_and_a_cut_off_one_does_not() {
     let mut voters = Voters::formed(3).await;
     let leader = voters.leader().await;
 
-    let confirmed = voters.voter(leader).confirm_leadership(PATIENCE).await.unwrap();
+    let confirmed = voters.voter(leader).confirm_leadership(TIMEOUT).await.unwrap();
     assert_eq!(confirmed.lineage, 1);
     assert!(voters.voter(leader).view().index >= confirmed.index);
-    let many = (0..100).map(|_| voters.voter(leader).confirm_leadership(PATIENCE));
+    let many = (0..100).map(|_| voters.voter(leader).confirm_leadership(TIMEOUT));
     assert!(futures_util::future::join_all(many).await.iter().all(Result::is_ok));
     let other = (leader + 1) % 3;
     let refused = voters.voter(other).confirm_leadership(TWO_SECONDS).await.unwrap_err();
     assert_eq!(refused.leader.unwrap().name, voters.configs[leader].name);
 
-    for place in (0..3).filter(|place| *place != leader) {
-        voters.stop(place).await;
+    for position in (0..3).filter(|position| *position != leader) {
+        voters.stop(position).await;
     }
     let asked = Instant::now();
     let refused = voters.voter(leader).confirm_leadership(TWO_SECONDS).await.unwrap_err();
@@ -134,13 +138,13 @@ async fn a_retry_under_the_same_operation_gets_the_first_answer_from_any_voter()
 
     let mut answers = Vec::new();
     for voter in voters.live() {
-        let answer = voter.propose_as(operation, create("s", 1), PATIENCE).await;
+        let answer = voter.propose_as(operation, create("s", 1), TIMEOUT).await;
         let Answer::Admitted { response, .. } = answer else { panic!("{answer:?}") };
         answers.push(response);
     }
 
     assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
-    let reused = voters.voter(1).propose_as(operation, create("t", 1), PATIENCE).await;
+    let reused = voters.voter(1).propose_as(operation, create("t", 1), TIMEOUT).await;
     assert!(
         matches!(reused, Answer::Refused { reason: Refusal::OperationReused, .. }),
         "{reused:?}"
@@ -148,7 +152,7 @@ async fn a_retry_under_the_same_operation_gets_the_first_answer_from_any_voter()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wiped_directory_under_an_old_name_is_kept_out_and_forms_nothing() {
+async fn wiped_directory_under_an_old_name_is_rejected_and_forms_no_cluster() {
     let mut voters = Voters::formed(3).await;
     let cluster = voters.voter(1).view().cluster;
     voters.stop(0).await;
@@ -223,19 +227,19 @@ async fn random_bytes_and_oversized_lengths_leave_a_voter_unharmed() {
     admit(voters.voter(1), create("s", 1)).await;
 }
 
-// On one thread, a task that is answered at once and asks again at once stops everything, time included.
+// On a single thread, a task that retries without ever yielding stops everything, including timers.
 #[test]
-fn a_leader_that_loses_the_others_sees_time_pass() {
+fn isolated_leader_does_not_starve_its_timers() {
     let (done, ended) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let mut voters = Voters::formed(3).await;
             let leader = voters.leader().await;
-            for place in (0..3).filter(|place| *place != leader) {
-                voters.stop(place).await;
+            for position in (0..3).filter(|position| *position != leader) {
+                voters.stop(position).await;
             }
-            until("it leads no more", || {
+            until("the leader steps down", || {
                 voters.voter(leader).quorum_status().majority.leader.is_none()
             })
             .await;
@@ -243,12 +247,13 @@ fn a_leader_that_loses_the_others_sees_time_pass() {
         done.send(()).unwrap();
     });
 
-    ended.recv_timeout(PATIENCE).expect("the voter came to its end");
+    ended.recv_timeout(TIMEOUT).expect("the voter's thread finished");
 }
 
-// Whoever lost its power closes nothing. Source of the columns: proc_pid_net(5); timer 2 is the one of keepalive.
+// A machine that loses power closes no sockets. Source: proc_pid_net(5) for the columns; timer 2 is
+// the keepalive timer.
 #[tokio::test]
-async fn the_system_asks_whether_callers_of_a_voter_are_still_there() {
+async fn accepted_voter_connections_use_tcp_keepalive() {
     let mut voters = Voters::new(3);
     voters.start(0).await;
     let caller = std::net::TcpStream::connect(voters.configs[0].listen).unwrap();

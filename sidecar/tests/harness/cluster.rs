@@ -1,4 +1,5 @@
-//! A whole cluster in one process over real sockets and disks: voters with their session servers, nodes, a client.
+//! A whole cluster in one process over real sockets and disks: voters with their session servers,
+//! nodes, a client.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use palisade_sidecar::session::SessionServer;
 use palisade_sidecar::state::{Command, CreateStream, Policy, StreamKind, StreamSettings};
 use tokio::time::Instant;
 
-use crate::harness::{PATIENCE, Voters, admit, timings};
+use crate::harness::{TIMEOUT, Voters, admit, timings};
 
 /// Voters with their session servers, and nodes.
 pub struct Cluster {
@@ -25,49 +26,49 @@ impl Cluster {
         Cluster::formed_with(nodes, timings()).await
     }
 
-    /// The same on other clock values.
+    /// Like `formed`, with other timeouts.
     pub async fn formed_with(nodes: usize, timings: Timings) -> Cluster {
         let voters = Voters::formed_with(3, timings).await;
         let servers =
             voters.live().map(|voter| Some(SessionServer::start(voter.clone()))).collect();
         let mut cluster = Cluster { voters, servers, nodes: Vec::new() };
-        for place in 0..nodes {
-            cluster.nodes.push(cluster.start_node(place).await);
+        for position in 0..nodes {
+            cluster.nodes.push(cluster.start_node(position).await);
         }
         cluster
     }
 
-    pub fn node_directory(&self, place: usize) -> PathBuf {
-        self.voters.directory.path().join(format!("n{place}"))
+    pub fn node_directory(&self, position: usize) -> PathBuf {
+        self.voters.directory.path().join(format!("n{position}"))
     }
 
-    pub fn node_config(&self, place: usize) -> NodeConfig {
+    pub fn node_config(&self, position: usize) -> NodeConfig {
         let sidecars = self.voters.configs.iter().map(|config| config.listen.to_string()).collect();
         let mut config =
-            NodeConfig::new(&format!("n{place}"), self.node_directory(place), sidecars);
+            NodeConfig::new(&format!("n{position}"), self.node_directory(position), sidecars);
         config.timings = self.voters.configs[0].timings;
         config.arena_bytes = 16 << 20;
-        // Three nodes are of three kinds: one shard, two shards, and without a ring.
-        config.shards = 1 + place % 2;
-        config.io = if place == 2 { IoChoice::Blocking } else { IoChoice::Auto };
+        // The three nodes differ: one shard, two shards, and blocking I/O instead of io_uring.
+        config.shards = 1 + position % 2;
+        config.io = if position == 2 { IoChoice::Blocking } else { IoChoice::Auto };
         config
     }
 
-    pub async fn start_node(&self, place: usize) -> NodeAgent {
-        let node = NodeAgent::start(self.node_config(place)).await.unwrap();
-        node.ready(PATIENCE).await.unwrap();
+    pub async fn start_node(&self, position: usize) -> NodeAgent {
+        let node = NodeAgent::start(self.node_config(position)).await.unwrap();
+        node.ready(TIMEOUT).await.unwrap();
         node
     }
 
-    pub async fn stop_voter(&mut self, place: usize) {
-        self.servers[place].take().unwrap().stop().await;
-        self.voters.stop(place).await;
+    pub async fn stop_voter(&mut self, position: usize) {
+        self.servers[position].take().unwrap().stop().await;
+        self.voters.stop(position).await;
     }
 
-    pub async fn start_voter(&mut self, place: usize) {
-        self.voters.start(place).await;
-        let server = SessionServer::start(self.voters.voter(place).clone());
-        self.servers[place] = Some(server);
+    pub async fn start_voter(&mut self, position: usize) {
+        self.voters.start(position).await;
+        let server = SessionServer::start(self.voters.voter(position).clone());
+        self.servers[position] = Some(server);
     }
 
     pub fn client(&self) -> DataClient {
@@ -76,11 +77,11 @@ impl Cluster {
     }
 
     pub async fn create(&self, name: &str, partitions: u32, policy: Policy) {
-        self.create_copies(name, partitions, policy, (1, 1)).await;
+        self.create_replicated(name, partitions, policy, (1, 1)).await;
     }
 
-    /// Creates a stream with so many replicas, and so many of them to acknowledge.
-    pub async fn create_copies(
+    /// Creates a stream with the given replica count and ack quorum.
+    pub async fn create_replicated(
         &self,
         name: &str,
         partitions: u32,
@@ -120,14 +121,19 @@ pub async fn append(client: &DataClient, stream: &str, partition: u32, record: &
     appended.unwrap().base_offset
 }
 
-/// Appends until it is acknowledged: a stream that was just created has owners a moment later.
-pub async fn append_soon(client: &DataClient, stream: &str, partition: u32, record: &str) -> u64 {
+/// Retries an append until it is acknowledged, because a new stream has no owners at first.
+pub async fn append_retrying(
+    client: &DataClient,
+    stream: &str,
+    partition: u32,
+    record: &str,
+) -> u64 {
     let started = Instant::now();
     loop {
         let batch = batch(&[record.as_bytes()]);
         match client.append(stream, partition, batch, AppendOptions::default()).await {
             Ok(appended) => return appended.base_offset,
-            Err(error) => assert!(started.elapsed() < PATIENCE, "{error}"),
+            Err(error) => assert!(started.elapsed() < TIMEOUT, "{error}"),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Stands between a client and a node's data port, and loses answers to appends: the connection breaks instead.
+//! A proxy between a client and a node's data port. It drops responses to appends and breaks the
+//! connection instead.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,10 +35,10 @@ impl LosingProxy {
                 let (from_node, mut to_node) = node.into_split();
                 let counts = shared.clone();
                 tokio::spawn(async move {
-                    // Either end breaks both ways.
+                    // When either direction ends, close both.
                     tokio::select! {
                         _ = tokio::io::copy(&mut from_client, &mut to_node) => {}
-                        _ = pass_answers(from_node, to_client, address, &counts) => {}
+                        _ = forward_responses(from_node, to_client, address, &counts) => {}
                     }
                 });
             }
@@ -45,7 +46,7 @@ impl LosingProxy {
         LosingProxy { address, counts }
     }
 
-    /// Loses the next `count` answers to appends.
+    /// Drops the next `count` responses to appends.
     pub(crate) fn lose_next(&self, count: u64) {
         self.counts.to_lose.store(count, Ordering::Relaxed);
     }
@@ -55,8 +56,8 @@ impl LosingProxy {
     }
 }
 
-/// Ends with the first answer that is lost.
-async fn pass_answers(
+/// Forwards responses until it drops one.
+async fn forward_responses(
     mut from_node: OwnedReadHalf,
     mut to_client: OwnedWriteHalf,
     address: SocketAddr,
@@ -65,7 +66,7 @@ async fn pass_answers(
     while let Some(frame) = read_frame(&mut from_node, DATA_FRAME_BYTES_MAX).await? {
         let (number, mut response, payload) = split::<Response>(frame)?;
         match &mut response {
-            // The client must come this way again.
+            // Make the client reconnect through the proxy.
             Response::Owners(owners) => {
                 owners.owners.iter_mut().for_each(|owner| owner.address = address.to_string());
             }

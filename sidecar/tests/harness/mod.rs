@@ -16,12 +16,12 @@ use palisade_sidecar::state::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long any condition may take on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(30);
-/// The deadline for an answer without a majority.
+/// The time limit for any condition, generous enough for a busy machine.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+/// The deadline for a response without a majority.
 pub const TWO_SECONDS: Duration = Duration::from_secs(2);
 
-/// Clock values for tests: small, but for a machine that other tests share.
+/// Returns timeouts that are short, but safe on a machine shared with other tests.
 pub fn timings() -> Timings {
     Timings {
         heartbeat: Duration::from_millis(60),
@@ -32,7 +32,7 @@ pub fn timings() -> Timings {
     }
 }
 
-/// Some voters by their place, running or not.
+/// A group of voters by index, each running or stopped.
 pub struct Voters {
     pub directory: tempfile::TempDir,
     pub configs: Vec<VoterConfig>,
@@ -44,15 +44,15 @@ impl Voters {
     pub fn new(count: usize) -> Voters {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let addresses: Vec<SocketAddr> = (0..count * 2).map(|_| free_address()).collect();
-        let name = |place: usize| format!("v{}", place + 1);
+        let name = |position: usize| format!("v{}", position + 1);
         let peers: Vec<_> =
-            (0..count).map(|place| (name(place), addresses[place].to_string())).collect();
+            (0..count).map(|position| (name(position), addresses[position].to_string())).collect();
         let configs = (0..count)
-            .map(|place| VoterConfig {
-                name: name(place),
-                data_directory: directory.path().join(name(place)),
-                listen: addresses[place],
-                admin_listen: addresses[count + place],
+            .map(|position| VoterConfig {
+                name: name(position),
+                data_directory: directory.path().join(name(position)),
+                listen: addresses[position],
+                admin_listen: addresses[count + position],
                 peers: peers.clone(),
                 failure_domain: String::new(),
                 timings: timings(),
@@ -61,17 +61,17 @@ impl Voters {
         Voters { directory, configs, running: (0..count).map(|_| None).collect() }
     }
 
-    /// Starts all and waits until the cluster is formed.
+    /// Starts all voters and waits until the cluster is formed.
     pub async fn formed(count: usize) -> Voters {
         Voters::formed_with(count, timings()).await
     }
 
-    /// The same on other clock values.
+    /// Like `formed`, with other timeouts.
     pub async fn formed_with(count: usize, timings: Timings) -> Voters {
         let mut voters = Voters::new(count);
         voters.configs.iter_mut().for_each(|config| config.timings = timings);
-        for place in 0..count {
-            voters.start(place).await;
+        for position in 0..count {
+            voters.start(position).await;
         }
         voters.leader().await;
         until("the cluster has its identity everywhere", || {
@@ -81,46 +81,47 @@ impl Voters {
         voters
     }
 
-    pub async fn start(&mut self, place: usize) {
-        self.running[place] = Some(MetadataRole::start(self.configs[place].clone()).await.unwrap());
+    pub async fn start(&mut self, position: usize) {
+        self.running[position] =
+            Some(MetadataRole::start(self.configs[position].clone()).await.unwrap());
     }
 
-    pub async fn stop(&mut self, place: usize) {
-        self.running[place].take().unwrap().stop().await;
+    pub async fn stop(&mut self, position: usize) {
+        self.running[position].take().unwrap().stop().await;
     }
 
-    pub fn voter(&self, place: usize) -> &MetadataRole {
-        self.running[place].as_ref().unwrap()
+    pub fn voter(&self, position: usize) -> &MetadataRole {
+        self.running[position].as_ref().unwrap()
     }
 
     pub fn live(&self) -> impl Iterator<Item = &MetadataRole> {
         self.running.iter().flatten()
     }
 
-    /// The place of the voter that leads, once all running ones agree that the majority is held.
+    /// Returns the leader's index, once all running voters agree on the leader and see a majority.
     pub async fn leader(&self) -> usize {
         let started = Instant::now();
         loop {
             let leaders: Vec<_> = self.live().map(|voter| voter.quorum_status().majority).collect();
             if leaders.iter().all(|m| m.held && m.leader == leaders[0].leader) {
                 let name = leaders[0].leader.clone().unwrap();
-                let place = self.configs.iter().position(|config| config.name == name).unwrap();
-                if self.running[place].is_some() {
-                    return place;
+                let position = self.configs.iter().position(|config| config.name == name).unwrap();
+                if self.running[position].is_some() {
+                    return position;
                 }
             }
-            assert!(started.elapsed() < PATIENCE, "no leader: {leaders:#?}");
+            assert!(started.elapsed() < TIMEOUT, "no leader: {leaders:#?}");
             sleep(Duration::from_millis(10)).await;
         }
     }
 
-    pub fn path(&self, place: usize) -> PathBuf {
-        self.configs[place].data_directory.clone()
+    pub fn path(&self, position: usize) -> PathBuf {
+        self.configs[position].data_directory.clone()
     }
 }
 
-/// Finds a loopback port below those the system gives to connections: a voter that is stopped would otherwise find its
-/// port taken by somebody's connection when it comes back.
+/// Finds a free loopback port below the ephemeral range. Otherwise an outgoing connection could
+/// take a stopped voter's port before it restarts.
 pub fn free_address() -> SocketAddr {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     loop {
@@ -140,12 +141,12 @@ pub async fn until(what: &str, condition: impl Fn() -> bool) {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    assert!(timeout(PATIENCE, met).await.is_ok(), "not within {PATIENCE:?}: {what}");
+    assert!(timeout(TIMEOUT, met).await.is_ok(), "not within {TIMEOUT:?}: {what}");
 }
 
-/// Proposes until admitted; for what is not the point of a test.
+/// Proposes a command that must commit, as part of a test's setup.
 pub async fn admit(voter: &MetadataRole, command: Command) -> u64 {
-    match voter.propose(command, PATIENCE).await {
+    match voter.propose(command, TIMEOUT).await {
         Answer::Admitted { index, .. } => index,
         other => panic!("not admitted: {other:?}"),
     }
