@@ -69,8 +69,8 @@ pub(crate) enum HelloRefusal {
     )]
     OtherStorage { name: String },
     #[error(
-        "the cluster was recovered without it and is in lineage {lineage}: this directory is permanently refused; add the \
-         voter again on an empty one"
+        "the cluster was recovered without it and is in lineage {lineage}: this directory is \
+         permanently refused; add the voter again on an empty one"
     )]
     OlderLineage { lineage: u64 },
     /// Since version 7. The voter that was called has halted.

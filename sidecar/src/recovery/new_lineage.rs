@@ -57,7 +57,8 @@ pub enum RecoveryError {
     },
     /// A running voter of the cluster rejects this directory.
     #[error(
-        "{name} is running and rejects this directory: {reason}. Its cluster may be healthy; if that cluster is also lost, stop {name} first"
+        "{name} is running and rejects this directory: {reason}. Its cluster may be healthy; if \
+         that cluster is also lost, stop {name} first"
     )]
     KeptOut {
         /// The voter's name.
@@ -75,7 +76,9 @@ pub enum RecoveryError {
     },
     /// A snapshot cannot be restored while voters of its cluster are running.
     #[error(
-        "cannot restore: voters {} are still running, and the older snapshot would permanently replace their state; add or replace a voter while there is a majority, or recover from one of them with `palisade recover`",
+        "cannot restore: voters {} are still running, and the older snapshot would permanently \
+         replace their state; add or replace a voter while there is a majority, or recover from \
+         one of them with `palisade recover`",
         live.join(", ")
     )]
     ClusterIsThere {
@@ -123,7 +126,9 @@ impl Plan {
         let unsure_entries = survivor.log_index.saturating_sub(survivor.committed_index);
         let losses = vec![
             format!(
-                "changes committed after index {} by {} alone are lost: streams created since then have no metadata (their data stays on the nodes, offline), and deleted streams reappear",
+                "changes committed after index {} by {} alone are lost: streams created since \
+                 then have no metadata (their data stays on the nodes, offline), and deleted \
+                 streams reappear",
                 survivor.log_index,
                 refused.join(", ")
             ),

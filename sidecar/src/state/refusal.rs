@@ -16,7 +16,8 @@ pub enum Refusal {
     NoMajority,
     /// A majority is up but has not elected a leader yet. Retry.
     #[error(
-        "the voters have no leader; if this persists, check each voter's view with `palisade status`"
+        "the voters have no leader; if this persists, check each voter's view with `palisade \
+         status`"
     )]
     NoLeader,
     /// The proposal queue is full. Retry.
@@ -190,7 +191,8 @@ pub enum Refusal {
     /// The replica set is invalid: it is empty, too large, smaller than the ack quorum, or lists a
     /// node twice.
     #[error(
-        "{replicas} distinct nodes were named; a replica set needs between {least} and {most}, each named once"
+        "{replicas} distinct nodes were named; a replica set needs between {least} and {most}, \
+         each named once"
     )]
     BadReplicas {
         /// The number of distinct nodes that were named.

@@ -45,14 +45,16 @@ pub struct Setting {
 pub const SETTINGS: &[Setting] = &[
     Setting {
         key: ADMISSION,
-        help: "whether new nodes serve at once or wait for `palisade node admit`; starts as `manual` if other machines can reach the voters",
+        help: "whether new nodes serve at once or wait for `palisade node admit`; starts as \
+               `manual` if other machines can reach the voters",
         default: "open",
         rule: "open or manual",
         is_allowed: |value| matches!(value, "open" | MANUAL),
     },
     Setting {
         key: CANARY_INTERVAL,
-        help: "how often the leader proposes a no-op to check that changes commit; defaults to the `canary` timing",
+        help: "how often the leader proposes a no-op to check that changes commit; defaults to \
+               the `canary` timing",
         default: "",
         rule: "a time from 50ms to 60s",
         is_allowed: |value| {
@@ -68,7 +70,8 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         key: OWNERS_RETURN,
-        help: "how long a preferred owner must be up before its partitions return to it; 60s by default",
+        help: "how long a preferred owner must be up before its partitions return to it; 60s by \
+               default",
         default: "60s",
         rule: "a time from 1s, or never",
         is_allowed: |value| {
@@ -77,7 +80,8 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         key: "voters.maintenance",
-        help: "the voters that are about to stop for a while; `palisade voter maintenance` sets it if the others keep a majority",
+        help: "the voters that are about to stop for a while; `palisade voter maintenance` sets \
+               it if the others keep a majority",
         default: "",
         rule: "a comma-separated list of voter names, or nothing",
         is_allowed: |value| {

@@ -343,7 +343,8 @@ pub enum DataError {
     /// The log has evicted the state of some producers, possibly this one. This attempt was not
     /// appended, but an earlier attempt may have been.
     #[error(
-        "the log has forgotten producers that appended below {below}; this batch may already be in the log"
+        "the log has forgotten producers that appended below {below}; this batch may already be \
+         in the log"
     )]
     ProducerForgotten {
         /// The evicted producers last appended below this offset.

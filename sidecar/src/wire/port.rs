@@ -63,8 +63,8 @@ pub(crate) fn http_refusal(reached: Port, admin: &str) -> String {
     });
     let body = body.to_string();
     format!(
-        "HTTP/1.1 421 Misdirected Request\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\
-         connection: close\r\n\r\n{body}",
+        "HTTP/1.1 421 Misdirected Request\r\ncontent-type: application/json\r\ncontent-length: \
+         {}\r\nconnection: close\r\n\r\n{body}",
         body.len()
     )
 }
