@@ -12,7 +12,7 @@ pub(crate) struct LockedFile(pub(crate) File);
 impl Drop for LockedFile {
     fn drop(&mut self) {
         if let Err(error) = self.0.unlock() {
-            tracing::debug!(%error, "could not unlock a file; the lock ends when its last descriptor is closed");
+            tracing::debug!(%error, "unlock failed; the lock is released when its file closes");
         }
     }
 }

@@ -151,9 +151,10 @@ impl Call<'_> {
                 if self.pause(pause, &last).await.is_err() { Err(last) } else { Ok(()) }
             }
             Next::FindOwner if self.is_activating(&last) => {
+                let pause = ACTIVATION_PAUSE * (1 + self.refusals / 4);
                 let known = self.known_epoch();
                 tokio::select! {
-                    paused = self.pause(ACTIVATION_PAUSE * (1 + self.refusals / 4), &last) => paused,
+                    paused = self.pause(pause, &last) => paused,
                     () = self.nodes.newer_owner(self.stream, self.partition, known) => Ok(()),
                 }
             }

@@ -342,7 +342,7 @@ proptest! {
                 prop_assert!((1..=set.len()).contains(&partition.descriptor.ack_quorum.into()));
                 let sealed = partition.descriptor.seal_sets.len();
                 prop_assert!(sealed <= 2, "{sealed} sets wait to be sealed");
-                prop_assert!(log.view.tombstone(id.stream).is_none(), "a deleted stream still exists");
+                prop_assert!(log.view.tombstone(id.stream).is_none(), "a deleted uuid is in use");
             }
         }
         let mut rebuilt = log.view.clone();

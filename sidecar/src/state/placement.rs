@@ -106,7 +106,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn loads_differ_by_at_most_one_where_they_were_equal(partitions in 0u32..500, nodes in 1u32..40) {
+        fn loads_differ_by_at_most_one_where_they_were_equal(
+            partitions in 0u32..500,
+            nodes in 1u32..40,
+        ) {
             let placed = spread(partitions, (1..=nodes).map(|id| (NodeId(id), 7)));
 
             prop_assert_eq!(placed.len(), partitions as usize);
@@ -127,14 +130,16 @@ mod tests {
             let names = ["", "a", "b", "c"];
             let candidates: Vec<Candidate> = (1..)
                 .zip(&racks)
-                .map(|(id, rack)| Candidate { node: NodeId(id), rack: names[*rack], owned: 0, replicas: 0 })
+                .map(|(id, rack)| {
+                    Candidate { node: NodeId(id), rack: names[*rack], owned: 0, replicas: 0 }
+                })
                 .collect();
             // A node without a rack is its own failure domain.
             let domain = |node: &NodeId| match racks[node.0 as usize - 1] {
                 0 => 10 + node.0 as usize,
                 rack => rack,
             };
-            let domains: BTreeSet<_> = candidates.iter().map(|eligible| domain(&eligible.node)).collect();
+            let domains: BTreeSet<_> = candidates.iter().map(|it| domain(&it.node)).collect();
 
             let sets = place(partitions, replicas, &candidates);
 
