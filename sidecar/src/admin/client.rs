@@ -6,29 +6,23 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::header::HeaderValue;
-use hyper::{Method, Request, StatusCode, Uri};
-use hyper_util::rt::TokioIo;
+use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
-use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
-use super::change::{AdminChange, ChangeRequest};
+use super::changes::request::{AdminChange, ChangeRequest};
+use super::error::AdminError;
+use super::http::{Failure, Reply, SNAPSHOT_PATH, ask, read};
 use super::messages::{
-    AdminAnswer, ConfigEntry, CreateStreamRequest, NodeEntry, OperationEntry, PartitionEntry,
-    StatusReport, StreamEntry,
+    AdminAnswer, CanStop, ConfigEntry, CreateStreamRequest, DrillAnswer, NodeEntry, OperationEntry,
+    PartitionEntry, PartitionHealth, StatusReport, StreamEntry,
 };
-use super::source::{AGE_HEADER, Page};
-use crate::agent::NodeStatus;
+use super::source::Page;
+use super::what_if::Outlook;
+use crate::role::{Finding, VoterChange, VoterStatus};
 use crate::state::OperationId;
+use crate::status::node::NodeStatus;
 
-/// The largest answer that is read.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// Where a voter hands out its metadata as a snapshot.
-pub(super) const SNAPSHOT_PATH: &str = "/v1/snapshot";
-/// The largest snapshot that is read. A million partitions, each with a full history, take more than half of it.
-const SNAPSHOT_BYTES_MAX: usize = 2 << 30;
 /// How long connecting to one address may take while there are others.
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);
 /// How long a process may take to say whether it is ready, before a change is taken to another one.
@@ -36,62 +30,6 @@ const AWAKE_WITHIN: Duration = Duration::from_millis(500);
 /// The part of a deadline in which a process is to answer; the rest is for the way back. Without it a refusal at the
 /// last moment would come to nobody, and nobody would know what became of the change.
 const ANSWERED_WITHIN: f64 = 0.9;
-
-/// Why there is no answer. Nothing is known to have changed.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum AdminError {
-    /// The client was given no address.
-    #[error("no admin address was given")]
-    NoAddress,
-    /// Not `http://HOST:PORT`.
-    #[error("{url:?} is not http://HOST:PORT")]
-    BadUrl {
-        /// The text.
-        url: String,
-    },
-    /// No address could be reached; nothing was sent.
-    #[error("no admin address answers: {}", tried.join("; "))]
-    Unreachable {
-        /// Each address and why.
-        tried: Vec<String>,
-    },
-    /// An address answered with something that is not of this API.
-    #[error("{url} answered {status} with something that is not of this API: {body}")]
-    NotThisApi {
-        /// The address.
-        url: String,
-        /// The HTTP status.
-        status: u16,
-        /// The beginning of the body.
-        body: String,
-    },
-    /// What was asked for could not be shown.
-    #[error("{url} refused: {}", message_of(answer))]
-    Refused {
-        /// The address.
-        url: String,
-        /// The refusal, with everything scripts rely on.
-        answer: Box<AdminAnswer>,
-    },
-}
-
-/// One HTTP answer.
-pub(super) struct Reply {
-    url: String,
-    pub(super) status: StatusCode,
-    /// How old the metadata is that it was made from, if it says so.
-    age: Option<HeaderValue>,
-    pub(super) body: Bytes,
-}
-
-/// Why one address gave no answer.
-enum Failure {
-    /// Nothing was sent.
-    NotSent(String),
-    /// The request may have arrived.
-    Lost(String),
-}
 
 /// A client of the admin API behind any of its addresses.
 #[derive(Clone, Debug)]
@@ -237,7 +175,107 @@ impl AdminClient {
         self.change(&ChangeRequest::new(change), deadline).await
     }
 
-    pub(super) async fn show<T: DeserializeOwned>(
+    /// Lists partitions with the state of their replicas: all, those of `stream`, or those with
+    /// the number `index`.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status).
+    pub async fn partition_health(
+        &self,
+        stream: Option<&str>,
+        index: Option<u32>,
+        deadline: Duration,
+    ) -> Result<Vec<PartitionHealth>, AdminError> {
+        let stream = stream.map(|name| format!("stream={}", escape(name)));
+        let query: Vec<_> =
+            stream.into_iter().chain(index.map(|it| format!("index={it}"))).collect();
+        self.show(&format!("/v1/partitions?{}", query.join("&")), deadline).await
+    }
+
+    /// All voters and learners.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status).
+    pub async fn voters(&self, deadline: Duration) -> Result<Vec<VoterStatus>, AdminError> {
+        self.show("/v1/voters", deadline).await
+    }
+
+    /// Changes the voters.
+    ///
+    /// # Errors
+    ///
+    /// As [`change`](AdminClient::change).
+    pub async fn change_voters(
+        &self,
+        change: VoterChange,
+        deadline: Duration,
+    ) -> Result<AdminAnswer, AdminError> {
+        self.change(&ChangeRequest::new(AdminChange::Voters(change)), deadline).await
+    }
+
+    /// Tells whether a voter or node can stop for a while without anything else stopping.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status).
+    pub async fn can_stop(&self, name: &str, deadline: Duration) -> Result<CanStop, AdminError> {
+        self.show(&format!("/v1/can-stop/{}", escape(name)), deadline).await
+    }
+
+    /// Tells what would go on and what would stop without these voters and nodes.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status); refused if a name is unknown.
+    pub async fn explain(
+        &self,
+        lost: &[String],
+        deadline: Duration,
+    ) -> Result<Outlook, AdminError> {
+        let names: Vec<_> = lost.iter().map(|name| escape(name)).collect();
+        self.show(&format!("/v1/explain?if_lost={}", names.join(",")), deadline).await
+    }
+
+    /// Looks for what will hurt one day.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status).
+    pub async fn doctor(&self, deadline: Duration) -> Result<Vec<Finding>, AdminError> {
+        self.show("/v1/doctor", deadline).await
+    }
+
+    /// Begins a drill on every voter, or ends it with zero.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status); refused without a majority.
+    pub async fn drill(
+        &self,
+        lasts: Duration,
+        deadline: Duration,
+    ) -> Result<DrillAnswer, AdminError> {
+        let path = format!("/v1/drill?for_ms={}", lasts.as_millis());
+        read(self.fetch(&Method::POST, &path, deadline).await?)
+    }
+
+    /// The metadata as one voter has applied it, as a snapshot file.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status).
+    pub async fn snapshot(&self, deadline: Duration) -> Result<Bytes, AdminError> {
+        let reply = self.fetch(&Method::GET, SNAPSHOT_PATH, deadline).await?;
+        if reply.status == StatusCode::OK {
+            return Ok(reply.body);
+        }
+        // Whatever else it is, it is not a list of nothing: `read` names the refusal.
+        read::<()>(reply).map(|()| Bytes::new())
+    }
+
+    async fn show<T: DeserializeOwned>(
         &self,
         path: &str,
         deadline: Duration,
@@ -252,7 +290,7 @@ impl AdminClient {
     }
 
     /// Asks one address after the other until one has an answer.
-    pub(super) async fn fetch(
+    async fn fetch(
         &self,
         method: &Method,
         path: &str,
@@ -368,102 +406,6 @@ fn share_until(until: Instant, addresses_left: usize) -> Instant {
     Instant::now() + left / u32::try_from(addresses_left.max(1)).unwrap_or(u32::MAX)
 }
 
-async fn ask(
-    url: &str,
-    method: &Method,
-    path: &str,
-    body: Bytes,
-    (connect, until): (Instant, Instant),
-) -> Result<Result<Reply, Failure>, AdminError> {
-    let base = url.trim_end_matches('/');
-    let base = if base.contains("://") { base.to_owned() } else { format!("http://{base}") };
-    let bad_url = || AdminError::BadUrl { url: url.to_owned() };
-    let parsed: Result<Uri, _> = base.parse();
-    let Some(authority) = parsed.ok().filter(|uri| uri.scheme_str() == Some("http")) else {
-        return Err(bad_url());
-    };
-    let Some(authority) = authority.authority().cloned() else { return Err(bad_url()) };
-    let request = Request::builder()
-        .method(method)
-        .uri(path)
-        .header("host", authority.as_str())
-        .header("content-type", "application/json")
-        .header("connection", "close")
-        .body(Full::new(body));
-    let Ok(request) = request else { return Err(bad_url()) };
-    let address = authority.as_str().to_owned();
-    let stream = match timeout_at(connect, TcpStream::connect(&address)).await {
-        Ok(Ok(stream)) => stream,
-        Ok(Err(error)) => return Ok(Err(Failure::NotSent(format!("{base}: {error}")))),
-        Err(_) => return Ok(Err(Failure::NotSent(format!("{base}: no connection in time")))),
-    };
-    match timeout_at(until, exchange(stream, request)).await {
-        Ok(Ok((status, age, body))) => Ok(Ok(Reply { url: base, status, age, body })),
-        Ok(Err(error)) => Ok(Err(Failure::Lost(format!("{base}: {error}{}", hint(&*error))))),
-        Err(_) => Ok(Err(Failure::Lost(format!("{base}: no answer within the deadline")))),
-    }
-}
-
-/// What to look at when somebody answers, and not in HTTP.
-fn hint(error: &(dyn std::error::Error + 'static)) -> &'static str {
-    let error = error.downcast_ref::<hyper::Error>();
-    let is_strange = error.is_some_and(|it| it.is_parse() || it.is_incomplete_message());
-    if is_strange { " (is that the port of --admin-listen?)" } else { "" }
-}
-
-async fn exchange(
-    stream: TcpStream,
-    request: Request<Full<Bytes>>,
-) -> Result<(StatusCode, Option<HeaderValue>, Bytes), Box<dyn std::error::Error + Send + Sync>> {
-    let bytes_max = match request.uri().path() {
-        SNAPSHOT_PATH => SNAPSHOT_BYTES_MAX,
-        _ => ANSWER_BYTES_MAX,
-    };
-    // `writev` to a closed connection raises SIGPIPE, which ends a host program that has not turned
-    // it off.
-    let handshake =
-        hyper::client::conn::http1::Builder::new().writev(false).handshake(TokioIo::new(stream));
-    let (mut sender, connection) = handshake.await?;
-    let exchanged = async {
-        let response = sender.send_request(request).await?;
-        let status = response.status();
-        let age = response.headers().get(AGE_HEADER).cloned();
-        let body = Limited::new(response.into_body(), bytes_max).collect().await?;
-        Ok((status, age, body.to_bytes()))
-    };
-    tokio::pin!(exchanged);
-    tokio::select! {
-        done = &mut exchanged => done,
-        ended = connection => {
-            ended?;
-            exchanged.await
-        }
-    }
-}
-
-pub(super) fn read<T: DeserializeOwned>(reply: Reply) -> Result<T, AdminError> {
-    if let Ok(value) = serde_json::from_slice(&reply.body) {
-        return Ok(value);
-    }
-    match serde_json::from_slice(&reply.body) {
-        Ok(answer @ AdminAnswer::Refused { .. }) => {
-            Err(AdminError::Refused { url: reply.url, answer: Box::new(answer) })
-        }
-        _ => Err(AdminError::NotThisApi {
-            url: reply.url,
-            status: reply.status.as_u16(),
-            body: crate::state::name::shorten(&String::from_utf8_lossy(&reply.body)),
-        }),
-    }
-}
-
-fn message_of(answer: &AdminAnswer) -> &str {
-    match answer {
-        AdminAnswer::Refused { message, .. } => message,
-        _ => "",
-    }
-}
-
 fn found<T>(shown: Result<T, AdminError>) -> Result<Option<T>, AdminError> {
     match shown {
         Ok(value) => Ok(Some(value)),
@@ -473,7 +415,7 @@ fn found<T>(shown: Result<T, AdminError>) -> Result<Option<T>, AdminError> {
 }
 
 /// Escapes a name for a path or query; any byte may stand in what a caller types.
-pub(super) fn escape(name: &str) -> String {
+fn escape(name: &str) -> String {
     let mut escaped = String::with_capacity(name.len());
     for byte in name.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {

@@ -5,7 +5,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::role::{Answer, Load, Majority, Membership, PolicyShape, QuorumStatus, VoterStatus};
+use crate::role::{
+    Answer, Load, Majority, Membership, PolicyShape, QuorumStatus, ReplicaStatus, VoterStatus,
+};
 use crate::state::{
     CANARY_INTERVAL, Command, CreateStream, Done, Duty, Election, FailedCopies, Kept, Node,
     Operation, OperationId, Outcome, Partition, PartitionId, Policy, Progress, Refusal, SETTINGS,
@@ -519,4 +521,40 @@ impl OperationEntry {
             keeps: view.kept_in(operation),
         }
     }
+}
+
+/// One partition of `GET /v1/partitions`, with every key of the answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PartitionHealth {
+    /// The partition as the metadata has it.
+    #[serde(flatten)]
+    pub entry: PartitionEntry,
+    /// Each replica, in the order of `entry.replicas`. Empty if the voter is too old to tell.
+    #[serde(default)]
+    pub replica_states: Vec<ReplicaStatus>,
+}
+
+/// The answer to `GET /v1/can-stop/NAME`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum CanStop {
+    /// Nothing else stops with it.
+    Yes {
+        /// Always true.
+        can_stop: bool,
+        /// Who was asked about.
+        name: String,
+    },
+    /// Something would, or that cannot be known.
+    No(AdminAnswer),
+}
+
+/// The answer to `POST /v1/drill`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DrillAnswer {
+    /// How long it lasts.
+    pub for_ms: u64,
+    /// Voters that did not hear of it and go on as usual.
+    pub missed: Vec<String>,
 }

@@ -1,35 +1,41 @@
-//! The admin API: HTTP and JSON on every voter and node, and the typed client of it.
+//! The admin API, which every voter and node serves as JSON over HTTP.
 //!
-//! Shows and forwards; decides nothing. Every answer comes inside the caller's deadline.
+//! Use [`AdminClient`] to inspect a cluster and to change its metadata. The other types here are
+//! the bodies of its requests and responses. Every call returns within the caller's deadline.
 
-mod change;
 mod changes;
 mod client;
+mod connection;
+mod error;
+mod http;
 mod messages;
 mod metrics;
 mod origin;
-mod outlook;
-mod partition_health;
-mod role_source;
+mod queries;
 mod server;
-mod show;
 mod source;
-mod visitors;
-mod voter_client;
-mod voters;
+mod voter_routes;
+mod voter_source;
+mod what_if;
 
-pub use change::{AdminChange, ChangeRequest};
-pub use client::{AdminClient, AdminError};
+pub use changes::request::{AdminChange, ChangeRequest};
+pub use client::AdminClient;
+pub use error::AdminError;
 pub use messages::{
-    AdminAnswer, ConfigEntry, CreateStreamRequest, ElectionEntry, LatestElection, NodeEntry,
-    OperationEntry, PartitionEntry, StatusReport, StreamEntry,
+    AdminAnswer, CanStop, ConfigEntry, CreateStreamRequest, DrillAnswer, ElectionEntry,
+    LatestElection, NodeEntry, OperationEntry, PartitionEntry, PartitionHealth, StatusReport,
+    StreamEntry,
 };
+#[doc(hidden)]
 pub use metrics::{MetricKind, MetricsText, seconds};
-#[cfg(test)]
-pub(crate) use outlook::may_stop_node;
-pub use outlook::{Fate, Outlook, StreamOutlook, can_stop, explain};
-pub use partition_health::PartitionHealth;
-pub use role_source::VoterAdmin;
+#[doc(hidden)]
 pub use server::{AdminServer, BODY_BYTES_MAX};
+#[doc(hidden)]
 pub use source::{AGE_HEADER, AdminSource, BoxFuture, Page, Readiness, Ready};
-pub use voters::{CanStop, DrillAnswer};
+#[doc(hidden)]
+pub use voter_source::VoterAdmin;
+#[cfg(test)]
+pub(crate) use what_if::may_stop_node;
+pub use what_if::{Fate, Outlook, StreamOutlook};
+#[doc(hidden)]
+pub use what_if::{can_stop, explain};

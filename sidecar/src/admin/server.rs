@@ -15,10 +15,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::changes::routes;
+use super::connection::{REQUEST_WITHIN, VISITORS_MAX, Visit, Visitors, take_whole};
 use super::messages::AdminAnswer;
 use super::source::AdminSource;
-use super::visitors::{REQUEST_WITHIN, VISITORS_MAX, Visit, Visitors, take_whole};
-use super::{changes, origin, show, voters};
+use super::{origin, queries, voter_routes};
 use crate::descriptors::Descriptors;
 use crate::stop_flag::raised;
 
@@ -89,32 +90,32 @@ impl AdminServer {
 }
 
 fn router(source: Source, bound: SocketAddr) -> Router {
-    let ready_data = |State(s): State<Source>| async move { show::ready(s.readiness().data) };
-    let ready_admin = |State(s): State<Source>| async move { show::ready(s.readiness().admin) };
-    let ready_voter = |State(s): State<Source>| async move { show::ready(s.readiness().voter) };
+    let ready_data = |State(s): State<Source>| async move { queries::ready(s.readiness().data) };
+    let ready_admin = |State(s): State<Source>| async move { queries::ready(s.readiness().admin) };
+    let ready_voter = |State(s): State<Source>| async move { queries::ready(s.readiness().voter) };
     // These are made from the metadata, which a node has not.
     let lists = Router::new()
-        .route("/v1/streams", get(show::list_streams).post(changes::create_stream))
-        .route("/v1/streams/{name}", get(show::show_stream).delete(changes::delete_stream))
-        .route("/v1/voters", get(voters::list))
-        .route("/v1/can-stop/{name}", get(voters::can_stop))
-        .route("/v1/explain", get(voters::explain))
-        .route("/v1/doctor", get(voters::examine))
-        .route("/v1/drill", post(voters::drill))
-        .route("/v1/snapshot", get(voters::snapshot))
-        .route("/v1/nodes", get(show::list_nodes))
-        .route("/v1/partitions", get(show::list_partitions))
-        .route("/v1/elections", get(show::list_elections))
-        .route("/v1/config", get(show::list_config))
-        .route("/v1/operations/{id}", get(show::show_operation))
-        .layer(from_fn_with_state(Arc::clone(&source), show::or_elsewhere));
+        .route("/v1/streams", get(queries::list_streams).post(routes::create_stream))
+        .route("/v1/streams/{name}", get(queries::show_stream).delete(routes::delete_stream))
+        .route("/v1/voters", get(voter_routes::list))
+        .route("/v1/can-stop/{name}", get(voter_routes::can_stop))
+        .route("/v1/explain", get(voter_routes::explain))
+        .route("/v1/doctor", get(voter_routes::examine))
+        .route("/v1/drill", post(voter_routes::drill))
+        .route("/v1/snapshot", get(voter_routes::snapshot))
+        .route("/v1/nodes", get(queries::list_nodes))
+        .route("/v1/partitions", get(queries::list_partitions))
+        .route("/v1/elections", get(queries::list_elections))
+        .route("/v1/config", get(queries::list_config))
+        .route("/v1/operations/{id}", get(queries::show_operation))
+        .layer(from_fn_with_state(Arc::clone(&source), queries::or_elsewhere));
     Router::new()
         .merge(lists)
-        .route("/", get(show::page))
-        .route("/v1/status", get(show::status))
-        .route("/v1/changes", post(changes::change))
-        .route("/v1/node", get(show::show_node))
-        .route("/metrics", get(show::show_metrics))
+        .route("/", get(queries::page))
+        .route("/v1/status", get(queries::status))
+        .route("/v1/changes", post(routes::change))
+        .route("/v1/node", get(queries::show_node))
+        .route("/metrics", get(queries::show_metrics))
         .route("/ready/data", get(ready_data))
         .route("/ready/admin", get(ready_admin))
         .route("/ready/voter", get(ready_voter))

@@ -9,12 +9,12 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
 
-use super::change::ChangeRequest;
+use super::changes::request::ChangeRequest;
 use super::messages::{AdminAnswer, StatusReport};
 use super::metrics::MetricsText;
-use crate::agent::NodeStatus;
 use crate::role::MetadataRole;
 use crate::state::View;
+use crate::status::node::NodeStatus;
 
 /// The header of lists that says how old the metadata is that they were made from, in milliseconds.
 pub const AGE_HEADER: &str = "palisade-age-ms";

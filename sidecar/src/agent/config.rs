@@ -7,7 +7,7 @@ use std::sync::Arc;
 use palisade_engine::engine::{IoChoice, OpenError};
 use palisade_engine::partition::PartitionSettings;
 
-use super::node_identity::IdentityError;
+use super::directory::identity::IdentityError;
 use crate::role::Timings;
 
 /// How a node is started.
@@ -81,7 +81,7 @@ pub struct NodeOptions {
 }
 
 /// Returns the address that others are told for a socket bound to `bound`.
-pub(super) fn advertised(advertise: Option<&str>, bound: SocketAddr) -> String {
+pub(crate) fn advertised(advertise: Option<&str>, bound: SocketAddr) -> String {
     let Some(advertise) = advertise else { return bound.to_string() };
     match advertise.strip_suffix(":0") {
         Some(host) => format!("{host}:{}", bound.port()),

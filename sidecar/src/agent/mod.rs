@@ -1,52 +1,30 @@
-//! The node side: keeps a session with the voter that leads, drives the engine's gate, serves the data port.
+//! The data node: it keeps a session with the metadata leader, applies grants to the engine and
+//! serves the data port. Start one with [`NodeAgent::start`].
 //!
-//! The only module that imports the engine. What it is told it does; it decides nothing about ownership.
+//! The metadata leader decides which node owns a partition. The only exception is self-election,
+//! which streams with the `self-elect` policy use while the metadata majority is lost.
 
-mod backoff;
+mod admin;
+mod assignments;
 mod config;
-mod control_session;
-mod data_answers;
-mod data_port;
-mod failed_copies;
-mod framed_file;
-mod gate_news;
-mod grant_applier;
-mod guests;
+mod context;
+mod data;
+mod directory;
 mod health;
-mod history_file;
-mod late_pushes;
-mod lease_renewal;
-mod left_copies;
-mod load_meter;
-mod lookup_link;
-mod newcomers;
-mod node_admin;
+mod load;
 mod node_agent;
-mod node_identity;
-mod node_metrics;
-mod node_state;
-mod node_status;
-mod opening;
-mod owner_lookup;
-mod peer_addresses;
 mod peers;
-mod promising;
-mod push_inbox;
-mod quorum_watch;
-mod registration;
-mod restraint;
-mod simulated_node;
-mod stuck_shards;
-mod succession;
-mod taking_up;
-mod tombstones;
-mod voter_choice;
-mod voter_link;
-mod witnesses;
+mod self_election;
+pub(crate) mod session;
+mod start;
 
 pub use config::{NodeConfig, NodeError, NodeOptions};
-pub use data_port::{CONNECTIONS_MAX, READ_BYTES_MAX, READS_IN_FLIGHT_MAX, REQUESTS_IN_FLIGHT_MAX};
+pub use data::server::{
+    CONNECTIONS_MAX, READ_BYTES_MAX, READS_IN_FLIGHT_MAX, REQUESTS_IN_FLIGHT_MAX,
+};
+pub use directory::identity::{IdentityError, Membership, NodeIdentity};
 pub use node_agent::{NodeAgent, StopReport};
-pub use node_identity::{IdentityError, Membership, NodeIdentity};
-pub use node_status::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
-pub use simulated_node::{LeaseAccount, SimulatedNode};
+
+pub use crate::status::node::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
+#[doc(hidden)]
+pub use crate::testing::{LeaseAccount, SimulatedNode};

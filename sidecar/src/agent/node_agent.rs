@@ -14,18 +14,21 @@ use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use tokio::sync::{mpsc, oneshot};
 
+use super::admin::source::NodeAdmin;
+use super::admin::status::node_status;
+use super::assignments::apply_loop;
 use super::config::{NodeConfig, NodeError, NodeOptions};
-use super::history_file::HistoryFile;
-use super::node_admin::NodeAdmin;
-use super::node_identity::{IdentityError, IdentityFile};
-use super::node_state::{NodeState, Phase, lock};
-use super::node_status::NodeStatus;
-use super::{
-    control_session, health, lease_renewal, opening, owner_lookup, peers, quorum_watch, succession,
-    taking_up, witnesses,
-};
+use super::context::{NodeState, Phase, lock};
+use super::data::owner_lookup;
+use super::directory::history::HistoryFile;
+use super::directory::identity::{IdentityError, IdentityFile};
+use super::directory::rollback;
+use super::peers::refresh;
+use super::session::{control, lease, quorum_watch};
+use super::{health, self_election, start};
 use crate::admin::AdminServer;
 use crate::state::StorageId;
+use crate::status::node::NodeStatus;
 use crate::stop_flag::raised;
 
 /// How long a node that stops waits for its clients to take their answers.
@@ -100,7 +103,7 @@ impl NodeAgent {
         };
         let agent = NodeAgent { running: Arc::new(running) };
         let lease = spawn("palisade-lease", move || {
-            block_on(lease_renewal::run(state));
+            block_on(lease::run(state));
         })?;
         lock(&agent.running.threads).push(lease);
         match starting.await {
@@ -153,7 +156,7 @@ impl NodeAgent {
     /// What the node says of itself now.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
-        NodeStatus::of(&self.running.state)
+        node_status(&self.running.state)
     }
 
     /// The counters of the node's shards; none before the engine is open.
@@ -220,9 +223,9 @@ fn take_directory(
 
 /// Opens the engine, under a new storage id if the directory turns out to be an old copy.
 async fn open(state: &Arc<NodeState>) -> Result<(), NodeError> {
-    peers::recall(state);
-    witnesses::check_before_opening(state).await?;
-    opening::open_once(state).await
+    refresh::recall(state);
+    rollback::check_before_opening(state).await?;
+    start::open_once(state).await
 }
 
 /// Takes the admin port before anything else starts, so that the node can say from there what it waits for.
@@ -292,12 +295,12 @@ fn run_session(
             let serving = async {
                 tokio::join!(
                     health::run(state.clone()),
-                    control_session::run(state.clone()),
+                    control::run(state.clone()),
                     owner_lookup::run(state.clone(), asked),
                     quorum_watch::run(state.clone()),
-                    peers::run(state.clone()),
-                    witnesses::run(state.clone()),
-                    succession::run(state.clone())
+                    refresh::run(state.clone()),
+                    rollback::run(state.clone()),
+                    self_election::run(state.clone())
                 );
             };
             // A node that gave up keeps its threads until it is stopped, to say why.
@@ -316,10 +319,10 @@ fn run_session(
 
 async fn close(state: &NodeState) -> StopReport {
     // A session has done that already, and told the voters. Without one there is nobody to tell.
-    taking_up::release_all(state).await;
+    apply_loop::release_all(state).await;
     let released = state.released.load(Ordering::Relaxed);
     let Some(engine) = state.engine() else { return StopReport::default() };
-    let all = u32::try_from(super::CONNECTIONS_MAX).unwrap_or(u32::MAX);
+    let all = u32::try_from(crate::agent::CONNECTIONS_MAX).unwrap_or(u32::MAX);
     let answered = tokio::time::timeout(ANSWER_WAIT, state.data_connections.acquire_many(all));
     if answered.await.is_err() {
         tracing::warn!("closing the engine with connections that still wait for answers");

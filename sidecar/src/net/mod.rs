@@ -1,1 +1,3 @@
 //! Networking helpers that the listeners and clients of the sidecar share.
+
+pub(crate) mod backoff;

@@ -1,7 +1,7 @@
 //! The file `clock`: the cluster's time at which the machine booted, for a node that starts again
 //! while no voter answers. It counts only until the machine boots again, and may be lost.
 //!
-//! A [framed file](crate::agent::framed_file) with magic `PALCLOK1` and this content:
+//! A [framed file](crate::agent::directory::state_file) with magic `PALCLOK1` and this content:
 //!
 //! | bytes | what |
 //! |---|---|
@@ -12,7 +12,7 @@ use std::io;
 use std::path::Path;
 
 use super::cluster_clock::BootedAt;
-use crate::agent::framed_file;
+use crate::agent::directory::state_file;
 
 const MAGIC: &[u8; 8] = b"PALCLOK1";
 const FILE_NAME: &str = "clock";
@@ -25,14 +25,14 @@ pub(super) fn load(directory: &Path) -> io::Result<Option<BootedAt>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read?,
     };
-    let content = framed_file::content(MAGIC, &bytes).and_then(<[u8]>::split_first_chunk);
+    let content = state_file::content(MAGIC, &bytes).and_then(<[u8]>::split_first_chunk);
     let (time, boot_id) = content.ok_or_else(|| io::Error::other("the file is damaged"))?;
     Ok((boot_id == std::fs::read(BOOT_ID)?).then(|| BootedAt(u64::from_le_bytes(*time))))
 }
 
 pub(super) fn store(directory: &Path, booted_at: BootedAt) -> io::Result<()> {
     let content = [booted_at.0.to_le_bytes().to_vec(), std::fs::read(BOOT_ID)?].concat();
-    framed_file::replace(&directory.join(FILE_NAME), MAGIC, &content)
+    state_file::replace(&directory.join(FILE_NAME), MAGIC, &content)
 }
 
 #[cfg(test)]
@@ -48,7 +48,7 @@ mod tests {
         assert_eq!(load(directory.path()).unwrap(), Some(BootedAt(7)));
 
         let of_other_boot = b"\x07\0\0\0\0\0\0\0another boot";
-        framed_file::replace(&directory.path().join(FILE_NAME), MAGIC, of_other_boot).unwrap();
+        state_file::replace(&directory.path().join(FILE_NAME), MAGIC, of_other_boot).unwrap();
         assert_eq!(load(directory.path()).unwrap(), None);
     }
 }

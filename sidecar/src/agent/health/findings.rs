@@ -8,7 +8,7 @@ use palisade_engine::io::probe::probe_storage;
 use palisade_engine::partition::LeaseState;
 
 use super::{blocking, millis};
-use crate::agent::node_state::NodeState;
+use crate::agent::context::NodeState;
 use crate::role::Finding;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 

@@ -8,8 +8,8 @@ use palisade_engine::id::{Epoch, PartitionId as EngineId};
 use uuid::Uuid;
 
 use super::millis;
-use crate::agent::grant_applier::partition_id;
-use crate::agent::node_state::NodeState;
+use crate::agent::assignments::apply::partition_id;
+use crate::agent::context::NodeState;
 use crate::state::PartitionId;
 use crate::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
 

@@ -6,7 +6,7 @@ mod cluster_clock;
 mod disk_watch;
 mod findings;
 mod lags;
-mod voter_lanes;
+mod voter_connections;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,8 +24,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use self::cluster_clock::{BootedAt, ClusterClock};
 use self::disk_watch::DiskWatch;
 use self::findings::Findings;
-use self::voter_lanes::VoterLanes;
-use super::node_state::NodeState;
+use self::voter_connections::VoterLanes;
+use super::context::NodeState;
 use crate::role::Finding;
 use crate::stop_flag::raised;
 use crate::wire::session::health::HealthReport;
@@ -37,7 +37,7 @@ const PROBE_EVERY: Duration = Duration::from_secs(2);
 
 /// What the rest of the node may know of its health.
 #[derive(Debug, Default)]
-pub(super) struct Health {
+pub(crate) struct Health {
     clock: Arc<ClusterClock>,
     disk: DiskWatch,
     /// Files with records that a replica dropped after an accepted loss.
@@ -54,28 +54,28 @@ pub(super) struct Health {
 
 impl Health {
     /// The clock for the engine.
-    pub(super) fn clock(&self) -> Arc<dyn Clock> {
+    pub(crate) fn clock(&self) -> Arc<dyn Clock> {
         self.clock.clone()
     }
 
     /// How far the machine's clock is ahead of the cluster's time, if that is known.
-    pub(super) fn clock_ahead_ms(&self) -> Option<i64> {
+    pub(crate) fn clock_ahead_ms(&self) -> Option<i64> {
         self.clock.machine_ahead_ms()
     }
 
     /// How many files hold records that were dropped after an accepted loss.
-    pub(super) fn kept_files(&self) -> usize {
+    pub(crate) fn kept_files(&self) -> usize {
         self.kept_files.load(Ordering::Relaxed)
     }
 
     /// The latest report.
-    pub(super) fn report(&self) -> Arc<HealthReport> {
+    pub(crate) fn report(&self) -> Arc<HealthReport> {
         Arc::clone(&self.report.borrow())
     }
 
     /// Waits until the cluster's time is known: a new owner stamps a marker at once, and append
     /// times never fall along a log. A run waits `patience` in all, as the clocks may never agree.
-    pub(super) async fn until_time_is_known(&self, patience: Duration) {
+    pub(crate) async fn until_time_is_known(&self, patience: Duration) {
         let learnt = self.time_learnt.notified();
         if self.clock.is_wall_trusted() {
             return;
@@ -94,7 +94,7 @@ impl Health {
 }
 
 /// Measures and reports until the node stops.
-pub(super) async fn run(state: Arc<NodeState>) {
+pub(crate) async fn run(state: Arc<NodeState>) {
     let stored = clock_file::load(&state.config.data_directory).unwrap_or_else(|error| {
         tracing::warn!(%error, "the file `clock` is not used; the voters tell the time again");
         None
@@ -194,7 +194,7 @@ async fn keep_time_stored(state: &NodeState, mut stored: Option<BootedAt>) {
 }
 
 /// The key `health` of `/v1/node`. Unlike a report it lists every lagging replica.
-pub(super) fn describe(state: &NodeState) -> Value {
+pub(crate) fn describe(state: &NodeState) -> Value {
     let report = state.health.report();
     let lagging = state.engine().map_or_else(Vec::new, |engine| {
         let names: BTreeMap<_, _> =
@@ -220,7 +220,7 @@ pub(super) fn describe(state: &NodeState) -> Value {
 }
 
 /// The name of another node, or its id until the voters have told the name.
-pub(super) fn peer_name(state: &NodeState, node: u32) -> String {
+pub(crate) fn peer_name(state: &NodeState, node: u32) -> String {
     state.peers.borrow().get(&node).map_or_else(|| node.to_string(), |peer| peer.name.clone())
 }
 

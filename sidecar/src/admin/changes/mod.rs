@@ -1,0 +1,4 @@
+//! Metadata changes: the request types and the HTTP routes that accept them.
+
+pub(crate) mod request;
+pub(crate) mod routes;

@@ -1,0 +1,256 @@
+//! `GET` of the admin API: what this process knows, as it knows it.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Path, Query, Request, State};
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{Html, IntoResponse, Json, Response};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::messages::{
+    ConfigEntry, LatestElection, OperationEntry, PartitionEntry, PartitionHealth, StreamEntry,
+};
+use super::metrics::{self, MetricsText};
+
+use super::server::{Source, bad_request, problem};
+use super::source::{AGE_HEADER, Ready};
+use crate::role::{ClusterHealth, MetadataRole};
+use crate::state::{OperationId, Refusal, View};
+use crate::status::node::NodeStatus;
+
+/// How many elections are shown.
+const ELECTIONS_LISTED_MAX: usize = 20;
+/// How many partitions one list shows at most.
+const PARTITIONS_LISTED_MAX: usize = 10_000;
+
+/// The page brings everything with it, and may load nothing from elsewhere.
+const PAGE_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; \
+                           connect-src 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+pub(super) async fn page() -> impl IntoResponse {
+    ([(header::CONTENT_SECURITY_POLICY, PAGE_POLICY)], Html(include_str!("page.html")))
+}
+
+pub(super) async fn status(State(source): State<Source>) -> Response {
+    Json(source.status()).into_response()
+}
+
+pub(super) async fn list_streams(State(source): State<Source>) -> Response {
+    listed(&source, |view| view.streams().map(StreamEntry::from).collect::<Vec<_>>())
+}
+
+pub(super) async fn list_config(State(source): State<Source>) -> Response {
+    // Who has the metadata is a voter.
+    let timings = source.role().map(MetadataRole::timings).unwrap_or_default();
+    listed(&source, |view| ConfigEntry::all(view, timings.canary))
+}
+
+pub(super) async fn list_nodes(State(source): State<Source>) -> Response {
+    if source.role().is_some_and(|role| role.halted().is_some()) {
+        return no_metadata();
+    }
+    Json(source.status().nodes).into_response()
+}
+
+/// The answer to `GET /v1/node`.
+#[derive(Debug, Serialize)]
+struct NodeShown {
+    #[serde(flatten)]
+    status: NodeStatus,
+    health: Option<serde_json::Value>,
+}
+
+pub(super) async fn show_node(State(source): State<Source>) -> Response {
+    match source.node() {
+        Some(status) => Json(NodeShown { status, health: source.node_health() }).into_response(),
+        None => problem(StatusCode::NOT_FOUND, "not_a_node", "this process serves no records"),
+    }
+}
+
+/// What `GET /v1/partitions` can be asked for.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct PartitionQuery {
+    /// Only those of one stream.
+    stream: Option<String>,
+    /// Only those with this number.
+    index: Option<u32>,
+}
+
+pub(super) async fn list_partitions(
+    State(source): State<Source>,
+    query: Result<Query<PartitionQuery>, QueryRejection>,
+) -> Response {
+    let query = match query {
+        Ok(Query(query)) => query,
+        Err(error) => return bad_request(&error.body_text()),
+    };
+    let Some(view) = source.view() else { return no_metadata() };
+    let health = source.role().map_or_else(|| ClusterHealth::new(view), MetadataRole::health);
+    let wanted = query.stream.as_deref();
+    let partitions = health.view().partitions().filter(|(id, stream, _)| {
+        wanted.is_none_or(|name| stream.name == name)
+            && query.index.is_none_or(|index| id.index == index)
+    });
+    let entries = partitions.take(PARTITIONS_LISTED_MAX).map(|(id, stream, partition)| {
+        let entry = PartitionEntry::of(health.view(), id, stream, partition);
+        PartitionHealth { entry, replica_states: health.replicas(id, partition) }
+    });
+    Json(entries.collect::<Vec<_>>()).into_response()
+}
+
+/// The latest elections of all partitions, the newest first.
+pub(super) async fn list_elections(State(source): State<Source>) -> Response {
+    listed(&source, |view| {
+        let mut latest = BinaryHeap::new();
+        for (id, _, partition) in view.partitions() {
+            for place in 0..partition.history.len() {
+                latest.push(Reverse((partition.history[place].index, id, place)));
+                if latest.len() > ELECTIONS_LISTED_MAX {
+                    latest.pop();
+                }
+            }
+        }
+        let newest = latest.into_sorted_vec().into_iter();
+        let found = newest.filter_map(|Reverse((_, id, place))| {
+            Some(LatestElection::of(view, id, view.partition(id)?.history.get(place)?))
+        });
+        found.collect::<Vec<_>>()
+    })
+}
+
+pub(super) async fn show_stream(
+    State(source): State<Source>,
+    Path(name): Path<String>,
+) -> Response {
+    let Some(view) = source.view() else { return no_metadata() };
+    match view.stream_by_name(&name) {
+        Some(stream) => Json(StreamEntry::from(stream)).into_response(),
+        None => {
+            let message = Refusal::StreamNotFound { name: crate::state::name::shorten(&name) };
+            problem(StatusCode::NOT_FOUND, "stream_not_found", &message.to_string())
+        }
+    }
+}
+
+pub(super) async fn show_operation(
+    State(source): State<Source>,
+    Path(id): Path<String>,
+) -> Response {
+    let Ok(id) = id.parse::<Uuid>() else { return bad_request("an operation id is a uuid") };
+    let Some(view) = source.view() else { return no_metadata() };
+    match view.operation(OperationId(id)) {
+        Some(operation) => Json(OperationEntry::of(&view, operation)).into_response(),
+        None => problem(
+            StatusCode::NOT_FOUND,
+            "operation_not_found",
+            "not known here: it was never admitted or refused by the majority, or it is too long ago",
+        ),
+    }
+}
+
+pub(super) async fn show_metrics(State(source): State<Source>) -> Response {
+    let mut text = MetricsText::default();
+    metrics::of_status(&source.status(), &source.readiness(), &mut text);
+    source.metrics(&mut text);
+    if let Some(role) = source.role() {
+        metrics::of_health(role, &mut text);
+    }
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text.into_text()).into_response()
+}
+
+fn listed<T: Serialize>(source: &Source, list: impl FnOnce(&View) -> T) -> Response {
+    let Some(view) = source.view() else { return no_metadata() };
+    Json(list(&view)).into_response()
+}
+
+pub(super) fn ready(ready: Ready) -> Response {
+    match ready {
+        Ready::Yes => (StatusCode::OK, "ready\n").into_response(),
+        Ready::No { reason } => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response()
+        }
+        Ready::NotHere => {
+            (StatusCode::NOT_FOUND, "this process does not do that\n").into_response()
+        }
+    }
+}
+
+/// Lists come from the metadata. A process that holds none, a node, passes on what a voter answers.
+pub(super) async fn or_elsewhere(
+    State(source): State<Source>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if source.view().is_none() && request.method() == Method::GET {
+        let path = request.uri().path_and_query().map_or("/", |path| path.as_str()).to_owned();
+        if let Some(page) = source.elsewhere(path).await {
+            let content_type = [(header::CONTENT_TYPE, "application/json")];
+            let mut response = (page.status, content_type, page.body).into_response();
+            if let Some(age) = page.age {
+                response.headers_mut().insert(AGE_HEADER, age);
+            }
+            return response;
+        }
+    }
+    let mut response = next.run(request).await;
+    let age = HeaderValue::from(source.status().age_ms);
+    response.headers_mut().insert(AGE_HEADER, age);
+    response
+}
+
+fn no_metadata() -> Response {
+    problem(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "no_metadata",
+        "this process has no metadata: ask another voter",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::state::{CopyFault, Kept, KeptBecause};
+
+    /// No test here runs the page's script; this keeps its words in step.
+    #[test]
+    fn the_page_has_the_words_for_every_fault_of_a_copy() {
+        let page = include_str!("page.html");
+        assert!(page.contains("showFailed(s.failed_copies)"));
+        for fault in [
+            CopyFault::SetAside,
+            CopyFault::Missing,
+            CopyFault::Stopped,
+            CopyFault::Halted,
+            CopyFault::TooLittleMemory,
+            CopyFault::DiskFull,
+        ] {
+            let word = serde_json::to_value(fault).unwrap();
+            let entry = format!("'{}': '{fault}'", word.as_str().unwrap());
+            assert!(page.contains(&entry), "{entry}");
+        }
+    }
+
+    #[test]
+    fn the_page_has_the_words_for_every_reason_to_keep_a_partition() {
+        let page = include_str!("page.html");
+        let copy = "${k.copy}".to_owned();
+        for reason in [
+            KeptBecause::OnlyCopy,
+            KeptBecause::NodeAway { copy: copy.clone() },
+            KeptBecause::NodeDrained { copy },
+            KeptBecause::NoOtherNode,
+        ] {
+            let kept = Kept { partition: String::new(), reason };
+            let words = kept.to_string().replacen(": ", "", 1);
+            let json = serde_json::to_value(&kept).unwrap();
+            let key = json["reason"].as_str().unwrap();
+            let found = page.split(&format!("{key}: ")).nth(1).unwrap_or_default();
+            let found = found.split_once("=> ").unwrap_or_default().1;
+            assert!(found[1..].starts_with(&words), "{key}: {words}");
+        }
+    }
+}

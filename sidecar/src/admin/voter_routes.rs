@@ -1,0 +1,128 @@
+//! What is asked about voters over HTTP: the list, what would go on without some, an examination, a drill, a snapshot.
+
+use std::time::Duration;
+
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Path, Query, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Json, Response};
+use serde::Deserialize;
+
+use super::messages::{AdminAnswer, CanStop, DrillAnswer};
+use super::server::{Source, bad_request, problem};
+use super::what_if;
+use crate::role::{ClusterHealth, Majority, MetadataRole, QuorumStatus};
+use crate::state::Refusal;
+
+pub(super) async fn list(State(source): State<Source>) -> Response {
+    // One that waits to be added, or whose disk was wiped, knows no voters of the cluster.
+    match source.role().filter(|role| MetadataRole::view(role).cluster.is_none()) {
+        Some(_) => no_cluster(),
+        None => Json(source.status().voters).into_response(),
+    }
+}
+
+pub(super) async fn can_stop(State(source): State<Source>, Path(name): Path<String>) -> Response {
+    with_health(&source, |health, quorum| {
+        Json(match what_if::can_stop_now(health, quorum, &name) {
+            Ok(()) => CanStop::Yes { can_stop: true, name },
+            Err(objection) => CanStop::No(objection.answer(&quorum.majority)),
+        })
+        .into_response()
+    })
+}
+
+/// What `GET /v1/explain` is asked with.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct ExplainQuery {
+    /// Names with commas between them.
+    if_lost: String,
+}
+
+pub(super) async fn explain(
+    State(source): State<Source>,
+    query: Result<Query<ExplainQuery>, QueryRejection>,
+) -> Response {
+    let query = match query {
+        Ok(Query(query)) => query,
+        Err(error) => return bad_request(&error.body_text()),
+    };
+    let names = query.if_lost.split(',').filter(|name| !name.is_empty());
+    let lost: Vec<String> = names.map(str::to_owned).collect();
+    with_health(&source, |health, quorum| match what_if::explain_now(health, quorum, &lost) {
+        Ok(outlook) => Json(outlook).into_response(),
+        Err(refusal) => refused(StatusCode::NOT_FOUND, &refusal, &quorum.majority),
+    })
+}
+
+pub(super) async fn examine(State(source): State<Source>) -> Response {
+    match source.role() {
+        Some(role) if role.view().cluster.is_none() => no_cluster(),
+        Some(role) => Json(role.examine()).into_response(),
+        None => no_voter(),
+    }
+}
+
+/// What `POST /v1/drill` is asked with.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct DrillQuery {
+    for_ms: u64,
+}
+
+pub(super) async fn drill(
+    State(source): State<Source>,
+    query: Result<Query<DrillQuery>, QueryRejection>,
+) -> Response {
+    let for_ms = match query {
+        Ok(Query(query)) => query.for_ms,
+        Err(error) => return bad_request(&error.body_text()),
+    };
+    let Some(role) = source.role() else { return no_voter() };
+    match role.drill(Duration::from_millis(for_ms)).await {
+        Ok(missed) => Json(DrillAnswer { for_ms, missed }).into_response(),
+        Err(refusal) => {
+            let majority = role.quorum_status().majority;
+            refused(StatusCode::SERVICE_UNAVAILABLE, &refusal, &majority)
+        }
+    }
+}
+
+pub(super) async fn snapshot(State(source): State<Source>) -> Response {
+    let Some(role) = source.role().cloned() else { return no_voter() };
+    if source.view().is_none() {
+        return no_cluster();
+    }
+    match tokio::task::spawn_blocking(move || role.snapshot()).await {
+        Ok(bytes) => ([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response(),
+        Err(error) => problem(StatusCode::INTERNAL_SERVER_ERROR, "no_snapshot", &error.to_string()),
+    }
+}
+
+fn with_health(
+    source: &Source,
+    answer: impl FnOnce(&ClusterHealth, &QuorumStatus) -> Response,
+) -> Response {
+    let Some(role) = source.role() else { return no_voter() };
+    if source.view().is_none() {
+        return no_cluster();
+    }
+    answer(&role.health(), &role.quorum_status())
+}
+
+fn refused(status: StatusCode, refusal: &Refusal, majority: &Majority) -> Response {
+    (status, Json(AdminAnswer::refused(refusal, majority, 0))).into_response()
+}
+
+fn no_cluster() -> Response {
+    problem(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "no_cluster",
+        "this voter is in no cluster, or has stopped voting; ask another",
+    )
+}
+
+fn no_voter() -> Response {
+    problem(StatusCode::SERVICE_UNAVAILABLE, "no_voter", "this process is no voter; ask one")
+}

@@ -1,0 +1,212 @@
+//! A voter's role as the source of its admin server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use super::changes::request::{AdminChange, ChangeRequest};
+use super::messages::{AdminAnswer, NodeEntry, StatusReport, stream_of};
+use super::metrics::MetricsText;
+use super::source::{AdminSource, BoxFuture, Readiness, Ready};
+use crate::role::{Answer, MetadataRole, VoterRequest};
+use crate::session::SessionObserver;
+use crate::state::{Command, Done, NodeId, OperationId, Outcome, Refusal, View};
+
+/// When to ask again for what nobody can admit now.
+const RETRY_AFTER_MS: u64 = 1000;
+
+/// What a voter shows over HTTP.
+#[derive(Debug)]
+pub struct VoterAdmin {
+    role: MetadataRole,
+    sessions: SessionObserver,
+}
+
+impl VoterAdmin {
+    /// Puts a voter and its session server together.
+    #[must_use]
+    pub fn new(role: MetadataRole, sessions: SessionObserver) -> VoterAdmin {
+        VoterAdmin { role, sessions }
+    }
+}
+
+impl AdminSource for VoterAdmin {
+    fn status(&self) -> StatusReport {
+        let health = self.role.health();
+        let mut nodes = NodeEntry::all(health.view());
+        for node in &mut nodes {
+            node.silent = health.is_silent(NodeId(node.id));
+            // Without a majority, a node that has restarted cannot register where it listens now.
+            if let Some(report) = health.report(NodeId(node.id)) {
+                node.data_address.clone_from(&report.data_address);
+                node.admin_address.clone_from(&report.admin_address);
+            }
+        }
+        StatusReport::new(self.role.name(), self.role.quorum_status(), nodes)
+    }
+
+    fn view(&self) -> Option<Arc<View>> {
+        // One on an empty directory has nothing to show: an empty list would look like an empty
+        // cluster. One that has halted would show what the cluster does not have.
+        Some(self.role.view()).filter(|view| view.cluster.is_some() && self.role.halted().is_none())
+    }
+
+    fn advertised(&self) -> Option<String> {
+        Some(self.role.admin_address().to_owned())
+    }
+
+    fn role(&self) -> Option<&MetadataRole> {
+        Some(&self.role)
+    }
+
+    fn change(&self, request: ChangeRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(make(&self.role, request, deadline))
+    }
+
+    fn readiness(&self) -> Readiness {
+        let majority = self.role.quorum_status().majority;
+        let (live, needed) = (majority.live, majority.needed);
+        let admin = if let Some(reason) = self.role.halted() {
+            Ready::No { reason: format!("this voter has stopped voting for good: {reason}") }
+        } else if majority.held {
+            Ready::Yes
+        } else if live < needed {
+            let missing = majority.missing.join(", ");
+            Ready::No {
+                reason: format!("{live} of {needed} voters needed are live; missing {missing}"),
+            }
+        } else if majority.leader.is_some() {
+            Ready::No { reason: "no change has been admitted lately".to_owned() }
+        } else {
+            Ready::No { reason: "no leader is known".to_owned() }
+        };
+        Readiness { data: Ready::NotHere, voter: admin.clone(), admin }
+    }
+
+    fn metrics(&self, text: &mut MetricsText) {
+        let view = self.role.view();
+        text.gauge("applied_index", "Metadata index applied here", view.index);
+        text.gauge("streams", "Live streams", view.streams().count());
+        text.gauge("partitions", "Partitions of live streams", view.partition_count());
+        text.gauge("nodes", "Nodes ever registered", view.nodes().count());
+        let gone = view.nodes().filter(|node| node.gone).count();
+        text.gauge("nodes_gone", "Nodes declared gone", gone);
+        let changes = self.role.changes_admitted();
+        text.counter("changes_admitted_total", "Changes admitted while this voter led", changes);
+        let help = "1: this voter has stopped voting for good and has to be replaced";
+        text.gauge("voter_halted", help, u8::from(self.role.halted().is_some()));
+        let help = "Other voters that answer, and have different metadata or have lost entries";
+        text.gauge("voters_differing", help, self.role.voters_differing());
+        let help = "The newest metadata layout that every voter and learner is known to read";
+        text.gauge("layout_read_by_all", help, self.role.layout_read_by_all());
+        let sessions = self.sessions.status();
+        text.gauge("sessions", "Nodes with a session here", sessions.sessions);
+        text.gauge("nodes_silent", "Nodes that are late with renewals", sessions.suspected.len());
+        let help = "1: so many nodes lapsed at once that this voter doubts itself";
+        text.gauge("voter_doubts_itself", help, u8::from(sessions.is_doubting));
+        text.counter("leases_granted_total", "Renewals answered with a lease", sessions.renewals);
+        let refused = sessions.renewals_refused;
+        text.counter("leases_refused_total", "Renewals answered without one", refused);
+        text.counter("pushes_sent_total", "Pushes of grants to nodes", sessions.pushes);
+        let gone = sessions.declared_gone;
+        text.counter("nodes_declared_gone_total", "Runs of nodes declared gone", gone);
+        let help =
+            "Streams that nodes have copies of and the metadata does not know; they are kept";
+        text.gauge("streams_unclaimed", help, sessions.unclaimed_streams);
+        let help = "Partitions without an owner because too few replicas can say what they have";
+        text.gauge("partitions_stranded", help, sessions.stranded);
+        let help = "Changes refused because too many waited";
+        text.counter("changes_throttled_total", help, self.role.throttled());
+    }
+}
+
+/// Makes a change. This voter may lag behind the one that made what a name stands for, so before it says "not
+/// found" it applies everything that was admitted before it was asked.
+async fn make(role: &MetadataRole, request: ChangeRequest, deadline: Duration) -> AdminAnswer {
+    let until = Instant::now() + deadline;
+    let left = || until.saturating_duration_since(Instant::now());
+    let operation = request.operation_id.unwrap_or_else(OperationId::random);
+    let refuse = |reason: &Refusal, retry_after_ms| {
+        AdminAnswer::refused(reason, &role.quorum_status().majority, retry_after_ms)
+    };
+    if let Some(reason) = role.halted() {
+        return refuse(&Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+    }
+    let is_trial = request.dry_run;
+    if let AdminChange::Voters(change) = request.change {
+        let request = VoterRequest { operation, change, dry_run: is_trial };
+        let mut answer = role.change_voters(request, deadline).await.into();
+        if let AdminAnswer::Admitted { dry_run, .. } = &mut answer {
+            *dry_run = is_trial;
+        }
+        return answer;
+    }
+    let mut command = request.change.command(&role.view());
+    if command.is_err() {
+        match role.propose(Command::Noop, left()).await {
+            Answer::Admitted { index, .. } => {
+                if !is_applied(role, index, left()).await {
+                    return AdminAnswer::Unknown { operation_id: operation };
+                }
+            }
+            // Nothing was asked under this operation yet, so an unknown barrier is a plain refusal.
+            Answer::Unknown { .. } => return refuse(&Refusal::NoLeader, RETRY_AFTER_MS),
+            refused => return refused.into(),
+        }
+        let view = role.view();
+        if let Some(first) = view.operation(operation) {
+            return match &first.outcome {
+                Outcome::Done(done) => admitted(first.index, operation, done, false),
+                Outcome::Refused(reason) => refuse(reason, 0),
+            };
+        }
+        command = request.change.command(&view);
+    }
+    match command {
+        Err(reason) => refuse(&reason, 0),
+        Ok(command) if is_trial => match tried(role, &command) {
+            Outcome::Done(done) => admitted(role.view().index, operation, &done, true),
+            Outcome::Refused(reason @ (Refusal::NoMajority | Refusal::NoLeader)) => {
+                refuse(&reason, RETRY_AFTER_MS)
+            }
+            Outcome::Refused(reason) => refuse(&reason, 0),
+        },
+        Ok(command) => {
+            let drained = match &command {
+                Command::SetDuty { node, .. } => Some(*node),
+                _ => None,
+            };
+            let mut answer = role.propose_as(operation, command, left()).await.into();
+            if let (Some(node), AdminAnswer::Admitted { index, keeps, .. }) = (drained, &mut answer)
+                && is_applied(role, *index, left()).await
+            {
+                let view = role.view();
+                *keeps = view.node(node).map_or_else(Vec::new, |node| view.kept_by(node));
+            }
+            answer
+        }
+    }
+}
+
+/// Waits until this voter has applied an entry; `false` if the time was up before.
+async fn is_applied(role: &MetadataRole, index: u64, within: Duration) -> bool {
+    let mut applied = role.applied();
+    let caught_up = applied.wait_for(|applied| *applied >= index);
+    matches!(timeout(within, caught_up).await, Ok(Ok(_)))
+}
+
+/// What would become of a command. Without a majority nothing would be admitted, whatever it is.
+fn tried(role: &MetadataRole, command: &Command) -> Outcome {
+    let majority = role.quorum_status().majority;
+    match (majority.held, majority.live < majority.needed) {
+        (true, _) => role.dry_run(command),
+        (false, true) => Outcome::Refused(Refusal::NoMajority),
+        (false, false) => Outcome::Refused(Refusal::NoLeader),
+    }
+}
+
+fn admitted(index: u64, operation_id: OperationId, done: &Done, dry_run: bool) -> AdminAnswer {
+    let (stream, keeps) = (stream_of(done), Vec::new());
+    AdminAnswer::Admitted { index, operation_id, stream, dry_run, keeps }
+}

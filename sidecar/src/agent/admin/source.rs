@@ -1,0 +1,219 @@
+//! A node as the source of its admin server: what it sees of the quorum, and itself; changes go to a voter.
+
+use std::collections::{BTreeSet, HashSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use palisade_engine::engine::PartitionStatus;
+use palisade_engine::partition::LeaseState;
+
+use super::metrics;
+use super::refusal_cache::Restraint;
+use super::status::node_status;
+use crate::admin::{
+    AdminAnswer, AdminClient, AdminSource, BoxFuture, ChangeRequest, MetricsText, NodeEntry, Page,
+    Readiness, Ready, StatusReport,
+};
+use crate::agent::assignments::apply::partition_id;
+use crate::agent::context::{NodeState, Phase, lock};
+use crate::agent::health;
+use crate::role::{QuorumStatus, partitions_of};
+use crate::state::{Duty, Refusal, View};
+use crate::status::node::NodeStatus;
+use crate::wire::session::Policy;
+
+/// What a node shows over HTTP.
+#[derive(Debug)]
+pub(crate) struct NodeAdmin {
+    state: Arc<NodeState>,
+    restraint: Mutex<Restraint>,
+    /// Changes that no voter was asked for, because one had just refused.
+    changes_held_back: AtomicU64,
+}
+
+/// How long voters may take to fill a page for this node.
+const ELSEWHERE_WITHIN: Duration = Duration::from_millis(1000);
+
+/// An owner whose followers lag less than this has only just been elected, and is not cut off.
+const ELECTION_MS: u64 = 1000;
+
+impl AdminSource for NodeAdmin {
+    fn status(&self) -> StatusReport {
+        let nodes = self.itself().into_iter().collect();
+        let mut quorum = self.quorum();
+        quorum.stops.extend(self.cut_off());
+        StatusReport::new(&self.state.config.name, quorum, nodes)
+    }
+
+    fn view(&self) -> Option<Arc<View>> {
+        None
+    }
+
+    fn change(&self, request: ChangeRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(self.forward(request, deadline))
+    }
+
+    fn advertised(&self) -> Option<String> {
+        Some(self.state.advertised_admin_address())
+    }
+
+    fn readiness(&self) -> Readiness {
+        let phase = self.state.phase().borrow().clone();
+        let majority = self.quorum().majority;
+        let (live, needed, missing) = (majority.live, majority.needed, majority.missing.join(", "));
+        let voters = format!("{live} of {needed} voters needed are live; missing {missing}");
+        let stalled_s = self.state.health.report().disk_stalled_ms.map(|ms| ms / 1000);
+        let data = match phase {
+            Phase::Serving | Phase::Waiting { .. } if let Some(stalled_s) = stalled_s => {
+                Ready::No { reason: format!("its disk has not answered for {stalled_s} s") }
+            }
+            Phase::Serving => self.readiness_of_owner(),
+            // Without voters it goes on with what it owns: the loss of the metadata is no loss of the data.
+            Phase::Waiting { .. } if self.acknowledges_in(self.owned()) => Ready::Yes,
+            // What the last voter that was tried said is only a sign of this.
+            Phase::Waiting { reason } if live < needed => {
+                let reason = self.cut_off().unwrap_or(reason);
+                Ready::No { reason: format!("no metadata majority: {voters} ({reason})") }
+            }
+            Phase::Waiting { reason } => Ready::No { reason: self.cut_off().unwrap_or(reason) },
+            Phase::Failed(error) => Ready::No { reason: error.to_string() },
+        };
+        let admin = if majority.held { Ready::Yes } else { Ready::No { reason: voters } };
+        Readiness { data, admin, voter: Ready::NotHere }
+    }
+
+    fn metrics(&self, text: &mut MetricsText) {
+        metrics::write(&self.state, text);
+        let held_back = self.changes_held_back.load(Ordering::Relaxed);
+        let help = "Changes refused here, because a voter had just said when to ask again";
+        text.counter("changes_held_back_total", help, held_back);
+    }
+
+    fn elsewhere(&self, path: String) -> BoxFuture<'_, Option<Page>> {
+        Box::pin(async move {
+            let voters = AdminClient::new(self.voters());
+            voters.pass_on(&path, ELSEWHERE_WITHIN).await.ok()
+        })
+    }
+
+    fn node(&self) -> Option<NodeStatus> {
+        Some(node_status(&self.state))
+    }
+
+    fn node_health(&self) -> Option<serde_json::Value> {
+        Some(health::describe(&self.state))
+    }
+}
+
+impl NodeAdmin {
+    pub(crate) fn new(state: Arc<NodeState>) -> NodeAdmin {
+        NodeAdmin { state, restraint: Mutex::default(), changes_held_back: AtomicU64::new(0) }
+    }
+
+    fn owned(&self) -> Vec<PartitionStatus> {
+        let mut owned = self.state.engine().map_or_else(Vec::new, |engine| engine.partitions());
+        owned.retain(|partition| partition.owned.is_some());
+        owned
+    }
+
+    /// A node with a session is ready, unless it owns partitions and can acknowledge in none.
+    fn readiness_of_owner(&self) -> Ready {
+        let mut owned = self.owned();
+        if self.state.health.report().lagging.iter().all(|peer| peer.lag_ms < ELECTION_MS) {
+            owned.retain(|partition| !partition.is_cut_off);
+        }
+        if owned.is_empty() || self.acknowledges_in(owned) {
+            return Ready::Yes;
+        }
+        let otherwise = || {
+            "no partition that it owns takes appends: the disk is full or has failed, or the \
+             lease has ended"
+                .to_owned()
+        };
+        Ready::No { reason: self.cut_off().unwrap_or_else(otherwise) }
+    }
+
+    /// Whether any of these partitions, which this run owns, takes appends now.
+    fn acknowledges_in(&self, mut able: Vec<PartitionStatus>) -> bool {
+        let Some(engine) = self.state.engine() else { return false };
+        able.retain(|it| !it.is_cut_off && !it.is_disk_full && it.stopped.is_none());
+        if matches!(engine.gate().status().lease, LeaseState::Usable { .. }) {
+            return !able.is_empty();
+        }
+        let closed: HashSet<_> = {
+            let inbox = self.state.inbox();
+            let closed = inbox.held().filter(|grant| grant.policy == Policy::FailClosed);
+            closed.map(|grant| partition_id(grant.partition)).collect()
+        };
+        able.iter().any(|partition| !closed.contains(&partition.id))
+    }
+
+    /// What stops because this node reaches too few copies. No voter may be left to know of it.
+    fn cut_off(&self) -> Option<String> {
+        let mut cut_off = self.state.engine()?.partitions();
+        cut_off.retain(|partition| partition.is_cut_off);
+        let streams: BTreeSet<_> = cut_off.iter().map(|it| it.name.stream.to_string()).collect();
+        let names = Vec::from_iter(streams);
+        (!names.is_empty()).then(|| {
+            let partitions = partitions_of(cut_off.len() as u64, &names, names.len() as u64);
+            let node = &self.state.config.name;
+            format!("appends to {partitions}: {node} reaches too few copies to acknowledge")
+        })
+    }
+
+    fn quorum(&self) -> QuorumStatus {
+        let now = self.state.clock.now();
+        let lease = self.state.timings().lease;
+        self.state.quorum().status(now, &self.state.config.sidecars, lease)
+    }
+
+    /// The admin addresses of the voters that are live as far as this node knows.
+    fn voters(&self) -> Vec<String> {
+        let voters = self.quorum().voters.into_iter().filter(|voter| voter.live);
+        let addresses = voters.filter_map(|voter| voter.admin_address);
+        addresses.map(|address| format!("http://{address}")).collect()
+    }
+
+    /// This node as an entry of the list of nodes; the others are known to the voters.
+    fn itself(&self) -> Option<NodeEntry> {
+        let identity = self.state.identity();
+        let partitions = self.state.engine().map_or_else(Vec::new, |engine| engine.partitions());
+        let owned = partitions.iter().filter(|partition| partition.owned.is_some()).count();
+        Some(NodeEntry {
+            id: identity.membership?.node,
+            name: identity.name,
+            rack: self.state.config.rack.clone(),
+            incarnation: identity.incarnation,
+            gone: false,
+            silent: false,
+            data_address: self.state.data_address().map(|_open| self.state.advertised_address())?,
+            admin_address: self.state.advertised_admin_address(),
+            partitions_owned: owned,
+            replicas: u32::try_from(partitions.len()).unwrap_or(u32::MAX),
+            duty: Duty::default(),
+            version: 0,
+            keeps: Vec::new(),
+        })
+    }
+
+    async fn forward(&self, request: ChangeRequest, deadline: Duration) -> AdminAnswer {
+        let majority = self.quorum().majority;
+        let held_back = lock(&self.restraint).answer(self.state.clock.now(), majority.held);
+        if let Some(refusal) = held_back {
+            self.changes_held_back.fetch_add(1, Ordering::Relaxed);
+            return refusal;
+        }
+        let voters = AdminClient::new(self.voters());
+        let answer = voters.change(&request, deadline).await;
+        let answer = answer.unwrap_or_else(|error| {
+            // Nothing was sent: that no voter answers is what a lost majority looks like from here.
+            tracing::debug!(%error, "no voter takes a change");
+            let retry_after = self.state.timings().retry_after.as_millis();
+            let retry_after_ms = u64::try_from(retry_after).unwrap_or(u64::MAX);
+            AdminAnswer::refused(&Refusal::NoMajority, &majority, retry_after_ms)
+        });
+        lock(&self.restraint).note(&answer, self.state.clock.now());
+        answer
+    }
+}

@@ -1,0 +1,205 @@
+//! Answers the coordinator's requests for promises: what the engine made durable, or why it did not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use palisade_engine::engine::{Engine, ShardIndex};
+use palisade_engine::format::{Member, ReplicaSet};
+use palisade_engine::id::Epoch;
+use palisade_engine::partition::{PromiseError, PromiseRequest};
+use tokio::sync::mpsc;
+
+use super::apply::{
+    BUSY_ATTEMPTS_MAX, TakeUpError, descriptor_of, name_of, partition_id, settings_of,
+};
+use crate::wire::session::{
+    FromNode, GrantFrame, LogPlace, PartitionKey, PromiseOutcome, PromiseReport, Replica, SealSet,
+    TermFrame, TermReport,
+};
+
+/// Promises that are being given in one session. Making thousands of partitions takes seconds; asked for again meanwhile, each is
+/// given and told once.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct UnderWay(Arc<Mutex<BTreeSet<(PartitionKey, u64)>>>);
+
+impl UnderWay {
+    /// Notes these terms, and leaves out those that are under way already.
+    fn begin(&self, terms: &mut Vec<GrantFrame>) {
+        let mut under_way = self.lock();
+        terms.retain(|term| under_way.insert((term.partition, term.epoch)));
+    }
+
+    fn end(&self, terms: impl Iterator<Item = (PartitionKey, u64)>) {
+        let mut under_way = self.lock();
+        for term in terms {
+            under_way.remove(&term);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<(PartitionKey, u64)>> {
+        // Each insertion and removal leaves it whole.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Parts what concerns many partitions by their shards: one that stands still withholds nothing of the others.
+pub(crate) fn by_shard<T>(
+    engine: &Engine,
+    asked: Vec<T>,
+    partition: impl Fn(&T) -> PartitionKey,
+) -> impl Iterator<Item = Vec<T>> {
+    let gate = engine.gate();
+    let mut parts: BTreeMap<ShardIndex, Vec<T>> = BTreeMap::new();
+    for one in asked {
+        parts.entry(gate.shard_of(&partition_id(partition(&one)))).or_default().push(one);
+    }
+    parts.into_values()
+}
+
+/// Promises every term that was asked for and tells how it went. What waits for a limit is asked again.
+pub(crate) async fn answer(
+    engine: Engine,
+    mut terms: Vec<GrantFrame>,
+    under_way: UnderWay,
+    outbox: mpsc::Sender<FromNode>,
+) {
+    let gate = engine.gate();
+    under_way.begin(&mut terms);
+    if terms.is_empty() {
+        return;
+    }
+    tracing::debug!(terms = terms.len(), "promises are asked for");
+    for _ in 0..BUSY_ATTEMPTS_MAX {
+        let mut reports = Vec::with_capacity(terms.len());
+        let mut asked = Vec::with_capacity(terms.len());
+        let mut requests = Vec::with_capacity(terms.len());
+        for term in terms {
+            match request_of(&engine, &term) {
+                Ok(request) => {
+                    requests.push(request);
+                    asked.push(term);
+                }
+                Err(error) => {
+                    let outcome = PromiseOutcome::Unable { reason: error.to_string() };
+                    reports.push(report(&term, outcome));
+                }
+            }
+        }
+        let mut pause = None;
+        terms = Vec::new();
+        for (term, promised) in asked.into_iter().zip(gate.promise(requests).await) {
+            let outcome = match promised {
+                Ok(promised) => PromiseOutcome::Given {
+                    storage_id: promised.storage.0,
+                    last: LogPlace {
+                        epoch: promised.last.epoch.packed(),
+                        end: promised.last.end.0,
+                    },
+                },
+                Err(PromiseError::Busy { retry_after }) => {
+                    pause = pause.max(Some(retry_after));
+                    terms.push(term);
+                    continue;
+                }
+                Err(PromiseError::Refused { promised, .. }) => {
+                    PromiseOutcome::Refused { promised: promised.packed() }
+                }
+                Err(error) => PromiseOutcome::Unable { reason: error.to_string() },
+            };
+            reports.push(report(&term, outcome));
+        }
+        tracing::debug!(reports = reports.len(), "promises were looked at");
+        under_way.end(reports.iter().map(|report| (report.partition, report.epoch)));
+        // A session that has ended asks again in the next.
+        if !reports.is_empty() && outbox.send(FromNode::Promised(reports)).await.is_err() {
+            return;
+        }
+        let Some(pause) = pause else { return };
+        tokio::time::sleep(pause).await;
+    }
+    under_way.end(terms.iter().map(|term| (term.partition, term.epoch)));
+}
+
+/// Tells which terms were promised here, and changes nothing. What nobody can be sure of now is asked again.
+pub(crate) async fn describe(
+    engine: Engine,
+    partitions: Vec<PartitionKey>,
+    outbox: mpsc::Sender<FromNode>,
+) {
+    let ids = partitions.iter().copied().map(partition_id).collect();
+    let held = engine.gate().terms(ids).await;
+    let reports = partitions.into_iter().zip(held).filter_map(|(partition, held)| {
+        let held = held?;
+        Some(TermReport {
+            partition,
+            storage_id: held.storage.0,
+            promised: held.promised.packed(),
+            term: held.descriptor.map(|descriptor| TermFrame {
+                term: descriptor.term,
+                set: frame_of(&descriptor.set),
+                seal_sets: descriptor.seal_sets.iter().map(frame_of).collect(),
+                loss_generation: u32::try_from(descriptor.loss_generation).unwrap_or(u32::MAX),
+            }),
+        })
+    });
+    // A session that has ended asks again in the next.
+    drop(outbox.send(FromNode::Described(reports.collect())).await);
+}
+
+fn frame_of(set: &ReplicaSet) -> SealSet {
+    let member =
+        |member: &Member| Replica { node: member.node.get(), storage_id: member.storage.0 };
+    SealSet { replicas: set.members.iter().map(member).collect(), ack_quorum: set.ack_quorum }
+}
+
+fn report(term: &GrantFrame, outcome: PromiseOutcome) -> PromiseReport {
+    PromiseReport { partition: term.partition, epoch: term.epoch, outcome }
+}
+
+pub(crate) fn request_of(
+    engine: &Engine,
+    term: &GrantFrame,
+) -> Result<PromiseRequest, TakeUpError> {
+    Ok(PromiseRequest {
+        partition: partition_id(term.partition),
+        name: name_of(term)?,
+        epoch: Epoch::from_packed(term.epoch),
+        descriptor: descriptor_of(term)?,
+        settings: settings_of(engine.config().settings, term),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::session::{Policy, Retention};
+
+    #[test]
+    fn promise_that_is_being_given_is_not_begun_again() {
+        let term = |index, epoch| GrantFrame {
+            partition: PartitionKey { stream: 1, index },
+            stream_name: "s".to_owned(),
+            epoch,
+            replicas: vec![],
+            ack_quorum: 1,
+            policy: Policy::ServeSettled,
+            loss_generation: 0,
+            seal_sets: vec![],
+            successors: vec![],
+            retention: Retention::default(),
+            start: None,
+            joining: vec![],
+        };
+        let under_way = UnderWay::default();
+        let begin = |mut terms: Vec<GrantFrame>| {
+            under_way.begin(&mut terms);
+            terms.len()
+        };
+
+        assert_eq!(begin((0..1_000).map(|index| term(index, 1)).collect()), 1_000);
+        assert_eq!(begin((0..1_001).map(|index| term(index, 1)).collect()), 1, "the new one");
+        assert_eq!(begin(vec![term(0, 2)]), 1, "a later term is another promise");
+        under_way.end(std::iter::once((term(0, 1).partition, 1)));
+        assert_eq!(begin(vec![term(0, 1), term(1, 1)]), 1, "one was told, and may have been lost");
+    }
+}

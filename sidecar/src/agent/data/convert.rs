@@ -1,0 +1,142 @@
+//! Puts the engine's answers into the data port's words. Pure.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use palisade_engine::format::Producer;
+use palisade_engine::id::Offset;
+use palisade_engine::io::clock::WallTime;
+use palisade_engine::partition::{
+    AppendError, AppendOptions, Appended, Durability, ReadAnswer, ReadError, Watermarks,
+};
+
+use crate::wire::data::{self, AppendRequest, BatchHead, DataError, Response};
+
+/// The options an append asks for.
+pub(crate) fn options_of(request: &AppendRequest) -> AppendOptions {
+    AppendOptions {
+        durability: match request.durability {
+            data::Durability::Accepted => Durability::Accepted,
+            data::Durability::Local => Durability::Local,
+            data::Durability::Committed => Durability::Committed,
+        },
+        expected_offset: request.expected_offset.map(Offset),
+        client_time: WallTime(request.client_time_us),
+        producer: request.producer.map_or_else(Producer::default, |producer| {
+            let data::Producer { id, epoch, sequence } = producer;
+            Producer { id, epoch, sequence }
+        }),
+        is_first_try: request.is_first_try,
+    }
+}
+
+/// An acknowledgement.
+pub(crate) fn appended(appended: Appended) -> Response {
+    Response::Appended(data::Appended {
+        base_offset: appended.base_offset.0,
+        records: appended.records,
+        epoch: appended.epoch.packed(),
+        append_time_us: appended.append_time.0,
+    })
+}
+
+/// How long a client waits after the node had no file descriptor for its append. The engine has
+/// waited already.
+const TOO_FEW_FILES_RETRY_AFTER_MS: u64 = 200;
+
+/// A refused append. What the engine does not promise to be unwritten is reported as unknown.
+pub(crate) fn append_failed(error: AppendError) -> Response {
+    Response::Failed(match error {
+        AppendError::Busy { retry_after } | AppendError::NotReady { retry_after } => {
+            DataError::Busy { retry_after_ms: milliseconds(retry_after) }
+        }
+        AppendError::LeaseExpired { .. } => DataError::LeaseExpired,
+        AppendError::NotOwner => DataError::NotOwner,
+        AppendError::Fenced { promised } => DataError::Fenced { promised: promised.packed() },
+        AppendError::BatchTooLarge { bytes, bytes_max } => {
+            DataError::BatchTooLarge { bytes: bytes as u64, bytes_max: bytes_max as u64 }
+        }
+        AppendError::EmptyBatch => DataError::EmptyBatch,
+        AppendError::OffsetMismatch { expected, log_end } => {
+            DataError::OffsetMismatch { expected: expected.0, log_end: log_end.0 }
+        }
+        AppendError::OutOfOrder { expected, got } => DataError::OutOfOrder { expected, got },
+        AppendError::ProducerFenced { epoch } => DataError::ProducerFenced { epoch },
+        AppendError::AlreadyAppended { oldest, got } => DataError::AlreadyAppended { oldest, got },
+        AppendError::ProducerForgotten { below } => DataError::ProducerForgotten { below: below.0 },
+        AppendError::DiskFull { available_bytes, .. } => DataError::DiskFull { available_bytes },
+        AppendError::Stopped { error } => DataError::Stopped { reason: error.to_string() },
+        AppendError::TooFewFiles { .. } => {
+            DataError::Busy { retry_after_ms: TOO_FEW_FILES_RETRY_AFTER_MS }
+        }
+        // Clients of every release end their run on this refusal.
+        AppendError::SequenceReused { sequence, .. } => {
+            DataError::OutOfOrder { expected: sequence.saturating_add(1), got: sequence }
+        }
+        AppendError::Closed => DataError::Stopping,
+        _ => DataError::Unknown,
+    })
+}
+
+/// An answered read: the batches' payloads follow the head uncopied.
+pub(crate) fn read_answer(
+    answer: ReadAnswer,
+    metadata_age: Option<Duration>,
+) -> (Response, Vec<Bytes>) {
+    let mut batches = Vec::with_capacity(answer.batches.len());
+    let mut payloads = Vec::with_capacity(answer.batches.len());
+    for batch in answer.batches {
+        let payload = batch.payload();
+        batches.push(BatchHead {
+            base_offset: batch.base_offset().0,
+            records: batch.records(),
+            epoch: batch.epoch().packed(),
+            append_time_us: batch.append_time().0,
+            payload_bytes: u32::try_from(payload.len()).expect("a batch is bounded"),
+            payload_crc: batch.header().payload_crc,
+        });
+        payloads.push(payload);
+    }
+    let response = Response::Read(data::ReadAnswer {
+        batches,
+        next_offset: answer.next_offset.0,
+        watermarks: watermarks(answer.watermarks),
+        metadata_age_ms: metadata_age.map_or(u64::MAX, milliseconds),
+    });
+    (response, payloads)
+}
+
+/// A refused read. `has_others` tells whether there are other copies of the partition.
+pub(crate) fn read_failed(error: ReadError, has_others: bool) -> DataError {
+    match error {
+        ReadError::BelowLogStart { log_start, .. } => {
+            DataError::BelowLogStart { log_start: log_start.0 }
+        }
+        ReadError::BeyondEnd { committed, .. } => DataError::BeyondEnd { committed: committed.0 },
+        ReadError::Corrupt { ref offsets, .. } => {
+            let (next_offset, reason) = (offsets.end.0, error.to_string());
+            DataError::Corrupt { reason, next_offset, may_be_mended: has_others }
+        }
+        ReadError::LeaseExpired => DataError::LeaseExpired,
+        ReadError::NotOwner => DataError::NotOwner,
+        ReadError::Busy { retry_after } => {
+            DataError::Busy { retry_after_ms: milliseconds(retry_after) }
+        }
+        ReadError::Closed => DataError::Stopping,
+        error => DataError::Stopped { reason: error.to_string() },
+    }
+}
+
+/// The four watermarks.
+pub(crate) fn watermarks(watermarks: Watermarks) -> data::Watermarks {
+    data::Watermarks {
+        log_start: watermarks.log_start.0,
+        durable: watermarks.durable.0,
+        committed: watermarks.committed.0,
+        log_end: watermarks.log_end.0,
+    }
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,186 @@
+//! Compares the history of a node's directory with what voters and other nodes remember of it.
+//!
+//! The leader does that at every registration. These checks also work without a majority. A node
+//! remembers only stamps that it fetched from a peer's registered address, so a clone that runs
+//! elsewhere can never make the original look old.
+
+use std::sync::Arc;
+
+use futures_util::stream::{self, StreamExt};
+
+use crate::agent::config::NodeError;
+use crate::agent::context::{NodeState, Phase};
+use crate::agent::session::connect::{self, LinkError};
+use crate::agent::session::registration::control_hello;
+use crate::stop_flag::raised;
+use crate::wire::directory::{
+    DirectoryAnswer, DirectoryRequest, NodeMessage, PeerAnswer, PeerRequest, Remembered,
+    VoterMessage,
+};
+use crate::wire::frame::{HELLO_BYTES_MAX, read_frame, within};
+use crate::wire::session::Peer;
+use crate::wire::version::{VERSION_10, Versioned};
+use crate::wire::{WIRE_VERSION, WireError, decode_as, encode_as};
+
+/// How many peers a node asks in each round.
+const PEERS_PER_ROUND: usize = 16;
+/// A directory advances its generation once in so many lease renewals: once a second by default.
+const RENEWALS_PER_GENERATION: u32 = 2;
+
+/// Asks the voters and the peers that answer at once, before the engine opens. An old copy takes a
+/// new storage id here, and so never speaks under its old one.
+pub(crate) async fn check_before_opening(state: &Arc<NodeState>) -> Result<(), NodeError> {
+    if state.identity().membership.is_some() {
+        let peers: Vec<Peer> = state.peers.borrow().values().cloned().collect();
+        let voters = stream::iter(&state.config.sidecars).map(|voter| ask_voter(state, voter));
+        let peers = stream::iter(&peers).map(|peer| compare(state, peer));
+        let answers = stream::select(
+            voters.buffer_unordered(PEERS_PER_ROUND),
+            peers.buffer_unordered(PEERS_PER_ROUND),
+        );
+        let is_behind = answers.any(std::future::ready);
+        if tokio::time::timeout(state.timings().renew, is_behind).await == Ok(true) {
+            on_disk(state, |state| Ok(state.history.mark_behind()?)).await?;
+        }
+    }
+    on_disk(state, NodeState::settle_storage).await
+}
+
+/// Advances the generation and compares stamps with peers, until the node stops.
+pub(crate) async fn run(state: Arc<NodeState>) {
+    let mut stopping = state.stopping.subscribe();
+    tokio::select! {
+        () = keep_advancing(&state) => {}
+        () = until_behind(&state) => stop_as_behind(&state).await,
+        () = raised(&mut stopping) => {}
+    }
+}
+
+/// Stops a node whose engine is open on an old copy. Its next start takes a new storage id.
+pub(crate) async fn stop_as_behind(state: &Arc<NodeState>) {
+    let marked = on_disk(state, |state| Ok(state.history.mark_behind()?)).await;
+    let path = state.config.data_directory.clone();
+    state.set_phase(Phase::Failed(marked.err().unwrap_or(NodeError::DirectoryBehind { path })));
+    state.stopping.send_replace(true);
+}
+
+/// Answers the first frame of a connection if it is a request from a node of this cluster.
+pub(crate) fn answer_peer(state: &NodeState, frame: &[u8]) -> Option<Vec<u8>> {
+    let PeerRequest::Compare { cluster, from, remembered } = decode_as(VERSION_10, frame).ok()?;
+    let own = state.identity().membership.filter(|own| own.cluster == cluster)?;
+    if is_behind(state, &remembered) {
+        state.found_behind.notify_one();
+    }
+    let (history, remembered) = (state.history.history(), state.history.remembered(from));
+    Some(encode_as(VERSION_10, &PeerAnswer::Compared { node: own.node, history, remembered }))
+}
+
+async fn keep_advancing(state: &Arc<NodeState>) {
+    let mut has_failed = false;
+    loop {
+        tokio::time::sleep(state.timings().renew * RENEWALS_PER_GENERATION).await;
+        let advanced = on_disk(state, |state| Ok(state.history.advance()?)).await;
+        if let (Err(error), false) = (&advanced, has_failed) {
+            tracing::error!(%error, "the generation does not advance; a rollback could go unnoticed");
+        }
+        has_failed = advanced.is_err();
+    }
+}
+
+/// Resolves once a peer remembers a stamp that this directory lacks.
+async fn until_behind(state: &NodeState) {
+    let asking = async {
+        loop {
+            let peers = fastrand::Rng::new()
+                .choose_multiple(state.peers.borrow().values().cloned(), PEERS_PER_ROUND);
+            let asked = stream::iter(&peers).map(|peer| compare(state, peer));
+            if asked.buffer_unordered(PEERS_PER_ROUND).any(std::future::ready).await {
+                return;
+            }
+            tokio::time::sleep(state.timings().renew * RENEWALS_PER_GENERATION).await;
+        }
+    };
+    tokio::select! {
+        () = asking => {}
+        () = state.found_behind.notified() => {}
+    }
+}
+
+/// Judges what a peer remembers of this node.
+fn is_behind(state: &NodeState, remembered: &[Remembered]) -> bool {
+    let history = state.history.history();
+    if remembered.iter().any(|known| known.is_start_of(&history)) {
+        state.history.confirm();
+    }
+    remembered.iter().any(|known| known.is_ahead_of(&history))
+}
+
+/// Returns whether a peer proves this directory to be an old copy. An absent peer proves nothing.
+async fn compare(state: &NodeState, peer: &Peer) -> bool {
+    // A peer that has started again learns from the second exchange that it was found.
+    for _ in 0..2 {
+        match within(state.timings().renew, exchange(state, peer)).await {
+            Ok(Some(PeerAnswer::Compared { node, history, remembered })) => {
+                let is_new_start = node == peer.node && state.history.remember(node, &history);
+                let is_behind = is_behind(state, &remembered);
+                if is_behind || !is_new_start {
+                    return is_behind;
+                }
+            }
+            // A peer of an older build can confirm nothing, and must not hold up an election.
+            Ok(None) => {
+                state.history.confirm();
+                break;
+            }
+            Err(error) => {
+                tracing::debug!(peer = peer.name, %error, "stamps were not compared");
+                break;
+            }
+        }
+    }
+    false
+}
+
+/// Sends one request to a peer's data port. `None`: the peer speaks wire version 9 only.
+async fn exchange(state: &NodeState, peer: &Peer) -> Result<Option<PeerAnswer>, WireError> {
+    let own = state.identity().membership;
+    let own = own.ok_or(WireError::Unexpected { expected: "a node that has registered" })?;
+    let remembered = state.history.remembered(peer.node);
+    let request = PeerRequest::Compare { cluster: own.cluster, from: own.node, remembered };
+    let mut stream = state.resolver.connect(&peer.address).await?;
+    Versioned::<(), _>::V10(request).send(&mut stream).await?;
+    let frame = read_frame(&mut stream, HELLO_BYTES_MAX).await?.ok_or(WireError::Closed)?;
+    match frame.first() {
+        Some(&WIRE_VERSION) => Ok(None),
+        _ => decode_as(VERSION_10, &frame).map(Some),
+    }
+}
+
+/// Returns whether a voter proves this directory to be an old copy.
+async fn ask_voter(state: &NodeState, voter: &str) -> bool {
+    let asking = async {
+        let (hello, wait) = (control_hello(&state.identity()), state.timings().renew);
+        let (mut stream, welcome) = connect::open(&state.resolver, voter, &hello, wait).await?;
+        if !welcome.speaks_v10() {
+            return Ok::<_, LinkError>(false);
+        }
+        NodeMessage::V10(DirectoryRequest::Check(state.history.history()))
+            .send(&mut stream)
+            .await?;
+        let answer = VoterMessage::receive(&mut stream, HELLO_BYTES_MAX).await?;
+        Ok(answer == Versioned::V10(DirectoryAnswer::Behind))
+    };
+    asking.await.unwrap_or_else(|error| {
+        tracing::debug!(voter, %error, "a voter did not check the directory");
+        false
+    })
+}
+
+/// Runs a step that waits for the disk on a thread where it delays nothing else.
+async fn on_disk(
+    state: &Arc<NodeState>,
+    step: impl FnOnce(&NodeState) -> Result<(), NodeError> + Send + 'static,
+) -> Result<(), NodeError> {
+    let state = state.clone();
+    tokio::task::spawn_blocking(move || step(&state)).await.unwrap_or(Err(NodeError::Stopped))
+}

@@ -1,0 +1,125 @@
+//! Registers a node at one voter: shows the history of its directory, and takes in the answer.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+
+use super::connect;
+use super::control::SessionError;
+use super::lease::use_lease;
+use crate::agent::config::NodeError;
+use crate::agent::context::{NodeState, SessionEnd, SessionTarget};
+use crate::agent::directory::identity::{Membership, NodeIdentity};
+use crate::wire::WireError;
+use crate::wire::directory::{DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage};
+use crate::wire::frame::{MESSAGE_BYTES_MAX, within};
+use crate::wire::hello::{Hello, Lane};
+use crate::wire::session::{FromNode, FromVoter, Registered, Registration, RegistrationRefusal};
+use crate::wire::version::Versioned::{V9, V10};
+
+/// An admitted registration.
+pub(crate) struct Session {
+    pub(crate) stream: TcpStream,
+    pub(crate) generation: u64,
+    /// Where clients connect, as the voters were told.
+    pub(crate) data_address: String,
+    /// Whether the voter takes the stamps of the node's directory.
+    pub(crate) takes_stamps: bool,
+}
+
+pub(crate) fn control_hello(identity: &NodeIdentity) -> Hello {
+    Hello {
+        lane: Lane::Control,
+        cluster: identity.membership.map(|membership| membership.cluster),
+        name: identity.name.clone(),
+        node: identity.membership.map(|membership| membership.node),
+        incarnation: identity.incarnation,
+    }
+}
+
+/// Registers at a voter. The inner error says why that gave no session.
+pub(crate) async fn register(
+    state: &NodeState,
+    voter: &str,
+) -> Result<Result<Session, SessionEnd>, SessionError> {
+    let (identity, timings) = (state.identity(), state.timings());
+    let hello = control_hello(&identity);
+    let (mut stream, welcome) =
+        connect::open(&state.resolver, voter, &hello, timings.lease / 4).await?;
+    let said = registration(state, &identity);
+    let (data_address, takes_stamps) = (said.data_address.clone(), welcome.speaks_v10());
+    let request: NodeMessage = match takes_stamps {
+        true => V10(DirectoryRequest::Register(said, state.history.history())),
+        false => V9(FromNode::Register(said)),
+    };
+    let sent = state.clock.now();
+    request.send(&mut stream).await?;
+    // Half a lease is left for finding another voter.
+    let answer = within(timings.lease / 2, VoterMessage::receive(&mut stream, MESSAGE_BYTES_MAX));
+    let (registered, incarnation) = match answer.await? {
+        V10(DirectoryAnswer::Admitted { registered, incarnation }) => (registered, incarnation),
+        V9(FromVoter::Registered(registered)) => (registered, identity.incarnation),
+        other => return no_session(other).map(Err),
+    };
+    let membership = Membership { cluster: registered.cluster, node: registered.node };
+    state.join(membership, incarnation).map_err(NodeError::from)?;
+    state.history.admit();
+    let generation = state.sessions.fetch_add(1, Ordering::Relaxed) + 1;
+    let Registered { cluster, node, lease_us, renew_every_us, lease_at, .. } = registered;
+    let (lease, renew_every) =
+        (Duration::from_micros(lease_us), Duration::from_micros(renew_every_us));
+    state.take_timings(lease, renew_every);
+    // The lease thread renews there from now on.
+    state.target.send_replace(Some(SessionTarget {
+        generation,
+        address: voter.to_owned(),
+        voter: welcome.name,
+        cluster,
+        node,
+        incarnation,
+        lease,
+        renew_every,
+    }));
+    if let Some(at) = lease_at {
+        use_lease(state, sent, at, lease);
+    }
+    Ok(Ok(Session { stream, generation, data_address, takes_stamps }))
+}
+
+fn registration(state: &NodeState, identity: &NodeIdentity) -> Registration {
+    // Until the data port is open, its address is the configured one. If that has port 0, the node
+    // registers again with the port that it got.
+    Registration {
+        name: identity.name.clone(),
+        incarnation: identity.incarnation,
+        storage_id: identity.storage_id,
+        data_address: state.advertised_address(),
+        admin_address: state.advertised_admin_address(),
+        rack: state.config.rack.clone(),
+    }
+}
+
+fn no_session(answer: VoterMessage) -> Result<SessionEnd, SessionError> {
+    let reason = match answer {
+        V10(DirectoryAnswer::Behind) => return Err(SessionError::Behind),
+        V10(DirectoryAnswer::InUse { address }) => return Ok(SessionEnd::InUse { address }),
+        V9(FromVoter::NotLeading(hint)) => return Ok(SessionEnd::NotLeading(hint.leader)),
+        V9(FromVoter::Refused(refusal)) => match refusal {
+            RegistrationRefusal::Later { reason, retry_after_ms } => {
+                return Ok(SessionEnd::Later {
+                    pause: Duration::from_millis(retry_after_ms),
+                    reason,
+                });
+            }
+            RegistrationRefusal::DeclaredGone => return Ok(SessionEnd::DeclaredGone),
+            RegistrationRefusal::Never { reason } => reason,
+            RegistrationRefusal::Superseded { .. } => {
+                "another process has registered under this name since; stop one of the two"
+                    .to_owned()
+            }
+        },
+        _ => return Err(WireError::Unexpected { expected: "an answer to the registration" }.into()),
+    };
+    Err(NodeError::Refused { reason }.into())
+}
