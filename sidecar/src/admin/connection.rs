@@ -4,7 +4,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -17,10 +17,11 @@ use axum::serve::{IncomingStream, Listener};
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::server::problem;
+use crate::net::connection_limit::{ConnectionLimit, Evictable, Slot};
 
 /// Connections at a time.
 pub(super) const VISITORS_MAX: usize = 256;
@@ -37,9 +38,8 @@ const LEAVE_WITHIN: Duration = Duration::from_millis(50);
 /// Accepts as many as there are places. When there is none, who has waited for no answer for longest gives way.
 pub(super) struct Visitors {
     listener: TcpListener,
-    places: Arc<Semaphore>,
+    limit: ConnectionLimit<Mutex<Progress>>,
     request_within: Duration,
-    visits: Vec<Weak<Mutex<Progress>>>,
 }
 
 /// One connection.
@@ -48,7 +48,7 @@ pub(super) struct Visitor {
     visit: Visit,
     request_within: Duration,
     end: Pin<Box<Sleep>>,
-    _place: Option<OwnedSemaphorePermit>,
+    _place: Slot,
 }
 
 /// How far a connection is: known to itself, to its requests and to who looks for a place.
@@ -77,23 +77,17 @@ enum Stage {
 
 impl Visitors {
     pub(super) fn new(listener: TcpListener, places: usize, request_within: Duration) -> Visitors {
-        let places = Arc::new(Semaphore::new(places));
-        Visitors { listener, places, request_within, visits: Vec::new() }
+        Visitors { listener, limit: ConnectionLimit::new(places), request_within }
     }
 
-    async fn find_place(&self) -> Option<OwnedSemaphorePermit> {
+    async fn find_place(&self) -> Slot {
         loop {
-            if let Ok(place) = self.places.clone().try_acquire_owned() {
-                return Some(place);
+            if let Some(place) = self.limit.try_acquire() {
+                return place;
             }
-            let visits = self.visits.iter().filter_map(Weak::upgrade).map(Visit);
-            if let Some(visit) = visits.filter(Visit::gives_way).min_by_key(Visit::since) {
-                visit.end();
-            }
-            let leaving = timeout(LEAVE_WITHIN, self.places.clone().acquire_owned());
-            if let Ok(place) = leaving.await {
-                // Fails only if the semaphore is closed, which nobody does.
-                return place.ok();
+            self.limit.evict(1);
+            if let Ok(place) = timeout(LEAVE_WITHIN, self.limit.acquire()).await {
+                return place;
             }
         }
     }
@@ -107,8 +101,7 @@ impl Listener for Visitors {
         let (stream, address) = Listener::accept(&mut self.listener).await;
         let place = self.find_place().await;
         let visit = Visit::new(self.request_within);
-        self.visits.retain(|visit| visit.strong_count() > 0);
-        self.visits.push(Arc::downgrade(&visit.0));
+        self.limit.track(&visit.0);
         let request_within = self.request_within;
         let end = Box::pin(sleep(request_within));
         (Visitor { stream, visit, request_within, end, _place: place }, address)
@@ -133,27 +126,32 @@ impl Visit {
         progress.until = progress.since + within;
     }
 
-    fn gives_way(&self) -> bool {
-        let (progress, now) = (self.lock(), Instant::now());
-        let is_leaving = progress.until <= now;
-        progress.stage != Stage::Answering && progress.since + STAY_MIN <= now && !is_leaving
+    fn lock(&self) -> MutexGuard<'_, Progress> {
+        lock(&self.0)
+    }
+}
+
+impl Evictable for Mutex<Progress> {
+    type Time = Instant;
+
+    fn idle_since(&self) -> Option<Instant> {
+        let (progress, now) = (lock(self), Instant::now());
+        let is_closing = progress.until <= now;
+        let is_idle = progress.stage != Stage::Answering && progress.since + STAY_MIN <= now;
+        (is_idle && !is_closing).then_some(progress.since)
     }
 
-    fn since(&self) -> Instant {
-        self.lock().since
-    }
-
-    fn end(&self) {
-        let mut progress = self.lock();
+    fn evict(&self) {
+        let mut progress = lock(self);
         progress.until = Instant::now();
         if let Some(waker) = progress.waker.take() {
             waker.wake();
         }
     }
+}
 
-    fn lock(&self) -> MutexGuard<'_, Progress> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock(progress: &Mutex<Progress>) -> MutexGuard<'_, Progress> {
+    progress.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Connected<IncomingStream<'_, Visitors>> for Visit {

@@ -80,15 +80,6 @@ pub struct NodeOptions {
     pub advertise_admin: Option<String>,
 }
 
-/// Returns the address that others are told for a socket bound to `bound`.
-pub(crate) fn advertised(advertise: Option<&str>, bound: SocketAddr) -> String {
-    let Some(advertise) = advertise else { return bound.to_string() };
-    match advertise.strip_suffix(":0") {
-        Some(host) => format!("{host}:{}", bound.port()),
-        None => advertise.to_owned(),
-    }
-}
-
 /// Why a node did not start, or ended.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]

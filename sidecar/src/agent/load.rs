@@ -1,21 +1,29 @@
 //! Measures what this node carries: rates from counters, and what is left of disk and connections.
 
-use std::sync::atomic::Ordering;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
 
-use super::context::{NodeState, lock};
-use super::data::server::CONNECTIONS_MAX;
+use super::context::NodeContext;
+use super::data::connections::{CONNECTIONS_MAX, DataConnections};
+use super::sync::lock;
 use crate::descriptors::Descriptors;
 use crate::role::NodeLoad;
 
 /// Over how long rates are taken.
 const WINDOW: Duration = Duration::from_secs(2);
 
-/// Turns counters that only grow into rates.
+/// The latest load of a node. Reading it never waits for a measurement.
 #[derive(Debug, Default)]
 pub(crate) struct LoadMeter {
+    window: Mutex<RateWindow>,
+    latest: Mutex<NodeLoad>,
+}
+
+/// Turns cumulative counters into rates.
+#[derive(Debug, Default)]
+struct RateWindow {
     began: Option<(ClockReading, Counted)>,
     rates: Counted,
 }
@@ -28,46 +36,52 @@ struct Counted {
 }
 
 impl LoadMeter {
+    pub(crate) fn latest(&self) -> NodeLoad {
+        *lock(&self.latest)
+    }
+
     /// Measures, unless that was done a moment ago.
-    pub(crate) fn tick(&mut self, state: &NodeState) {
-        let Some(engine) = state.engine() else { return };
-        let now = state.clock.now();
+    pub(crate) fn tick(&self, context: &NodeContext, connections: &DataConnections) {
+        let Some(engine) = context.engine() else { return };
+        let now = context.now();
         let appended = engine.metrics().shards.iter().map(|shard| shard.append_bytes).sum();
-        let read = state.read_bytes.load(Ordering::Relaxed);
-        if !self.rates(now, Counted { appended, read }) {
+        let read = connections.read_bytes();
+        let mut window = lock(&self.window);
+        if !window.advance(now, Counted { appended, read }) {
             return;
         }
         let partitions = engine.partitions();
         let connections_max =
             Descriptors::of_process().for_clients(partitions.len(), CONNECTIONS_MAX);
-        state.client_places.send_replace(connections_max);
-        let connections = CONNECTIONS_MAX - state.data_connections.available_permits();
-        let (disk_bytes, disk_free_bytes) = match rustix::fs::statvfs(&state.config.data_directory)
-        {
-            Ok(disk) => {
-                // What is reserved for root is neither used nor to be had; `df` counts the same way.
-                let used = disk.f_blocks.saturating_sub(disk.f_bfree);
-                ((used + disk.f_bavail) * disk.f_frsize, disk.f_bavail * disk.f_frsize)
-            }
-            Err(error) => {
-                tracing::warn!(%error, "the room on the disk cannot be told");
-                (0, 0)
-            }
-        };
+        connections.limit_clients(connections_max);
+        let (disk_bytes, disk_free_bytes) =
+            match rustix::fs::statvfs(&context.config().data_directory) {
+                Ok(disk) => {
+                    // What is reserved for root is neither used nor to be had; `df` counts the same way.
+                    let used = disk.f_blocks.saturating_sub(disk.f_bfree);
+                    ((used + disk.f_bavail) * disk.f_frsize, disk.f_bavail * disk.f_frsize)
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "the room on the disk cannot be told");
+                    (0, 0)
+                }
+            };
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-        *lock(&state.load) = NodeLoad {
-            append_bytes_per_s: self.rates.appended,
-            read_bytes_per_s: self.rates.read,
-            connections: count(connections),
+        *lock(&self.latest) = NodeLoad {
+            append_bytes_per_s: window.rates.appended,
+            read_bytes_per_s: window.rates.read,
+            connections: count(connections.clients()),
             connections_max: count(connections_max),
             stored_bytes: partitions.iter().map(|partition| partition.segment_bytes).sum(),
             disk_bytes,
             disk_free_bytes,
         };
     }
+}
 
+impl RateWindow {
     /// Takes in the counters; whether a window has ended, or the first begun.
-    fn rates(&mut self, now: ClockReading, so_far: Counted) -> bool {
+    fn advance(&mut self, now: ClockReading, so_far: Counted) -> bool {
         let Some((at, before)) = self.began else {
             self.began = Some((now, so_far));
             return true;
@@ -101,13 +115,13 @@ mod tests {
             ClockReading { boottime: now, monotonic_raw: now }
         };
         let counted = |appended| Counted { appended, read: 0 };
-        let mut meter = LoadMeter::default();
+        let mut meter = RateWindow::default();
 
-        assert!(meter.rates(at(0), counted(100)));
-        assert!(!meter.rates(at(1000), counted(600)), "the window is not over");
-        assert!(meter.rates(at(2500), counted(5100)));
+        assert!(meter.advance(at(0), counted(100)));
+        assert!(!meter.advance(at(1000), counted(600)), "the window is not over");
+        assert!(meter.advance(at(2500), counted(5100)));
         assert_eq!(meter.rates, counted(2000));
-        assert!(meter.rates(at(4500), counted(5100)));
+        assert!(meter.advance(at(4500), counted(5100)));
         assert_eq!(meter.rates, counted(0));
     }
 }

@@ -4,6 +4,7 @@
 //! The metadata leader decides which node owns a partition. The only exception is self-election,
 //! which streams with the `self-elect` policy use while the metadata majority is lost.
 
+mod addresses;
 mod admin;
 mod assignments;
 mod config;
@@ -11,17 +12,19 @@ mod context;
 mod data;
 mod directory;
 mod health;
+mod lifecycle;
 mod load;
 mod node_agent;
 mod peers;
 mod self_election;
 pub(crate) mod session;
 mod start;
+mod sync;
+mod wiring;
 
 pub use config::{NodeConfig, NodeError, NodeOptions};
-pub use data::server::{
-    CONNECTIONS_MAX, READ_BYTES_MAX, READS_IN_FLIGHT_MAX, REQUESTS_IN_FLIGHT_MAX,
-};
+pub use data::connections::CONNECTIONS_MAX;
+pub use data::server::{READ_BYTES_MAX, READS_IN_FLIGHT_MAX, REQUESTS_IN_FLIGHT_MAX};
 pub use directory::identity::{IdentityError, Membership, NodeIdentity};
 pub use node_agent::{NodeAgent, StopReport};
 

@@ -3,31 +3,30 @@
 //! Neither is a shard, and the lease thread does nothing but renew: no load of any kind delays it.
 
 use std::net::SocketAddr;
-use std::path::Path;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use palisade_engine::engine::{CloseReport, Engine, EngineMetrics};
-use palisade_engine::io::SystemClock;
-use palisade_engine::io::clock::Clock;
+
 use tokio::sync::{mpsc, oneshot};
 
+use super::addresses::Addresses;
 use super::admin::source::NodeAdmin;
 use super::admin::status::node_status;
 use super::assignments::apply_loop;
 use super::config::{NodeConfig, NodeError, NodeOptions};
-use super::context::{NodeState, Phase, lock};
+use super::context::NodeContext;
 use super::data::owner_lookup;
-use super::directory::history::HistoryFile;
-use super::directory::identity::{IdentityError, IdentityFile};
-use super::directory::rollback;
+use super::data::owner_lookup::OwnerLookups;
+use super::directory::{DataDirectory, rollback};
+use super::lifecycle::Phase;
 use super::peers::refresh;
 use super::session::{control, lease, quorum_watch};
-use super::{health, self_election, start};
+use super::sync::lock;
+use super::wiring::Components;
+use super::{health, self_election};
 use crate::admin::AdminServer;
-use crate::state::StorageId;
 use crate::status::node::NodeStatus;
 use crate::stop_flag::raised;
 
@@ -42,7 +41,7 @@ pub struct NodeAgent {
 
 #[derive(Debug)]
 struct Running {
-    state: Arc<NodeState>,
+    node: Arc<Components>,
     threads: Mutex<Vec<JoinHandle<()>>>,
     stopped: Mutex<Option<oneshot::Receiver<StopReport>>>,
 }
@@ -82,28 +81,28 @@ impl NodeAgent {
     ) -> Result<NodeAgent, NodeError> {
         check(&config, &options)?;
         let (directory, name) = (config.data_directory.clone(), config.name.clone());
-        let taking = tokio::task::spawn_blocking(move || take_directory(&directory, &name));
-        let Ok(identity) = taking.await else { return Err(NodeError::Stopped) };
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        let identity = identity?;
+        let taking = tokio::task::spawn_blocking(move || DataDirectory::open(&directory, &name));
+        let Ok(directory) = taking.await else { return Err(NodeError::Stopped) };
+        let directory = directory?;
         let (admin, admin_address) = bind_admin(config.admin_listen)?;
-        let (questions, asked) = mpsc::channel(owner_lookup::QUESTIONS_MAX);
-        let state =
-            Arc::new(NodeState::new(config, options, identity, clock, admin_address, questions));
+        let addresses = Addresses::new(options, config.listen, admin_address);
+        let (lookups, asked) = OwnerLookups::new();
+        let node =
+            Arc::new(Components::new(NodeContext::new(config, directory, addresses), lookups));
         let (started, starting) = oneshot::channel();
         let (stopped, stopping) = oneshot::channel();
-        let of_session = state.clone();
+        let of_session = node.clone();
         let session = spawn("palisade-agent", move || {
             run_session(&of_session, admin, asked, started, stopped);
         })?;
         let running = Running {
-            state: state.clone(),
+            node: node.clone(),
             threads: Mutex::new(vec![session]),
             stopped: Mutex::new(Some(stopping)),
         };
         let agent = NodeAgent { running: Arc::new(running) };
         let lease = spawn("palisade-lease", move || {
-            block_on(lease::run(state));
+            block_on(lease::run(node.lease_renewer()));
         })?;
         lock(&agent.running.threads).push(lease);
         match starting.await {
@@ -120,7 +119,7 @@ impl NodeAgent {
     /// [`NodeError::NotReady`] after `deadline`, with what it waits for: it goes on trying. Any other: it has
     /// given up.
     pub async fn ready(&self, deadline: Duration) -> Result<(), NodeError> {
-        let mut phase = self.running.state.phase();
+        let mut phase = self.running.node.context.lifecycle().watch_phase();
         let outcome = tokio::time::timeout(deadline, async {
             loop {
                 let now = phase.borrow_and_update().clone();
@@ -130,7 +129,7 @@ impl NodeAgent {
                     _ => {}
                 }
                 // A lease comes without a change of phase, so the look is repeated now and then.
-                let pause = self.running.state.timings().renew / 4;
+                let pause = self.running.node.context.timings().renew / 4;
                 drop(tokio::time::timeout(pause, phase.changed()).await);
             }
         });
@@ -146,7 +145,7 @@ impl NodeAgent {
     /// Waits until the node has given up, and returns why: the cluster refuses it for good, for example. What it owned
     /// is given back by then; it serves nothing any more and is to be stopped.
     pub async fn failed(&self) -> NodeError {
-        let mut phase = self.running.state.phase();
+        let mut phase = self.running.node.context.lifecycle().watch_phase();
         match phase.wait_for(|phase| matches!(phase, Phase::Failed(_))).await.as_deref() {
             Ok(Phase::Failed(error)) => error.clone(),
             _ => NodeError::Stopped,
@@ -156,31 +155,31 @@ impl NodeAgent {
     /// What the node says of itself now.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
-        node_status(&self.running.state)
+        node_status(&self.running.node)
     }
 
     /// The counters of the node's shards; none before the engine is open.
     #[must_use]
     pub fn metrics(&self) -> EngineMetrics {
-        self.running.state.engine().map(Engine::metrics).unwrap_or_default()
+        self.running.node.context.engine().map(Engine::metrics).unwrap_or_default()
     }
 
     /// Where clients connect, once the port is open.
     #[must_use]
     pub fn data_address(&self) -> Option<SocketAddr> {
-        self.running.state.data_address()
+        self.running.node.context.addresses().bound_data()
     }
 
     /// Where the admin API listens.
     #[must_use]
     pub fn admin_address(&self) -> SocketAddr {
-        self.running.state.admin_address
+        self.running.node.context.addresses().bound_admin()
     }
 
     /// The node's engine, once it is open: for those who serve its records themselves.
     #[must_use]
     pub fn engine(&self) -> Option<Engine> {
-        self.running.state.engine().cloned()
+        self.running.node.context.engine().cloned()
     }
 
     /// Stops the node in order: takes no more requests, answers those it took, gives back its epochs and its
@@ -190,7 +189,7 @@ impl NodeAgent {
     ///
     /// [`NodeError::Stopped`]: it had been stopped, or its thread had ended.
     pub async fn stop(&self) -> Result<StopReport, NodeError> {
-        self.running.state.stopping.send_replace(true);
+        self.running.node.context.lifecycle().stop();
         let stopped = lock(&self.running.stopped).take().ok_or(NodeError::Stopped)?;
         let report =
             stopped.await.map_err(|_ended: oneshot::error::RecvError| NodeError::Stopped)?;
@@ -207,25 +206,15 @@ impl NodeAgent {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.state.stopping.send_replace(true);
+        self.node.context.lifecycle().stop();
     }
 }
 
-/// Locks the data directory, and records a new start in it.
-fn take_directory(
-    directory: &Path,
-    name: &str,
-) -> Result<(IdentityFile, HistoryFile), IdentityError> {
-    let identity = IdentityFile::begin_run(directory, name)?;
-    let storage = StorageId(uuid::Uuid::from_u128(identity.identity().storage_id));
-    Ok((identity, HistoryFile::begin(directory, storage)?))
-}
-
 /// Opens the engine, under a new storage id if the directory turns out to be an old copy.
-async fn open(state: &Arc<NodeState>) -> Result<(), NodeError> {
-    refresh::recall(state);
-    rollback::check_before_opening(state).await?;
-    start::open_once(state).await
+async fn open(node: &Components) -> Result<(), NodeError> {
+    refresh::recall(&node.context, &node.peers);
+    rollback::check_before_opening(&node.context, &node.peers).await?;
+    node.engine_starter().open_once().await
 }
 
 /// Takes the admin port before anything else starts, so that the node can say from there what it waits for.
@@ -274,41 +263,43 @@ fn block_on(main: impl Future<Output = ()>) {
 
 /// The main of the session thread: opens what is known already, serves until told to stop, closes.
 fn run_session(
-    state: &Arc<NodeState>,
+    node: &Arc<Components>,
     admin: std::net::TcpListener,
     asked: mpsc::Receiver<owner_lookup::Question>,
     started: oneshot::Sender<Result<(), NodeError>>,
     stopped: oneshot::Sender<StopReport>,
 ) {
     block_on(async {
-        let source = Arc::new(NodeAdmin::new(state.clone()));
+        let source = Arc::new(NodeAdmin::new(node.clone()));
         let admin = tokio::net::TcpListener::from_std(admin)
             .and_then(|listener| AdminServer::start_on(listener, source));
         let opened = match &admin {
-            Ok(_serving) => open(state).await,
-            Err(error) => Err(cannot_listen(state.admin_address, error)),
+            Ok(_serving) => open(node).await,
+            Err(error) => Err(cannot_listen(node.context.addresses().bound_admin(), error)),
         };
         let is_open = opened.is_ok();
         let is_wanted = started.send(opened).is_ok();
         if is_open && is_wanted {
-            let mut stopping = state.stopping.subscribe();
+            let mut stopping = node.context.lifecycle().watch_stop();
+            let context = &node.context;
+            let measure_load = || node.load.tick(context, &node.connections);
             let serving = async {
                 tokio::join!(
-                    health::run(state.clone()),
-                    control::run(state.clone()),
-                    owner_lookup::run(state.clone(), asked),
-                    quorum_watch::run(state.clone()),
-                    refresh::run(state.clone()),
-                    rollback::run(state.clone()),
-                    self_election::run(state.clone())
+                    health::run(node.health_monitor()),
+                    control::run(node.control_session()),
+                    owner_lookup::run(context, &node.quorum, asked),
+                    quorum_watch::run(context, &node.quorum, measure_load),
+                    refresh::run(context, &node.peers),
+                    rollback::run(context.clone(), &node.peers),
+                    self_election::run(node.self_election())
                 );
             };
             // A node that gave up keeps its threads until it is stopped, to say why.
             serving.await;
             raised(&mut stopping).await;
         }
-        state.stopping.send_replace(true);
-        let report = close(state).await;
+        node.context.lifecycle().stop();
+        let report = close(node).await;
         if let Ok(admin) = admin {
             admin.stop().await;
         }
@@ -317,13 +308,13 @@ fn run_session(
     });
 }
 
-async fn close(state: &NodeState) -> StopReport {
+async fn close(node: &Components) -> StopReport {
     // A session has done that already, and told the voters. Without one there is nobody to tell.
-    apply_loop::release_all(state).await;
-    let released = state.released.load(Ordering::Relaxed);
-    let Some(engine) = state.engine() else { return StopReport::default() };
-    let all = u32::try_from(crate::agent::CONNECTIONS_MAX).unwrap_or(u32::MAX);
-    let answered = tokio::time::timeout(ANSWER_WAIT, state.data_connections.acquire_many(all));
+    apply_loop::release_all(&node.context, &node.assignments).await;
+    let released = node.assignments.released();
+    let Some(engine) = node.context.engine() else { return StopReport::default() };
+
+    let answered = tokio::time::timeout(ANSWER_WAIT, node.connections.clients_closed());
     if answered.await.is_err() {
         tracing::warn!("closing the engine with connections that still wait for answers");
     }

@@ -1,24 +1,21 @@
 //! What a node adds to `/metrics`.
 
-use std::sync::atomic::Ordering;
-
 use palisade_engine::engine::{Engine, ShardMetrics};
 
 use super::status::node_status;
 use crate::admin::{MetricsText, seconds};
-use crate::agent::context::{NodeState, lock};
-use crate::agent::health::peer_name;
+use crate::agent::wiring::Components;
 use crate::wire::session::health::PeerLag;
 
-pub(crate) fn write(state: &NodeState, text: &mut MetricsText) {
-    let status = node_status(state);
+pub(crate) fn write(node: &Components, text: &mut MetricsText) {
+    let status = node_status(node);
     let lease = status.lease;
     text.gauge("lease_usable", "1: the lease may be used", u8::from(lease.is_usable));
     text.gauge("lease_left_seconds", "What is left of the lease", seconds(lease.left_ms));
     text.counter("lease_renewals_total", "Renewals confirmed", lease.renewals);
     text.counter("node_sessions_total", "Sessions with a voter", status.sessions);
     let help = "Attempts at a session that were put off, to leave voters in need alone";
-    let held_back = state.sessions_held_back.load(Ordering::Relaxed);
+    let held_back = node.session.backoffs();
     text.counter("sessions_held_back_total", help, held_back);
     text.counter("pushes_dropped_total", "Pushes that came too late", status.pushes_dropped);
     let count = |is: fn(&crate::status::node::NodePartition) -> bool| {
@@ -37,36 +34,36 @@ pub(crate) fn write(state: &NodeState, text: &mut MetricsText) {
     text.gauge("segments_damaged", "Segments with records that cannot be read", damaged);
     text.gauge("files_set_aside", "Files not understood at open", status.set_aside.len());
     text.gauge("copies_missing", "Copies that were here and are gone", status.missing.len());
-    let load = *lock(&state.load);
+    let load = node.load.latest();
     text.gauge("connections", "Connections of clients", load.connections);
     text.gauge("connections_max", "How many are taken", load.connections_max);
-    let given_way = state.connections_given_way.load(Ordering::Relaxed);
+    let given_way = node.connections.evicted();
     let help = "Connections that asked for nothing, closed because others came";
     text.counter("connections_given_way_total", help, given_way);
-    let refused = state.connections_refused.load(Ordering::Relaxed);
+    let refused = node.connections.refused();
     text.counter("connections_refused_total", "Connections without a place", refused);
     text.gauge("stored_bytes", "Bytes of segments on disk", load.stored_bytes);
     text.gauge("disk_size_bytes", "The file system below the data directory", load.disk_bytes);
     text.gauge("disk_free_bytes", "What is free of it", load.disk_free_bytes);
-    let read = state.read_bytes.load(Ordering::Relaxed);
+    let read = node.connections.read_bytes();
     text.counter("read_bytes_total", "Bytes of batches sent to clients", read);
-    let shards = state.engine().map(Engine::metrics).unwrap_or_default().shards;
+    let shards = node.context.engine().map(Engine::metrics).unwrap_or_default().shards;
     of_shards(&shards, text);
-    of_health(state, text);
+    of_health(node, text);
 }
 
 /// The clock, the disk, and the lag of each node that follows this one.
-fn of_health(state: &NodeState, text: &mut MetricsText) {
-    let report = state.health.report();
-    text.clock_offset(state.health.clock_ahead_ms());
+fn of_health(node: &Components, text: &mut MetricsText) {
+    let report = node.health.report();
+    text.clock_offset(node.health.clock_ahead_ms());
     let help = "1: other clocks have confirmed this node's time, and records expire by it";
-    text.gauge("clock_confirmed", help, u8::from(state.health.clock().is_wall_trusted()));
+    text.gauge("clock_confirmed", help, u8::from(node.health.clock().is_wall_trusted()));
     let stalled = seconds(report.disk_stalled_ms.unwrap_or(0));
     text.gauge("disk_stalled_seconds", "For how long the disk has not answered", stalled);
     let help = "Files with records that were dropped after an accepted loss";
-    text.gauge("kept_record_files", help, state.health.kept_files());
+    text.gauge("kept_record_files", help, node.health.kept_files());
     let by_peer = |of: fn(&PeerLag) -> String| {
-        report.lagging.iter().map(move |peer| (peer_name(state, peer.node), of(peer)))
+        report.lagging.iter().map(move |peer| (node.peers.name_of(peer.node), of(peer)))
     };
     let help = "Replicas of partitions owned here that are not in sync, by their node";
     text.gauges("replicas_behind", help, "node", by_peer(|peer| peer.replicas.to_string()));

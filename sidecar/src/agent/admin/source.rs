@@ -16,8 +16,10 @@ use crate::admin::{
     Readiness, Ready, StatusReport,
 };
 use crate::agent::assignments::apply::partition_id;
-use crate::agent::context::{NodeState, Phase, lock};
 use crate::agent::health;
+use crate::agent::lifecycle::Phase;
+use crate::agent::sync::lock;
+use crate::agent::wiring::Components;
 use crate::role::{QuorumStatus, partitions_of};
 use crate::state::{Duty, Refusal, View};
 use crate::status::node::NodeStatus;
@@ -26,7 +28,7 @@ use crate::wire::session::Policy;
 /// What a node shows over HTTP.
 #[derive(Debug)]
 pub(crate) struct NodeAdmin {
-    state: Arc<NodeState>,
+    node: Arc<Components>,
     restraint: Mutex<Restraint>,
     /// Changes that no voter was asked for, because one had just refused.
     changes_held_back: AtomicU64,
@@ -43,7 +45,7 @@ impl AdminSource for NodeAdmin {
         let nodes = self.itself().into_iter().collect();
         let mut quorum = self.quorum();
         quorum.stops.extend(self.cut_off());
-        StatusReport::new(&self.state.config.name, quorum, nodes)
+        StatusReport::new(&self.node.context.config().name, quorum, nodes)
     }
 
     fn view(&self) -> Option<Arc<View>> {
@@ -55,15 +57,15 @@ impl AdminSource for NodeAdmin {
     }
 
     fn advertised(&self) -> Option<String> {
-        Some(self.state.advertised_admin_address())
+        Some(self.node.context.addresses().advertised_admin())
     }
 
     fn readiness(&self) -> Readiness {
-        let phase = self.state.phase().borrow().clone();
+        let phase = self.node.context.lifecycle().phase();
         let majority = self.quorum().majority;
         let (live, needed, missing) = (majority.live, majority.needed, majority.missing.join(", "));
         let voters = format!("{live} of {needed} voters needed are live; missing {missing}");
-        let stalled_s = self.state.health.report().disk_stalled_ms.map(|ms| ms / 1000);
+        let stalled_s = self.node.health.report().disk_stalled_ms.map(|ms| ms / 1000);
         let data = match phase {
             Phase::Serving | Phase::Waiting { .. } if let Some(stalled_s) = stalled_s => {
                 Ready::No { reason: format!("its disk has not answered for {stalled_s} s") }
@@ -84,7 +86,7 @@ impl AdminSource for NodeAdmin {
     }
 
     fn metrics(&self, text: &mut MetricsText) {
-        metrics::write(&self.state, text);
+        metrics::write(&self.node, text);
         let held_back = self.changes_held_back.load(Ordering::Relaxed);
         let help = "Changes refused here, because a voter had just said when to ask again";
         text.counter("changes_held_back_total", help, held_back);
@@ -98,21 +100,22 @@ impl AdminSource for NodeAdmin {
     }
 
     fn node(&self) -> Option<NodeStatus> {
-        Some(node_status(&self.state))
+        Some(node_status(&self.node))
     }
 
     fn node_health(&self) -> Option<serde_json::Value> {
-        Some(health::describe(&self.state))
+        Some(health::describe(&self.node.context, &self.node.health, &self.node.peers))
     }
 }
 
 impl NodeAdmin {
-    pub(crate) fn new(state: Arc<NodeState>) -> NodeAdmin {
-        NodeAdmin { state, restraint: Mutex::default(), changes_held_back: AtomicU64::new(0) }
+    pub(crate) fn new(node: Arc<Components>) -> NodeAdmin {
+        NodeAdmin { node, restraint: Mutex::default(), changes_held_back: AtomicU64::new(0) }
     }
 
     fn owned(&self) -> Vec<PartitionStatus> {
-        let mut owned = self.state.engine().map_or_else(Vec::new, |engine| engine.partitions());
+        let mut owned =
+            self.node.context.engine().map_or_else(Vec::new, |engine| engine.partitions());
         owned.retain(|partition| partition.owned.is_some());
         owned
     }
@@ -120,7 +123,7 @@ impl NodeAdmin {
     /// A node with a session is ready, unless it owns partitions and can acknowledge in none.
     fn readiness_of_owner(&self) -> Ready {
         let mut owned = self.owned();
-        if self.state.health.report().lagging.iter().all(|peer| peer.lag_ms < ELECTION_MS) {
+        if self.node.health.report().lagging.iter().all(|peer| peer.lag_ms < ELECTION_MS) {
             owned.retain(|partition| !partition.is_cut_off);
         }
         if owned.is_empty() || self.acknowledges_in(owned) {
@@ -136,13 +139,13 @@ impl NodeAdmin {
 
     /// Whether any of these partitions, which this run owns, takes appends now.
     fn acknowledges_in(&self, mut able: Vec<PartitionStatus>) -> bool {
-        let Some(engine) = self.state.engine() else { return false };
+        let Some(engine) = self.node.context.engine() else { return false };
         able.retain(|it| !it.is_cut_off && !it.is_disk_full && it.stopped.is_none());
         if matches!(engine.gate().status().lease, LeaseState::Usable { .. }) {
             return !able.is_empty();
         }
         let closed: HashSet<_> = {
-            let inbox = self.state.inbox();
+            let inbox = self.node.assignments.inbox();
             let closed = inbox.held().filter(|grant| grant.policy == Policy::FailClosed);
             closed.map(|grant| partition_id(grant.partition)).collect()
         };
@@ -151,21 +154,21 @@ impl NodeAdmin {
 
     /// What stops because this node reaches too few copies. No voter may be left to know of it.
     fn cut_off(&self) -> Option<String> {
-        let mut cut_off = self.state.engine()?.partitions();
+        let mut cut_off = self.node.context.engine()?.partitions();
         cut_off.retain(|partition| partition.is_cut_off);
         let streams: BTreeSet<_> = cut_off.iter().map(|it| it.name.stream.to_string()).collect();
         let names = Vec::from_iter(streams);
         (!names.is_empty()).then(|| {
             let partitions = partitions_of(cut_off.len() as u64, &names, names.len() as u64);
-            let node = &self.state.config.name;
+            let node = &self.node.context.config().name;
             format!("appends to {partitions}: {node} reaches too few copies to acknowledge")
         })
     }
 
     fn quorum(&self) -> QuorumStatus {
-        let now = self.state.clock.now();
-        let lease = self.state.timings().lease;
-        self.state.quorum().status(now, &self.state.config.sidecars, lease)
+        let now = self.node.context.now();
+        let lease = self.node.context.timings().lease;
+        self.node.quorum.status(now, &self.node.context.config().sidecars, lease)
     }
 
     /// The admin addresses of the voters that are live as far as this node knows.
@@ -177,18 +180,19 @@ impl NodeAdmin {
 
     /// This node as an entry of the list of nodes; the others are known to the voters.
     fn itself(&self) -> Option<NodeEntry> {
-        let identity = self.state.identity();
-        let partitions = self.state.engine().map_or_else(Vec::new, |engine| engine.partitions());
+        let identity = self.node.context.directory().identity();
+        let partitions =
+            self.node.context.engine().map_or_else(Vec::new, |engine| engine.partitions());
         let owned = partitions.iter().filter(|partition| partition.owned.is_some()).count();
         Some(NodeEntry {
             id: identity.membership?.node,
             name: identity.name,
-            rack: self.state.config.rack.clone(),
+            rack: self.node.context.config().rack.clone(),
             incarnation: identity.incarnation,
             gone: false,
             silent: false,
-            data_address: self.state.data_address().map(|_open| self.state.advertised_address())?,
-            admin_address: self.state.advertised_admin_address(),
+            data_address: self.node.context.addresses().advertised_data_if_open()?,
+            admin_address: self.node.context.addresses().advertised_admin(),
             partitions_owned: owned,
             replicas: u32::try_from(partitions.len()).unwrap_or(u32::MAX),
             duty: Duty::default(),
@@ -199,7 +203,7 @@ impl NodeAdmin {
 
     async fn forward(&self, request: ChangeRequest, deadline: Duration) -> AdminAnswer {
         let majority = self.quorum().majority;
-        let held_back = lock(&self.restraint).answer(self.state.clock.now(), majority.held);
+        let held_back = lock(&self.restraint).answer(self.node.context.now(), majority.held);
         if let Some(refusal) = held_back {
             self.changes_held_back.fetch_add(1, Ordering::Relaxed);
             return refusal;
@@ -209,11 +213,11 @@ impl NodeAdmin {
         let answer = answer.unwrap_or_else(|error| {
             // Nothing was sent: that no voter answers is what a lost majority looks like from here.
             tracing::debug!(%error, "no voter takes a change");
-            let retry_after = self.state.timings().retry_after.as_millis();
+            let retry_after = self.node.context.timings().retry_after.as_millis();
             let retry_after_ms = u64::try_from(retry_after).unwrap_or(u64::MAX);
             AdminAnswer::refused(&Refusal::NoMajority, &majority, retry_after_ms)
         });
-        lock(&self.restraint).note(&answer, self.state.clock.now());
+        lock(&self.restraint).note(&answer, self.node.context.now());
         answer
     }
 }

@@ -1,64 +1,63 @@
 //! What a node says of itself: who it is, its session and lease, and its partitions.
 
-use std::sync::atomic::Ordering;
-
 use palisade_engine::engine::{PartitionStatus, ShardMetrics};
 use palisade_engine::partition::LeaseState;
 
-use crate::agent::context::{NodeState, Phase};
+use crate::agent::lifecycle::Phase;
+use crate::agent::wiring::Components;
 use crate::status::node::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
 
-pub(crate) fn node_status(state: &NodeState) -> NodeStatus {
-    let identity = state.identity();
+pub(crate) fn node_status(node: &Components) -> NodeStatus {
+    let identity = node.context.directory().identity();
     let membership = identity.membership;
-    let phase = state.phase().borrow().clone();
+    let phase = node.context.lifecycle().phase();
     let (is_serving, reason) = match phase {
         Phase::Serving => (true, None),
         Phase::Waiting { reason } => (false, Some(reason)),
         Phase::Failed(error) => (false, Some(error.to_string())),
     };
-    let voter = state.target.borrow().as_ref().map(|target| target.voter.clone());
+    let voter = node.session.voter();
     // Taken out on its own: a guard inside the literal below would live to its end.
-    let pushes_dropped = state.inbox().dropped();
-    let report = state.engine().map(palisade_engine::engine::Engine::report);
+    let pushes_dropped = node.assignments.inbox().dropped();
+    let report = node.context.engine().map(palisade_engine::engine::Engine::report);
     NodeStatus {
         name: identity.name,
         node: membership.map(|membership| membership.node),
         cluster: membership.map(|membership| format!("{:032x}", membership.cluster)),
         incarnation: identity.incarnation,
-        data_address: state.data_address().map(|_open| state.advertised_address()),
-        admin_address: state.advertised_admin_address(),
+        data_address: node.context.addresses().advertised_data_if_open(),
+        admin_address: node.context.addresses().advertised_admin(),
         is_serving,
         reason,
         voter,
-        sessions: state.sessions.load(Ordering::Relaxed),
-        lease: lease_of(state),
-        metadata_age_ms: state.metadata_age().map(milliseconds),
-        applied: state.applied(),
+        sessions: node.session.sessions(),
+        lease: lease_of(node),
+        metadata_age_ms: node.session.metadata_age(node.context.now()).map(milliseconds),
+        applied: node.assignments.applied(),
         pushes_dropped,
         is_ring: report.is_some_and(|report| report.is_ring),
-        partitions: partitions_of(state),
+        partitions: partitions_of(node),
         set_aside: report.map_or_else(Vec::new, |report| {
             report.set_aside.iter().map(|found| found.path.display().to_string()).collect()
         }),
-        missing: state.engine().map_or_else(Vec::new, |engine| {
+        missing: node.context.engine().map_or_else(Vec::new, |engine| {
             engine.missing_copies().iter().map(ToString::to_string).collect()
         }),
-        shards: state.engine().map_or_else(Vec::new, |engine| {
+        shards: node.context.engine().map_or_else(Vec::new, |engine| {
             engine.metrics().shards.iter().map(counters_of).collect()
         }),
     }
 }
 
-fn lease_of(state: &NodeState) -> LeaseStatus {
-    let timings = state.timings();
+fn lease_of(node: &Components) -> LeaseStatus {
+    let timings = node.context.timings();
     let known = LeaseStatus {
         lasts_ms: milliseconds(timings.lease),
         renewed_every_ms: milliseconds(timings.renew),
-        renewals: state.renewals.load(Ordering::Relaxed),
+        renewals: node.session.renewals(),
         ..LeaseStatus::default()
     };
-    let Some(engine) = state.engine() else { return known };
+    let Some(engine) = node.context.engine() else { return known };
     let gate = engine.gate().status();
     let (is_usable, left_ms) = match gate.lease {
         LeaseState::Usable { left } => (true, milliseconds(left)),
@@ -67,9 +66,10 @@ fn lease_of(state: &NodeState) -> LeaseStatus {
     LeaseStatus { is_usable, left_ms, dropped: gate.dropped, ..known }
 }
 
-fn partitions_of(state: &NodeState) -> Vec<NodePartition> {
-    let Some(engine) = state.engine() else { return Vec::new() };
-    let granted: std::collections::HashSet<_> = state
+fn partitions_of(node: &Components) -> Vec<NodePartition> {
+    let Some(engine) = node.context.engine() else { return Vec::new() };
+    let granted: std::collections::HashSet<_> = node
+        .assignments
         .inbox()
         .held()
         .map(|grant| crate::agent::assignments::apply::partition_id(grant.partition))

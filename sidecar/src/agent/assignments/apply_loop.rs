@@ -4,15 +4,16 @@
 //! again: thousands of grants take seconds, and until then nobody would renew the lease.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 
 use palisade_engine::engine::Engine;
 use tokio::sync::{mpsc, watch};
 
 use super::apply::{self, Left};
 use super::inbox::OutOfSequence;
-use super::reports::{self, is_release};
-use crate::agent::context::{NodeState, Phase};
+use super::state::{Assignments, is_release};
+use crate::agent::context::NodeContext;
+use crate::agent::health::Health;
+use crate::agent::lifecycle::Phase;
 use crate::wire::WireError;
 use crate::wire::session::{
     FromNode, GrantFrame, GrantReport, GrantReportOutcome, PartitionKey, Push, Revocation, SealSet,
@@ -24,7 +25,9 @@ use crate::wire::session::{
 ///
 /// [`WireError`]: the voter says what no session says, or cannot be told anything any more. `pushes` is closed then.
 pub(crate) async fn run(
-    state: &NodeState,
+    context: &NodeContext,
+    assignments: &Assignments,
+    health: &Health,
     engine: &Engine,
     pushes: &mut mpsc::Receiver<Push>,
     outbox: mpsc::Sender<FromNode>,
@@ -32,7 +35,7 @@ pub(crate) async fn run(
 ) -> Result<(), WireError> {
     loop {
         let next = async {
-            state.health.until_time_is_known(state.timings().lease / 2).await;
+            health.until_time_is_known(context.timings().lease / 2).await;
             pushes.recv().await
         };
         let push = tokio::select! {
@@ -41,18 +44,21 @@ pub(crate) async fn run(
             push = next => push,
         };
         let Some(push) = push else { return Ok(()) };
-        take(state, engine, push, &outbox, &is_over).await.inspect_err(|_| pushes.close())?;
+        take(context, assignments, engine, push, &outbox, &is_over)
+            .await
+            .inspect_err(|_| pushes.close())?;
     }
 }
 
 async fn take(
-    state: &NodeState,
+    context: &NodeContext,
+    assignments: &Assignments,
     engine: &Engine,
     push: Push,
     outbox: &mpsc::Sender<FromNode>,
     is_over: &watch::Receiver<bool>,
 ) -> Result<(), WireError> {
-    let effect = state.inbox().take(push);
+    let effect = assignments.receive(push);
     let effect = effect.map_err(|_out_of_sequence: OutOfSequence| WireError::Unexpected {
         expected: "a full set of grants first",
     })?;
@@ -65,13 +71,10 @@ async fn take(
     }
     // Others wait to be owners: they hear of it before this node turns to what it is to own itself.
     let released = apply::revoke_all(&engine.gate(), effect.revoked).await;
-    for report in &released {
-        state.lacks_room().remove(&report.partition);
-    }
-    keep_releases(state, &released, &effect.granted);
+    assignments.record_revocations(&released, &effect.granted);
     let is_told = tell(outbox, released).await;
     if is_revoking {
-        state.revoked.notify_one();
+        assignments.notify_revoked();
     }
     let is_to_settle = |grant: &&GrantFrame| grant.seal_sets.iter().any(|set| !is_own(set, grant));
     let to_settle: BTreeSet<_> =
@@ -80,39 +83,39 @@ async fn take(
     for outcome in apply::take_up_all(engine, effect.granted, effect.at, is_over).await {
         match outcome {
             Ok(report) => reports.push(report),
-            Err(Left::Untried(partition)) => state.inbox().give_back(partition),
-            Err(Left::InDoubt(partition)) => state.inbox().doubt(partition),
+            Err(Left::Untried(partition)) => assignments.give_back(partition),
+            Err(Left::InDoubt(partition)) => assignments.mark_unknown(partition),
         }
     }
     for report in &reports {
         match &report.outcome {
             // Only the answer to its grant says so of a lone replica, and a leader that is gone may not have settled the term.
             GrantReportOutcome::Ready if to_settle.contains(&report.partition) => {
-                keep_ready(state, report);
-                state.lacks_room().remove(&report.partition);
+                assignments.retain_ready(report);
+                assignments.clear_disk_full(report.partition);
                 continue;
             }
             GrantReportOutcome::Failed { reason } => {
                 tracing::error!(partition = ?report.partition, reason, "a grant was not taken up");
             }
             GrantReportOutcome::DiskFull => {
-                let is_news = state.lacks_room().insert(report.partition);
+                let is_news = assignments.mark_disk_full(report.partition);
                 if is_news {
                     tracing::error!(partition = ?report.partition, "the disk is full: read only");
                 }
             }
             _ => {
-                state.lacks_room().remove(&report.partition);
+                assignments.clear_disk_full(report.partition);
                 continue;
             }
         }
-        state.inbox().give_back(report.partition);
+        assignments.give_back(report.partition);
     }
     if !reports.is_empty() {
         tracing::debug!(granted = reports.len(), "grants were taken up");
     }
-    state.set_applied(effect.at);
-    state.set_phase(Phase::Serving);
+    assignments.set_applied(effect.at);
+    context.lifecycle().set_phase(Phase::Serving);
     is_told?;
     tell(outbox, reports).await?;
     // A point without a change is told with the next renewal.
@@ -126,29 +129,6 @@ async fn take(
 /// Tells whether a set to be sealed is the term's own.
 fn is_own(set: &SealSet, grant: &GrantFrame) -> bool {
     set.replicas == grant.replicas && set.ack_quorum == grant.ack_quorum
-}
-
-/// Keeps releases for later sessions, until their partition is granted again: the leader may be
-/// gone before it has named the next owner.
-fn keep_releases(state: &NodeState, revoked: &[GrantReport], granted: &[GrantFrame]) {
-    let mut standing = state.standing();
-    gate_news::keep(&mut standing, revoked.iter().filter(|report| is_release(report)));
-    for grant in granted {
-        if standing.get(&grant.partition).is_some_and(is_release) {
-            standing.remove(&grant.partition);
-        }
-    }
-}
-
-/// Keeps for later sessions that an epoch is ready, unless the engine has said that and more.
-fn keep_ready(state: &NodeState, report: &GrantReport) {
-    let says_more = |known: &GrantReport| {
-        known.epoch == report.epoch && matches!(known.outcome, GrantReportOutcome::ReadyWith { .. })
-    };
-    let mut standing = state.standing();
-    if !standing.get(&report.partition).is_some_and(says_more) {
-        standing.insert(report.partition, report.clone());
-    }
 }
 
 /// Sends reports to the voter.
@@ -168,8 +148,11 @@ pub(crate) async fn tell(
 }
 
 /// Gives back every epoch this node owns, whoever gave it, and its lease: nothing is acknowledged in them afterwards.
-pub(crate) async fn release_all(state: &NodeState) -> Vec<GrantReport> {
-    let Some(engine) = state.engine() else { return Vec::new() };
+pub(crate) async fn release_all(
+    context: &NodeContext,
+    assignments: &Assignments,
+) -> Vec<GrantReport> {
+    let Some(engine) = context.engine() else { return Vec::new() };
     let owned = engine.partitions().into_iter().filter_map(|partition| {
         let (epoch, id) = (partition.owned?.packed(), partition.id);
         let partition = PartitionKey { stream: id.stream.0, index: id.index.0 };
@@ -179,6 +162,6 @@ pub(crate) async fn release_all(state: &NodeState) -> Vec<GrantReport> {
     let reports = apply::revoke_all(&gate, owned.collect()).await;
     gate.drop_lease();
     let released = reports.iter().filter(|report| is_release(report));
-    state.released.fetch_add(released.count(), Ordering::Relaxed);
+    assignments.count_released(released.count());
     reports
 }

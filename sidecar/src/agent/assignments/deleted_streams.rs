@@ -13,7 +13,8 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::apply::{BUSY_ATTEMPTS_MAX, unless_still};
-use crate::agent::context::NodeState;
+use super::state::Assignments;
+use crate::agent::context::NodeContext;
 use crate::role::Timings;
 use crate::wire::session::FromNode;
 
@@ -25,20 +26,21 @@ const DELETED_AT_A_TIME: usize = 16;
 /// The question names every stream with a copy here. So a thousand nodes that have found a new leader do not ask at once, and
 /// whatever is taken away at a time is asked about once.
 pub(crate) async fn keep_asking(
-    state: Arc<NodeState>,
+    context: Arc<NodeContext>,
+    assignments: Arc<Assignments>,
     engine: Engine,
     outbox: mpsc::Sender<FromNode>,
 ) {
-    let Timings { lease, renew, .. } = state.timings();
+    let Timings { lease, renew, .. } = context.timings();
     let mut pause = lease.mul_f64(fastrand::f64());
     loop {
         tokio::select! {
-            () = state.revoked.notified() => {}
+            () = assignments.revoked() => {}
             () = sleep(pause) => {}
         }
         // What is being deleted is still here, and would be asked about again.
-        if state.deleting.try_lock().is_ok() {
-            ask(&state, &engine, &outbox).await;
+        if !assignments.is_deleting() {
+            ask(&assignments, &engine, &outbox).await;
         }
         sleep(renew).await;
         pause = lease * 2;
@@ -46,9 +48,9 @@ pub(crate) async fn keep_asking(
 }
 
 /// Names the streams that have copies here and of which this node owns nothing.
-async fn ask(state: &NodeState, engine: &Engine, outbox: &mpsc::Sender<FromNode>) {
+async fn ask(assignments: &Assignments, engine: &Engine, outbox: &mpsc::Sender<FromNode>) {
     let mut streams: BTreeSet<u128> = copies(engine).map(|id| id.stream.0).collect();
-    for grant in state.inbox().held() {
+    for grant in assignments.inbox().held() {
         streams.remove(&grant.partition.stream);
     }
     if !streams.is_empty() {
@@ -64,10 +66,10 @@ fn copies(engine: &Engine) -> impl Iterator<Item = PartitionId> {
 }
 
 /// Deletes every copy of these streams. Their uuids never come back; what fails is asked about again.
-pub(crate) async fn delete(state: Arc<NodeState>, engine: Engine, streams: Vec<u128>) {
-    let _one_at_a_time = state.deleting.lock().await;
+pub(crate) async fn delete(assignments: Arc<Assignments>, engine: Engine, streams: Vec<u128>) {
+    let _one_at_a_time = assignments.begin_deletion().await;
     let streams: BTreeSet<u128> = streams.into_iter().collect();
-    state.standing().retain(|partition, _| !streams.contains(&partition.stream));
+    assignments.forget_streams(&streams);
     let copies: Vec<_> = copies(&engine).filter(|id| streams.contains(&id.stream.0)).collect();
     let deleting = stream::iter(copies).map(|id| delete_one(&engine, id));
     let deleted = deleting.buffer_unordered(DELETED_AT_A_TIME).filter(|deleted| {

@@ -6,13 +6,15 @@ use palisade_engine::engine::Engine;
 use palisade_engine::partition::CopyFault as EngineFault;
 use tokio::sync::mpsc;
 
-use crate::agent::context::NodeState;
+use super::state::Assignments;
+use crate::agent::context::NodeContext;
 use crate::state::CopyFault;
 use crate::wire::session::{FailedCopy, FromNode, PartitionKey};
 
 /// Tells all of them, and again whenever that has changed, until the session ends. None is news, too: the copies are open.
 pub(crate) async fn keep_telling(
-    state: Arc<NodeState>,
+    context: Arc<NodeContext>,
+    assignments: Arc<Assignments>,
     engine: Engine,
     outbox: mpsc::Sender<FromNode>,
 ) {
@@ -20,7 +22,7 @@ pub(crate) async fn keep_telling(
     loop {
         let mut failed: Vec<FailedCopy> = engine.failed_copies().into_iter().map(told_of).collect();
         // Without room for a promise no log has tried to write yet.
-        let lacking = state.lacks_room().clone();
+        let lacking = assignments.disk_full_partitions();
         let lacking = lacking.into_iter().filter(|id| failed.iter().all(|it| it.partition != *id));
         let lacking: Vec<_> = lacking.collect();
         let fault = CopyFault::DiskFull;
@@ -31,7 +33,7 @@ pub(crate) async fn keep_telling(
             }
             told = Some(failed);
         }
-        tokio::time::sleep(state.timings().renew).await;
+        tokio::time::sleep(context.timings().renew).await;
     }
 }
 

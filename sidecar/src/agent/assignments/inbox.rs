@@ -106,11 +106,11 @@ impl PushInbox {
             Some(before) => drop(self.held.insert(partition, before)),
             None => drop(self.held.remove(&partition)),
         }
-        self.doubt(partition);
+        self.mark_unknown(partition);
     }
 
     /// Nobody knows whether a grant is taken up: the next push offers it again, or revokes it.
-    pub(crate) fn doubt(&mut self, partition: PartitionKey) {
+    pub(crate) fn mark_unknown(&mut self, partition: PartitionKey) {
         self.open.insert(partition);
         self.told.changed.add([partition]);
     }
@@ -309,8 +309,8 @@ mod tests {
     fn a_grant_in_doubt_is_offered_again_or_revoked() {
         let mut inbox = PushInbox::default();
         inbox.take(full(5, vec![grant(0, 1), grant(1, 1)])).unwrap();
-        inbox.doubt(grant(0, 1).partition);
-        inbox.doubt(grant(1, 1).partition);
+        inbox.mark_unknown(grant(0, 1).partition);
+        inbox.mark_unknown(grant(1, 1).partition);
 
         let effect = inbox.take(delta(6, vec![], vec![revocation(1, 1)])).unwrap().unwrap();
         assert_eq!((effect.granted, effect.revoked), (vec![grant(0, 1)], vec![revocation(1, 1)]));

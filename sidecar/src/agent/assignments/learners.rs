@@ -12,12 +12,14 @@ use palisade_engine::partition::GrantError;
 use tokio::sync::mpsc;
 
 use super::apply::{partition_id, unless_still};
-use crate::agent::context::NodeState;
+use super::state::Assignments;
+use crate::agent::context::NodeContext;
 use crate::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
 
 /// Looks after the partitions of this node whose set is to change, until the session ends.
 pub(crate) async fn bring_up(
-    state: Arc<NodeState>,
+    context: Arc<NodeContext>,
+    assignments: Arc<Assignments>,
     engine: Engine,
     outbox: mpsc::Sender<FromNode>,
 ) {
@@ -25,9 +27,9 @@ pub(crate) async fn bring_up(
     // Partitions whose owner was told of newcomers, and in which epoch.
     let mut watched: BTreeMap<PartitionKey, u64> = BTreeMap::new();
     loop {
-        tokio::time::sleep(state.timings().renew).await;
+        tokio::time::sleep(context.timings().renew).await;
         let changing: BTreeMap<PartitionKey, GrantFrame> = {
-            let inbox = state.inbox();
+            let inbox = assignments.inbox();
             let changing = inbox.held().filter(|grant| !grant.joining.is_empty());
             changing.map(|grant| (grant.partition, grant.clone())).collect()
         };

@@ -2,7 +2,6 @@
 //!
 //! The newest of each partition is kept and told again in every session: a leader that is gone may not have acted on it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use palisade_engine::engine::Engine;
 use palisade_engine::partition::GateEvent;
 use tokio::sync::mpsc;
 
-use crate::agent::context::NodeState;
+use super::state::Assignments;
 use crate::wire::session::{FromNode, GrantReport, GrantReportOutcome, PartitionKey};
 
 /// What happens within so long of a message goes together into the next: when a node fails, the others have thousands of
@@ -21,55 +20,30 @@ const TELL_PAUSE: Duration = Duration::from_millis(5);
 const REPORTS_TOGETHER_MAX: usize = 4096;
 
 /// Tells everything that stands, then what happens, until the session ends.
-pub(crate) async fn tell(state: Arc<NodeState>, engine: Engine, outbox: mpsc::Sender<FromNode>) {
-    let mut standing: Vec<_> = state.standing().values().cloned().collect();
-    // The leader counts ready grants up and released ones down, and these releases are of grants
-    // that it never counted.
-    standing.sort_by_key(|report| !is_release(report));
-    for part in standing.chunks(REPORTS_TOGETHER_MAX) {
+pub(crate) async fn tell(
+    assignments: Arc<Assignments>,
+    engine: Engine,
+    outbox: mpsc::Sender<FromNode>,
+) {
+    let retained = assignments.retained_reports();
+    for part in retained.chunks(REPORTS_TOGETHER_MAX) {
         if outbox.send(FromNode::Reports(part.to_vec())).await.is_err() {
             return;
         }
     }
-    drop(standing);
+    drop(retained);
     let events = engine.gate().events();
     while let Some(event) = events.next().await {
         let reports = gather(event, || events.next().now_or_never().flatten());
         if reports.is_empty() {
             continue;
         }
-        keep(&mut state.standing(), &reports);
+        assignments.retain_reports(&reports);
         if outbox.send(FromNode::Reports(reports)).await.is_err() {
             return;
         }
         tokio::time::sleep(TELL_PAUSE).await;
     }
-}
-
-/// Keeps reports for later sessions. A release is the last word on its epoch: an event of that
-/// epoch may still be queued, and a leader that misses the release waits for a whole lease.
-pub(crate) fn keep<'r>(
-    standing: &mut BTreeMap<PartitionKey, GrantReport>,
-    reports: impl IntoIterator<Item = &'r GrantReport>,
-) {
-    for report in reports {
-        let is_outdated = standing.get(&report.partition).is_some_and(|known| {
-            match (is_release(known), is_release(report)) {
-                (true, _) => report.epoch <= known.epoch,
-                // This node may have elected itself since, which the leader has to hear.
-                (false, true) => report.epoch < known.epoch,
-                (false, false) => false,
-            }
-        });
-        if !is_outdated {
-            standing.insert(report.partition, report.clone());
-        }
-    }
-}
-
-/// Tells whether a report says that nothing more is acknowledged or read in its epoch.
-pub(crate) fn is_release(report: &GrantReport) -> bool {
-    report.outcome == GrantReportOutcome::Released
 }
 
 /// Puts what has happened by now into one message.
@@ -124,23 +98,6 @@ fn report_of(event: GateEvent) -> Option<GrantReport> {
 mod tests {
     use super::*;
     use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
-
-    #[test]
-    fn a_release_stands_until_there_is_news_of_a_later_epoch() {
-        use GrantReportOutcome::{Fenced, Ready, Released};
-        let partition = PartitionKey { stream: 1, index: 0 };
-        let mut standing = BTreeMap::new();
-        let mut after = |epoch, outcome| {
-            keep(&mut standing, [&GrantReport { partition, epoch, outcome }]);
-            (standing[&partition].epoch, standing[&partition].outcome.clone())
-        };
-
-        assert_eq!(after(5, Ready), (5, Ready));
-        assert_eq!(after(5, Released), (5, Released));
-        assert_eq!(after(5, Fenced { promised: 6 }), (5, Released));
-        assert_eq!(after(7, Ready), (7, Ready));
-        assert_eq!(after(5, Released), (7, Ready));
-    }
 
     #[test]
     fn what_thousands_of_partitions_have_to_tell_takes_few_messages() {

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use super::apply::BUSY_ATTEMPTS_MAX;
 use super::promises::request_of;
-use crate::agent::context::NodeState;
+use crate::agent::context::NodeContext;
 use crate::wire::session::{FromNode, GRANTS_PER_PUSH_MAX, GrantFrame, PartitionKey};
 
 /// Copies removed at a time.
@@ -21,7 +21,7 @@ const REMOVED_AT_A_TIME: usize = 16;
 
 /// Asks now, and again every four leases, for as long as the session lasts.
 pub(crate) async fn keep_asking(
-    state: Arc<NodeState>,
+    context: Arc<NodeContext>,
     engine: Engine,
     outbox: mpsc::Sender<FromNode>,
 ) {
@@ -40,7 +40,7 @@ pub(crate) async fn keep_asking(
                 return;
             }
         }
-        tokio::time::sleep(state.timings().lease * 4).await;
+        tokio::time::sleep(context.timings().lease * 4).await;
     }
 }
 

@@ -10,7 +10,7 @@ use palisade_engine::engine::{Engine, ShardMetrics};
 use palisade_engine::io::clock::ClockReading;
 use tokio::sync::mpsc;
 
-use crate::agent::context::NodeState;
+use crate::agent::context::NodeContext;
 use crate::wire::session::{FromNode, GrantReport, GrantReportOutcome, PartitionKey};
 
 /// How long each shard has not turned. Pure.
@@ -18,14 +18,18 @@ use crate::wire::session::{FromNode, GrantReport, GrantReportOutcome, PartitionK
 struct Standstill(BTreeMap<usize, (u64, ClockReading)>);
 
 /// Looks at the shards until the session ends, and tells the leader what those that stand still own.
-pub(crate) async fn tell(state: Arc<NodeState>, engine: Engine, outbox: mpsc::Sender<FromNode>) {
+pub(crate) async fn tell(
+    context: Arc<NodeContext>,
+    engine: Engine,
+    outbox: mpsc::Sender<FromNode>,
+) {
     // A session has begun: the voters have told theirs.
-    let timings = state.timings();
+    let timings = context.timings();
     let mut standstill = Standstill::default();
     let mut told_at = None;
     loop {
         tokio::time::sleep(timings.renew).await;
-        let now = state.clock.now();
+        let now = context.now();
         let stuck = standstill.look(&engine.metrics().shards, now, timings.lease);
         let is_news = told_at.is_none_or(|at| now.elapsed_for_waiter(at) > timings.lease);
         if stuck.is_empty() || !is_news {

@@ -1,157 +1,202 @@
-//! Who gives way when a data port has no place for another connection: the one that has asked for nothing for longest, and never
-//! one that waits for an answer.
+//! The connection limits and counters of the data port. A connection that is waiting for a response
+//! is never evicted.
 
-use std::cell::{Cell, RefCell};
-use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use palisade_engine::io::runtime::Runtime;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, Semaphore};
 
-/// How long who gives way may take to leave.
-const LEAVE_WITHIN: Duration = Duration::from_millis(250);
+use crate::descriptors::Descriptors;
+use crate::net::connection_limit::{ConnectionLimit, Evictable, Slot};
 
-/// Connections that share a number of places.
+/// The most client connections of one data port. A low limit on open files reduces this number.
+pub const CONNECTIONS_MAX: usize = 4_096;
+/// The most connections that have not identified themselves as a client or a node yet.
+const HANDSHAKES_MAX: usize = 1_024;
+/// How long a new connection waits for an evicted one to close.
+const EVICTION_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// The connections of one data port.
 #[derive(Debug)]
-pub(crate) struct Guests {
-    places: Arc<Semaphore>,
-    /// How many permits `places` has in all.
-    places_total: usize,
-    /// How many of them may be taken now.
-    places_max: Cell<usize>,
-    /// Rises with everything that a guest asks for.
-    asked: Cell<u64>,
-    present: RefCell<Vec<Weak<Guest>>>,
+pub(crate) struct DataConnections {
+    handshakes: ConnectionLimit<Admitted>,
+    clients: ConnectionLimit<Admitted>,
+    /// Rises with every request, and so orders the connections by their last activity.
+    activity: AtomicU64,
+    evicted: AtomicU64,
+    refused: AtomicU64,
+    read_bytes: AtomicU64,
 }
 
-/// One connection that has a place.
+/// Which limit a connection counts against.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Stage {
+    /// The connection has not sent its first frame yet.
+    Handshake,
+    Client,
+}
+
+/// A connection that holds a slot.
 #[derive(Debug)]
-pub(crate) struct Guest {
-    /// What `asked` was when it asked last.
-    asked: Cell<u64>,
+pub(crate) struct Admitted {
+    last_activity: AtomicU64,
     /// One permit for each request that may be in flight.
     requests: Arc<Semaphore>,
     requests_max: usize,
-    leave: Notify,
-    is_leaving: Cell<bool>,
-    _place: OwnedSemaphorePermit,
+    eviction: Notify,
+    is_evicted: AtomicBool,
+    _slot: Slot,
 }
 
-/// What became of somebody who asked for a place.
-#[derive(Debug)]
-pub(crate) enum Seated {
-    /// There was one.
-    Free(Rc<Guest>),
-    /// Somebody else gave way.
-    GivenWay(Rc<Guest>),
-    /// Everybody waits for an answer.
-    Full,
-}
-
-impl Guests {
-    pub(crate) fn new(places: Arc<Semaphore>) -> Guests {
-        let places_total = places.available_permits();
-        let places_max = Cell::new(places_total);
-        Guests {
-            places,
-            places_total,
-            places_max,
-            asked: Cell::default(),
-            present: RefCell::default(),
-        }
+impl DataConnections {
+    pub(crate) fn new(descriptors: Descriptors) -> DataConnections {
+        let connections = DataConnections {
+            handshakes: ConnectionLimit::new(descriptors.for_strangers(HANDSHAKES_MAX)),
+            clients: ConnectionLimit::new(CONNECTIONS_MAX),
+            activity: AtomicU64::new(0),
+            evicted: AtomicU64::new(0),
+            refused: AtomicU64::new(0),
+            read_bytes: AtomicU64::new(0),
+        };
+        connections.limit_clients(descriptors.for_clients(0, CONNECTIONS_MAX));
+        connections
     }
 
-    /// Changes how many places may be taken, and returns how many idle guests have to leave for
-    /// that.
-    pub(crate) fn limit_to(&self, places_max: usize) -> usize {
-        self.places_max.set(places_max);
-        self.dismiss(self.taken().saturating_sub(places_max))
-    }
-
-    /// Tells up to `count` guests to leave, the longest idle first, and returns how many it told.
-    pub(crate) fn dismiss(&self, count: usize) -> usize {
-        if count == 0 {
-            return 0;
-        }
-        let present = self.present.borrow();
-        let idle = present.iter().filter_map(Weak::upgrade);
-        let mut idle: Vec<_> =
-            idle.filter(|guest| guest.is_idle() && !guest.is_leaving.get()).collect();
-        if count < idle.len() {
-            idle.select_nth_unstable_by_key(count, |guest| guest.asked.get());
-            idle.truncate(count);
-        }
-        for guest in &idle {
-            guest.is_leaving.set(true);
-            guest.leave.notify_one();
-        }
-        idle.len()
-    }
-
-    /// Finds a place for a connection with these permits for its requests.
-    pub(crate) async fn seat(&self, requests: &Arc<Semaphore>, runtime: &dyn Runtime) -> Seated {
-        if self.taken() < self.places_max.get()
-            && let Ok(place) = self.places.clone().try_acquire_owned()
-        {
-            return Seated::Free(self.welcome(requests, place));
-        }
-        if self.dismiss(1) == 0 {
-            return Seated::Full;
-        }
-        tokio::select! {
-            place = self.places.clone().acquire_owned() => match place {
-                Ok(place) => Seated::GivenWay(self.welcome(requests, place)),
-                Err(_closed) => Seated::Full,
-            },
-            () = runtime.sleep(LEAVE_WITHIN) => Seated::Full,
-        }
-    }
-
-    /// Takes note that a guest asks for something.
-    pub(crate) fn hear(&self, guest: &Guest) {
-        self.asked.set(self.asked.get() + 1);
-        guest.asked.set(self.asked.get());
-    }
-
-    fn welcome(&self, requests: &Arc<Semaphore>, place: OwnedSemaphorePermit) -> Rc<Guest> {
-        let guest = Rc::new(Guest {
-            asked: Cell::default(),
+    /// Finds a slot for a connection, if necessary by evicting an idle one. Returns `None` if every
+    /// connection is waiting for a response. `requests` bounds the connection's requests in flight.
+    pub(crate) async fn admit(
+        &self,
+        stage: Stage,
+        requests: &Arc<Semaphore>,
+        runtime: &dyn Runtime,
+    ) -> Option<Arc<Admitted>> {
+        let limit = match stage {
+            Stage::Handshake => &self.handshakes,
+            Stage::Client => &self.clients,
+        };
+        let slot = match limit.try_acquire() {
+            Some(slot) => Some(slot),
+            None => self.replace_idle(limit, runtime).await,
+        };
+        let Some(slot) = slot else {
+            self.refused.fetch_add(1, Ordering::Relaxed);
+            return None;
+        };
+        let connection = Arc::new(Admitted {
+            last_activity: AtomicU64::new(0),
             requests: requests.clone(),
             requests_max: requests.available_permits(),
-            leave: Notify::new(),
-            is_leaving: Cell::default(),
-            _place: place,
+            eviction: Notify::new(),
+            is_evicted: AtomicBool::new(false),
+            _slot: slot,
         });
-        // Whoever has just come is the last to go.
-        self.hear(&guest);
-        let mut present = self.present.borrow_mut();
-        if present.len() == present.capacity() {
-            present.retain(|guest| guest.strong_count() > 0);
-        }
-        present.push(Rc::downgrade(&guest));
-        guest
+        // A new connection is the last one to be evicted.
+        self.touch(&connection);
+        limit.track(&connection);
+        Some(connection)
     }
 
-    fn taken(&self) -> usize {
-        self.places_total - self.places.available_permits()
+    async fn replace_idle(
+        &self,
+        limit: &ConnectionLimit<Admitted>,
+        runtime: &dyn Runtime,
+    ) -> Option<Slot> {
+        if limit.evict(1) == 0 {
+            return None;
+        }
+        let slot = tokio::select! {
+            slot = limit.acquire() => slot,
+            () = runtime.sleep(EVICTION_TIMEOUT) => return None,
+        };
+        self.count_evicted(1);
+        Some(slot)
+    }
+
+    /// Records that a connection has sent a request.
+    pub(crate) fn touch(&self, connection: &Admitted) {
+        let now = self.activity.fetch_add(1, Ordering::Relaxed);
+        connection.last_activity.store(now, Ordering::Relaxed);
+    }
+
+    /// Changes the limit on clients, and evicts idle clients above it.
+    pub(crate) fn limit_clients(&self, clients_max: usize) {
+        self.count_evicted(self.clients.set_limit(clients_max));
+    }
+
+    /// Evicts the longest idle client, to free a file descriptor.
+    pub(crate) fn evict_client(&self) {
+        self.count_evicted(self.clients.evict(1));
+    }
+
+    /// Waits until every client connection has closed.
+    pub(crate) async fn clients_closed(&self) {
+        self.clients.all_closed().await;
+    }
+
+    pub(crate) fn clients(&self) -> usize {
+        self.clients.in_use()
+    }
+
+    pub(crate) fn clients_max(&self) -> usize {
+        self.clients.limit()
+    }
+
+    pub(crate) fn handshakes_max(&self) -> usize {
+        self.handshakes.limit()
+    }
+
+    pub(crate) fn evicted(&self) -> u64 {
+        self.evicted.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn refused(&self) -> u64 {
+        self.refused.load(Ordering::Relaxed)
+    }
+
+    /// Counts batch bytes that are sent to a client.
+    pub(crate) fn count_read(&self, bytes: usize) {
+        self.read_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn read_bytes(&self) -> u64 {
+        self.read_bytes.load(Ordering::Relaxed)
+    }
+
+    fn count_evicted(&self, connections: usize) {
+        self.evicted.fetch_add(connections as u64, Ordering::Relaxed);
     }
 }
 
-impl Guest {
+impl Admitted {
     fn is_idle(&self) -> bool {
         self.requests.available_permits() == self.requests_max
     }
 
-    /// Resolves when it is to leave for somebody else, unless it has asked for something meanwhile.
-    pub(crate) async fn gives_way(&self) {
+    /// Resolves when the connection must close. A request that arrives first cancels the eviction.
+    pub(crate) async fn evicted(&self) {
         loop {
-            self.leave.notified().await;
+            self.eviction.notified().await;
             if self.is_idle() {
                 return;
             }
-            self.is_leaving.set(false);
+            self.is_evicted.store(false, Ordering::Relaxed);
         }
+    }
+}
+
+impl Evictable for Admitted {
+    type Time = u64;
+
+    fn idle_since(&self) -> Option<u64> {
+        let is_candidate = self.is_idle() && !self.is_evicted.load(Ordering::Relaxed);
+        is_candidate.then(|| self.last_activity.load(Ordering::Relaxed))
+    }
+
+    fn evict(&self) {
+        self.is_evicted.store(true, Ordering::Relaxed);
+        self.eviction.notify_one();
     }
 }
 
@@ -161,62 +206,59 @@ mod tests {
 
     use super::*;
 
-    const REQUESTS: usize = 4;
-
     fn requests() -> Arc<Semaphore> {
-        Arc::new(Semaphore::new(REQUESTS))
+        Arc::new(Semaphore::new(4))
+    }
+
+    fn with_capacity(clients: usize) -> DataConnections {
+        let clients = ConnectionLimit::new(clients);
+        DataConnections { clients, ..DataConnections::new(Descriptors::of_process()) }
     }
 
     #[test]
-    fn lower_limit_dismisses_the_longest_idle_guests() {
-        let runtime = SimulatedRuntime::new(1);
-        let guests = Guests::new(Arc::new(Semaphore::new(8)));
+    fn lower_limit_evicts_the_longest_idle_clients() {
+        let (runtime, port) = (SimulatedRuntime::new(1), with_capacity(8));
         runtime.block_on(async {
-            let mut seated = Vec::new();
+            let mut open = Vec::new();
             for _ in 0..4 {
-                let Seated::Free(guest) = guests.seat(&requests(), &runtime).await else {
-                    panic!()
-                };
-                seated.push(guest);
+                open.push(port.admit(Stage::Client, &requests(), &runtime).await.unwrap());
             }
-            guests.hear(&seated[0]);
+            port.touch(&open[0]);
 
-            assert_eq!(guests.limit_to(2), 2);
+            port.limit_clients(2);
 
-            let leaving: Vec<_> = seated.iter().map(|guest| guest.is_leaving.get()).collect();
-            assert_eq!(leaving, [false, true, true, false]);
-            assert!(matches!(guests.seat(&requests(), &runtime).await, Seated::GivenWay(_)));
+            let evicted: Vec<_> =
+                open.iter().map(|it| it.is_evicted.load(Ordering::Relaxed)).collect();
+            assert_eq!(evicted, [false, true, true, false]);
+            assert!(port.admit(Stage::Client, &requests(), &runtime).await.is_some());
+            assert_eq!(port.evicted(), 3);
         });
     }
 
     #[test]
-    fn who_asked_for_nothing_for_longest_gives_way_and_who_waits_for_an_answer_stays() {
-        let runtime = SimulatedRuntime::new(1);
-        let guests = Rc::new(Guests::new(Arc::new(Semaphore::new(3))));
+    fn longest_idle_client_is_evicted_and_a_waiting_one_stays() {
+        let (runtime, port) = (SimulatedRuntime::new(1), with_capacity(3));
         runtime.block_on(async {
-            let (busy, idle, active) = (requests(), requests(), requests());
-            let mut seated = Vec::new();
-            for requests in [&busy, &idle, &active] {
-                let Seated::Free(guest) = guests.seat(requests, &runtime).await else { panic!() };
-                seated.push(guest);
-            }
-            let answer = busy.clone().try_acquire_owned().unwrap();
-            guests.hear(&seated[2]);
-            let [busy_guest, idle_guest, active_guest] = seated.try_into().unwrap();
-            let leaving = async {
-                idle_guest.gives_way().await;
-                drop(idle_guest);
+            let [busy, idle, active, new] = [(); 4].map(|()| requests());
+            let busy_client = port.admit(Stage::Client, &busy, &runtime).await.unwrap();
+            let idle_client = port.admit(Stage::Client, &idle, &runtime).await.unwrap();
+            let active_client = port.admit(Stage::Client, &active, &runtime).await.unwrap();
+            let response = busy.try_acquire().unwrap();
+            port.touch(&active_client);
+            let closing = async {
+                idle_client.evicted().await;
+                drop(idle_client);
             };
 
-            let newcomer = requests();
-            let (next, ()) = tokio::join!(guests.seat(&newcomer, &runtime), leaving);
+            let (new_client, ()) = tokio::join!(port.admit(Stage::Client, &new, &runtime), closing);
 
-            let Seated::GivenWay(next) = next else { panic!("{next:?}") };
-            // Now everybody waits for an answer.
-            let taken = [&active, &newcomer].map(|all| all.clone().try_acquire_owned().unwrap());
-            assert!(matches!(guests.seat(&requests(), &runtime).await, Seated::Full));
-            drop((answer, taken, busy_guest, active_guest, next));
-            assert!(matches!(guests.seat(&requests(), &runtime).await, Seated::Free(_)));
+            assert!(new_client.is_some());
+            // Now every client is waiting for a response.
+            let responses = [&active, &new].map(|requests| requests.try_acquire().unwrap());
+            assert!(port.admit(Stage::Client, &requests(), &runtime).await.is_none());
+            drop((response, responses, busy_client, active_client, new_client));
+            assert!(port.admit(Stage::Client, &requests(), &runtime).await.is_some());
+            assert_eq!((port.evicted(), port.refused()), (1, 1));
         });
     }
 }

@@ -2,20 +2,20 @@
 //! knows of itself.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::agent::context::NodeState;
+use crate::agent::context::NodeContext;
 use crate::agent::session::lookup::{LookupLink, Worth};
+use crate::agent::session::quorum_view::QuorumView;
 use crate::stop_flag::raised;
 use crate::wire::data::DataError;
-use crate::wire::session::{Lookup, LookupAnswer, MetadataPoint, StreamOwners};
+use crate::wire::session::{Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners};
 
 /// Questions that may wait; beyond them clients are told that the node is busy.
-pub(crate) const QUESTIONS_MAX: usize = 256;
+const QUESTIONS_MAX: usize = 256;
 /// After no voter could be reached, questions are answered locally for so long.
 const DOWN_WAIT: Duration = Duration::from_millis(500);
 
@@ -26,21 +26,37 @@ pub(crate) struct Question {
     reply: oneshot::Sender<Result<StreamOwners, DataError>>,
 }
 
-/// Asks, from any thread.
-pub(crate) async fn ask(state: &NodeState, stream: String) -> Result<StreamOwners, DataError> {
-    let (reply, answer) = oneshot::channel();
-    match state.questions.try_send(Question { stream, reply }) {
-        Ok(()) => answer.await.unwrap_or(Err(DataError::Stopping)),
-        Err(mpsc::error::TrySendError::Full(_)) => Err(DataError::Busy { retry_after_ms: 50 }),
-        Err(mpsc::error::TrySendError::Closed(_)) => Err(DataError::Stopping),
+/// The sending side of the lookup queue.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnerLookups(mpsc::Sender<Question>);
+
+impl OwnerLookups {
+    /// Creates the queue. Pass the receiver to [`run`].
+    pub(crate) fn new() -> (OwnerLookups, mpsc::Receiver<Question>) {
+        let (sender, receiver) = mpsc::channel(QUESTIONS_MAX);
+        (OwnerLookups(sender), receiver)
+    }
+
+    /// Looks up the owners of a stream's partitions. Any thread may call this.
+    pub(crate) async fn ask(&self, stream: String) -> Result<StreamOwners, DataError> {
+        let (reply, answer) = oneshot::channel();
+        match self.0.try_send(Question { stream, reply }) {
+            Ok(()) => answer.await.unwrap_or(Err(DataError::Stopping)),
+            Err(mpsc::error::TrySendError::Full(_)) => Err(DataError::Busy { retry_after_ms: 50 }),
+            Err(mpsc::error::TrySendError::Closed(_)) => Err(DataError::Stopping),
+        }
     }
 }
 
 /// Answers questions one after the other, over one connection, until the node stops. One answer does for all who had asked about
 /// a stream before it was looked for: when an owner is gone every client asks.
-pub(crate) async fn run(state: Arc<NodeState>, mut questions: mpsc::Receiver<Question>) {
-    let mut stopping = state.stopping.subscribe();
-    let link = LookupLink::new(state.config.sidecars.clone());
+pub(crate) async fn run(
+    context: &NodeContext,
+    quorum: &QuorumView,
+    mut questions: mpsc::Receiver<Question>,
+) {
+    let mut stopping = context.lifecycle().watch_stop();
+    let link = LookupLink::new(context.config().sidecars.clone());
     let mut voters = Voters { link, is_down_until: None };
     let mut waiting: Vec<Question> = Vec::new();
     loop {
@@ -58,7 +74,7 @@ pub(crate) async fn run(state: Arc<NodeState>, mut questions: mpsc::Receiver<Que
             waiting.push(question);
         }
         let stream = waiting[0].stream.clone();
-        let answer = voters.ask(&state, stream.clone()).await;
+        let answer = voters.ask(context, quorum, stream.clone()).await;
         for question in waiting.extract_if(.., |question| question.stream == stream) {
             // A client that has left needs no answer.
             drop(question.reply.send(answer.clone()));
@@ -72,21 +88,30 @@ struct Voters {
 }
 
 impl Voters {
-    async fn ask(&mut self, state: &NodeState, stream: String) -> Result<StreamOwners, DataError> {
-        let own = state.own_partitions(&stream);
+    async fn ask(
+        &mut self,
+        context: &NodeContext,
+        quorum: &QuorumView,
+        stream: String,
+    ) -> Result<StreamOwners, DataError> {
+        let own = own_partitions(context, &stream);
         // Successors and clients that look for an owner must not wait for voters that are known to
         // be silent.
-        let is_only_witness = own.is_some() && state.quorum().is_silent();
+        let is_only_witness = own.is_some() && quorum.is_silent();
         if is_only_witness || self.is_down_until.is_some_and(|until| Instant::now() < until) {
             return own.ok_or_else(nobody_answers);
         }
         // The one that sees most of the others.
-        let voter = state.quorum().voter().map(str::to_owned);
+        let voter = quorum.voter();
         voter.iter().for_each(|voter| self.link.follow(voter));
-        match self.link.ask(state, &Lookup::Stream { name: stream }, |_answer| Worth::Good).await {
+        match self.link.ask(context, &Lookup::Stream { name: stream }, |_answer| Worth::Good).await
+        {
             Some(mut answer) => {
-                if !state.quorum().is_held() {
-                    doubt(&mut answer, state.identity().membership.map(|place| place.node));
+                if !quorum.is_held() {
+                    doubt(
+                        &mut answer,
+                        context.directory().identity().membership.map(|place| place.node),
+                    );
                 }
                 merge(answer, own)
             }
@@ -96,6 +121,25 @@ impl Voters {
             }
         }
     }
+}
+
+/// Returns the partitions of a stream that this node owns itself, if there are any.
+fn own_partitions(context: &NodeContext, stream: &str) -> Option<StreamOwners> {
+    let engine = context.engine()?;
+    let node = context.directory().identity().membership?.node;
+    let address = context.addresses().advertised_data_if_open()?;
+    let mut owners =
+        StreamOwners { stream: 0, at: MetadataPoint::default(), partitions: 0, owners: Vec::new() };
+    for (id, epoch) in engine.owned(stream) {
+        owners.stream = id.stream.0;
+        owners.owners.push(PartitionOwner {
+            index: id.index.0,
+            epoch: epoch.packed(),
+            node,
+            address: address.clone(),
+        });
+    }
+    (!owners.owners.is_empty()).then_some(owners)
 }
 
 /// Without a majority, successors elect themselves and no voter knows: its word is that of one of many, and says nothing
@@ -148,7 +192,6 @@ fn nobody_answers() -> DataError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::session::PartitionOwner;
 
     fn owners(index: u64, epoch: u64, address: &str) -> StreamOwners {
         StreamOwners {

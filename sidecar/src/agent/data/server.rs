@@ -4,7 +4,6 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,13 +17,17 @@ use palisade_engine::partition::{Read, Wait};
 use palisade_engine::replica::{LinkError, is_hello};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
-use super::connections::{Guest, Guests, Seated};
+use super::connections::{Admitted, DataConnections, Stage};
 use super::convert::{append_failed, appended, options_of, read_answer, read_failed, watermarks};
-use super::owner_lookup;
+use super::owner_lookup::OwnerLookups;
 use crate::agent::assignments::apply::partition_id;
-use crate::agent::context::{NodeState, lock};
+use crate::agent::assignments::state::Assignments;
+use crate::agent::context::NodeContext;
 use crate::agent::directory::rollback;
-use crate::descriptors::Descriptors;
+use crate::agent::load::LoadMeter;
+use crate::agent::peers::PeerTable;
+use crate::agent::session::quorum_view::QuorumView;
+use crate::agent::session::state::SessionState;
 use crate::rare_warning::RareWarning;
 use crate::stop_flag::raised;
 use crate::wire::data::{AppendRequest, DataError, ReadRequest, Request, Response, head, split};
@@ -36,12 +39,8 @@ use crate::wire::session::PartitionKey;
 use crate::wire::version::{NEWEST_VERSION, VERSION_10};
 use crate::wire::{WireError, decode_as, encode_as};
 
-/// Clients of one data port; fewer where the limit on open files is low.
-pub const CONNECTIONS_MAX: usize = 4_096;
-/// Connections that have not said yet whether they are a client's or another node's.
-pub(crate) const GREETINGS_MAX: usize = 1_024;
 /// Connections of other nodes' replicas. Clients, however many, take no place of theirs.
-pub(crate) const LINKS_MAX: usize = 4_096;
+const LINKS_MAX: usize = 4_096;
 /// Requests of one connection that have no answer yet; beyond them the connection is not read.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 1_024;
 /// Reads of one connection that have no answer yet; beyond them a read is refused as busy.
@@ -61,6 +60,19 @@ const RING_TURN: Duration = Duration::from_micros(200);
 /// Where the port listens, or why it does not.
 type Started = oneshot::Sender<Result<std::net::SocketAddr, TransportError>>;
 
+/// The components that the data port uses.
+#[derive(Clone, Debug)]
+pub(crate) struct DataService {
+    pub(crate) context: Arc<NodeContext>,
+    pub(crate) session: Arc<SessionState>,
+    pub(crate) quorum: Arc<QuorumView>,
+    pub(crate) assignments: Arc<Assignments>,
+    pub(crate) peers: Arc<PeerTable>,
+    pub(crate) connections: Arc<DataConnections>,
+    pub(crate) load: Arc<LoadMeter>,
+    pub(crate) lookups: OwnerLookups,
+}
+
 /// The data port of one node.
 #[derive(Debug)]
 pub(crate) struct DataPort {
@@ -71,24 +83,16 @@ pub(crate) struct DataPort {
 /// What every connection needs.
 #[derive(Debug)]
 struct Served {
-    state: Arc<NodeState>,
+    service: DataService,
     engine: Engine,
     /// Places for connections of other nodes' replicas.
     links: Arc<Semaphore>,
 }
 
-/// Everybody who has a place at this port.
-#[derive(Debug)]
-struct Rooms {
-    /// Who has not said yet what it wants.
-    strangers: Guests,
-    clients: Guests,
-}
-
 /// One connection with its limits.
 struct Client<C> {
     served: Arc<Served>,
-    rooms: Rc<Rooms>,
+
     connection: C,
     runtime: Rc<dyn Runtime>,
     requests: Arc<Semaphore>,
@@ -96,15 +100,15 @@ struct Client<C> {
 }
 
 impl DataPort {
-    pub(crate) fn new(state: Arc<NodeState>, engine: Engine, started: Started) -> DataPort {
+    pub(crate) fn new(service: DataService, engine: Engine, started: Started) -> DataPort {
         let links = Arc::new(Semaphore::new(LINKS_MAX));
-        DataPort { served: Arc::new(Served { state, engine, links }), started }
+        DataPort { served: Arc::new(Served { service, engine, links }), started }
     }
 }
 
 impl ShardMain for DataPort {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
-        let address = self.served.state.config.listen;
+        let address = self.served.service.context.config().listen;
         let listener = match environment.transport.listen(address).await {
             Ok(listener) => listener,
             Err(error) => {
@@ -121,18 +125,14 @@ impl ShardMain for DataPort {
 }
 
 async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn Runtime>) {
-    let greetings_max = Descriptors::of_process().for_strangers(GREETINGS_MAX);
-    let rooms = Rc::new(Rooms {
-        strangers: Guests::new(Arc::new(Semaphore::new(greetings_max))),
-        clients: Guests::new(served.state.data_connections.clone()),
-    });
-    runtime.spawn(Box::pin(follow_limit(served.state.clone(), rooms.clone())));
-    let mut stopping = served.state.stopping.subscribe();
+    let connections = &served.service.connections;
+    let handshakes_max = connections.handshakes_max();
+    let mut stopping = served.service.context.lifecycle().watch_stop();
     let not_accepted = RareWarning::default();
     for attempt in 1usize.. {
         // A full queue is accepted without a turn of the ring. Until that turn no hello is read,
         // and connections that gave way keep their descriptors.
-        if attempt.is_multiple_of(greetings_max / 2) {
+        if attempt.is_multiple_of(handshakes_max / 2) {
             runtime.sleep(RING_TURN).await;
         }
         let accepted = tokio::select! {
@@ -147,14 +147,14 @@ async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn R
                 }
                 // The usual cause is that something else in the process has used up the
                 // descriptors.
-                count_given_way(&served.state, rooms.clients.dismiss(1));
+                connections.evict_client();
                 runtime.sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
         let client = Client {
             served: served.clone(),
-            rooms: rooms.clone(),
+
             connection,
             runtime: runtime.clone(),
             requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
@@ -162,33 +162,16 @@ async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn R
         };
         // Seated before the next accept, so that a burst of connections waits in the kernel's queue
         // and takes no descriptors.
-        match seat(&client, &rooms.strangers).await {
+        match connections.admit(Stage::Handshake, &client.requests, &*runtime).await {
             Some(stranger) => runtime.spawn(Box::pin(serve(Rc::new(client), stranger))),
             None => client.connection.close(),
         }
     }
 }
 
-/// Closes idle connections when the node's partitions need their descriptors.
-async fn follow_limit(state: Arc<NodeState>, rooms: Rc<Rooms>) {
-    let (mut places, mut stopping) = (state.client_places.subscribe(), state.stopping.subscribe());
-    loop {
-        let places_max = *places.borrow_and_update();
-        count_given_way(&state, rooms.clients.limit_to(places_max));
-        tokio::select! {
-            changed = places.changed() => if changed.is_err() { return },
-            () = raised(&mut stopping) => return,
-        }
-    }
-}
-
-fn count_given_way(state: &NodeState, connections: usize) {
-    state.connections_given_way.fetch_add(connections as u64, Ordering::Relaxed);
-}
-
-async fn serve<C: Connection>(client: Rc<Client<C>>, stranger: Rc<Guest>) {
+async fn serve<C: Connection>(client: Rc<Client<C>>, stranger: Arc<Admitted>) {
     let peer = client.connection.peer();
-    let mut stopping = client.served.state.stopping.subscribe();
+    let mut stopping = client.served.service.context.lifecycle().watch_stop();
     // Kept until the last answer has gone out: a node that stops waits for that.
     let mut place = None;
     let outcome = tokio::select! {
@@ -226,8 +209,8 @@ enum ConnectionError {
 
 async fn converse<C: Connection>(
     client: &Rc<Client<C>>,
-    stranger: Rc<Guest>,
-    place: &mut Option<Rc<Guest>>,
+    stranger: Arc<Admitted>,
+    place: &mut Option<Arc<Admitted>>,
 ) -> Result<(), ConnectionError> {
     let Some(first) = first_word(client, &stranger).await? else { return Ok(()) };
     if is_hello(&first) {
@@ -235,11 +218,12 @@ async fn converse<C: Connection>(
         return serve_replica(client, first).await;
     }
     if first.first() == Some(&VERSION_10)
-        && let Some(answer) = rollback::answer_peer(&client.served.state, &first)
+        && let Some(answer) = rollback::answer_peer(&client.served.service.context, &first)
     {
         return Ok(client.connection.send(vec![answer.into()]).await?);
     }
-    *place = seat(client, &client.rooms.clients).await;
+    let connections = &client.served.service.connections;
+    *place = connections.admit(Stage::Client, &client.requests, &*client.runtime).await;
     drop(stranger);
     greet(client, first, place.is_some()).await?;
     let Some(guest) = place else { return Ok(()) };
@@ -247,20 +231,20 @@ async fn converse<C: Connection>(
     tokio::select! {
         outcome = take_requests(client, guest, &watch_nodes) => outcome,
         outcome = tell_nodes(client, &watch_nodes) => outcome,
-        () = guest.gives_way() => Ok(()),
+        () = guest.evicted() => Ok(()),
     }
 }
 
 /// What the connection says first; `None`: nothing, for so long that somebody else gets its place.
 async fn first_word<C: Connection>(
     client: &Client<C>,
-    stranger: &Guest,
+    stranger: &Admitted,
 ) -> Result<Option<Bytes>, ConnectionError> {
     let first = tokio::select! {
         biased;
         frame = client.connection.receive_up_to(HELLO_BYTES_MAX) => frame,
         () = client.runtime.sleep(HELLO_WAIT) => return Ok(None),
-        () = stranger.gives_way() => return Ok(None),
+        () = stranger.evicted() => return Ok(None),
     };
     if let Err(TransportError::FrameTooLarge { bytes, .. }) = &first
         && let Some(wanted) = wanted(*bytes)
@@ -274,25 +258,9 @@ async fn first_word<C: Connection>(
     Ok(first?)
 }
 
-/// Finds a place for a connection, if need be that of one that asks for nothing.
-async fn seat<C>(client: &Client<C>, guests: &Guests) -> Option<Rc<Guest>> {
-    let state = &client.served.state;
-    match guests.seat(&client.requests, &*client.runtime).await {
-        Seated::Free(guest) => Some(guest),
-        Seated::GivenWay(guest) => {
-            count_given_way(state, 1);
-            Some(guest)
-        }
-        Seated::Full => {
-            state.connections_refused.fetch_add(1, Ordering::Relaxed);
-            None
-        }
-    }
-}
-
 async fn take_requests<C: Connection>(
     client: &Rc<Client<C>>,
-    guest: &Guest,
+    guest: &Admitted,
     watch_nodes: &Notify,
 ) -> Result<(), ConnectionError> {
     while let Some(frame) = client.connection.receive().await? {
@@ -301,7 +269,7 @@ async fn take_requests<C: Connection>(
             watch_nodes.notify_one();
             continue;
         }
-        client.rooms.clients.hear(guest);
+        client.served.service.connections.touch(guest);
         let (number, request, payload) = split::<Request>(frame)?;
         let Ok(permit) = client.requests.clone().acquire_owned().await else { return Ok(()) };
         handle(client, number, request, payload, permit);
@@ -315,7 +283,7 @@ async fn tell_nodes<C: Connection>(
     asked: &Notify,
 ) -> Result<(), ConnectionError> {
     asked.notified().await;
-    let mut peers = client.served.state.peers.subscribe();
+    let mut peers = client.served.service.peers.watch();
     let mut told = Vec::new();
     loop {
         let addresses: Vec<String> = {
@@ -357,7 +325,7 @@ async fn greet<C: Connection>(
     hello: Bytes,
     has_place: bool,
 ) -> Result<(), ConnectionError> {
-    let identity = client.served.state.identity();
+    let identity = client.served.service.context.directory().identity();
     let membership = identity.membership;
     let (cluster, node) = membership.map_or((0, 0), |known| (known.cluster, known.node));
     let (number, checked) = match split::<Request>(hello) {
@@ -370,7 +338,7 @@ async fn greet<C: Connection>(
         Err(error) => return Err(error.into()),
     };
     let is_full =
-        HelloRefusal::TooMany { connections: *client.served.state.client_places.borrow() };
+        HelloRefusal::TooMany { connections: client.served.service.connections.clients_max() };
     let checked = checked.and(if has_place { Ok(()) } else { Err(is_full) });
     let answer = match &checked {
         Ok(()) => HelloAnswer::Welcome(Welcome {
@@ -422,7 +390,7 @@ fn handle<C: Connection>(
             (response, Vec::new())
         }),
         Request::Owners { stream } => answer(client, number, permit, async move {
-            let owners = owner_lookup::ask(&served.state, stream).await;
+            let owners = served.service.lookups.ask(stream).await;
             (owners.map_or_else(Response::Failed, Response::Owners), Vec::new())
         }),
         Request::Hello(_) => answer(client, number, permit, async {
@@ -462,9 +430,10 @@ fn find(served: &Served, key: PartitionKey) -> Result<Partition, DataError> {
 /// owner and has no room to say so on disk.
 fn find_to_read(served: &Served, key: PartitionKey) -> Result<Partition, DataError> {
     let partition = find(served, key)?;
-    let is_old_copy = || served.state.has_failed() || served.state.quorum().is_held();
+    let is_old_copy =
+        || served.service.context.lifecycle().has_failed() || served.service.quorum.is_held();
     match partition.epoch() {
-        None if is_old_copy() && !served.state.lacks_room().contains(&key) => {
+        None if is_old_copy() && !served.service.assignments.is_disk_full(key) => {
             Err(DataError::NotOwner)
         }
         _ => Ok(partition),
@@ -478,8 +447,8 @@ fn start_append(
 ) -> Result<Append, DataError> {
     let partition = find(served, request.partition)?;
     if partition.epoch().is_none() {
-        if served.state.lacks_room().contains(&request.partition) {
-            let available_bytes = lock(&served.state.load).disk_free_bytes;
+        if served.service.assignments.is_disk_full(request.partition) {
+            let available_bytes = served.service.load.latest().disk_free_bytes;
             return Err(DataError::DiskFull { available_bytes });
         }
         // Its shard would say so only once it goes on.
@@ -505,14 +474,16 @@ async fn read(served: &Served, request: ReadRequest) -> (Response, Vec<Bytes>) {
     let from = palisade_engine::id::Offset(request.from);
     match partition.read(Read { bytes_max, wait, ..Read::from(from) }).await {
         Ok(answer) => {
-            let (response, payload) = read_answer(answer, served.state.metadata_age());
+            let metadata_age = served.service.session.metadata_age(served.service.context.now());
+            let (response, payload) = read_answer(answer, metadata_age);
             let bytes: usize = payload.iter().map(Bytes::len).sum();
-            served.state.read_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+            served.service.connections.count_read(bytes);
             (response, payload)
         }
         Err(error) => {
             // Who elected itself without the metadata is named in no grant, and was one of several.
-            let has_others = served.state.inbox().copies(request.partition) != Some(1);
+            let has_others =
+                served.service.assignments.inbox().copies(request.partition) != Some(1);
             (Response::Failed(read_failed(error, has_others)), Vec::new())
         }
     }

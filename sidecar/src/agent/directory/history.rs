@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::identity::IdentityError;
 use super::state_file;
-use crate::agent::context::lock;
+use crate::agent::sync::lock;
 use crate::state::{DirectoryHistory, Stamp, StorageId};
 use crate::wire::directory::Remembered;
 use crate::wire::{decode_as, encode_as};

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use futures_util::stream::{self, StreamExt};
 
 use crate::agent::config::NodeError;
-use crate::agent::context::{NodeState, Phase};
+use crate::agent::context::NodeContext;
+use crate::agent::lifecycle::Phase;
+use crate::agent::peers::PeerTable;
 use crate::agent::session::connect::{self, LinkError};
 use crate::agent::session::registration::control_hello;
 use crate::stop_flag::raised;
@@ -29,57 +31,65 @@ const RENEWALS_PER_GENERATION: u32 = 2;
 
 /// Asks the voters and the peers that answer at once, before the engine opens. An old copy takes a
 /// new storage id here, and so never speaks under its old one.
-pub(crate) async fn check_before_opening(state: &Arc<NodeState>) -> Result<(), NodeError> {
-    if state.identity().membership.is_some() {
-        let peers: Vec<Peer> = state.peers.borrow().values().cloned().collect();
-        let voters = stream::iter(&state.config.sidecars).map(|voter| ask_voter(state, voter));
-        let peers = stream::iter(&peers).map(|peer| compare(state, peer));
+pub(crate) async fn check_before_opening(
+    context: &Arc<NodeContext>,
+    peers: &PeerTable,
+) -> Result<(), NodeError> {
+    if context.directory().identity().membership.is_some() {
+        let peers = peers.all();
+        let voters =
+            stream::iter(&context.config().sidecars).map(|voter| ask_voter(context, voter));
+        let peers = stream::iter(&peers).map(|peer| compare(context, peer));
         let answers = stream::select(
             voters.buffer_unordered(PEERS_PER_ROUND),
             peers.buffer_unordered(PEERS_PER_ROUND),
         );
         let is_behind = answers.any(std::future::ready);
-        if tokio::time::timeout(state.timings().renew, is_behind).await == Ok(true) {
-            on_disk(state, |state| Ok(state.history.mark_behind()?)).await?;
+        if tokio::time::timeout(context.timings().renew, is_behind).await == Ok(true) {
+            on_disk(context, |context| Ok(context.directory().history().mark_behind()?)).await?;
         }
     }
-    on_disk(state, NodeState::settle_storage).await
+    on_disk(context, |context| context.directory().renew_storage_id()).await
 }
 
 /// Advances the generation and compares stamps with peers, until the node stops.
-pub(crate) async fn run(state: Arc<NodeState>) {
-    let mut stopping = state.stopping.subscribe();
+pub(crate) async fn run(context: Arc<NodeContext>, peers: &PeerTable) {
+    let mut stopping = context.lifecycle().watch_stop();
     tokio::select! {
-        () = keep_advancing(&state) => {}
-        () = until_behind(&state) => stop_as_behind(&state).await,
+        () = keep_advancing(&context) => {}
+        () = until_behind(&context, peers) => stop_as_behind(&context).await,
         () = raised(&mut stopping) => {}
     }
 }
 
 /// Stops a node whose engine is open on an old copy. Its next start takes a new storage id.
-pub(crate) async fn stop_as_behind(state: &Arc<NodeState>) {
-    let marked = on_disk(state, |state| Ok(state.history.mark_behind()?)).await;
-    let path = state.config.data_directory.clone();
-    state.set_phase(Phase::Failed(marked.err().unwrap_or(NodeError::DirectoryBehind { path })));
-    state.stopping.send_replace(true);
+pub(crate) async fn stop_as_behind(context: &Arc<NodeContext>) {
+    let marked = on_disk(context, |context| Ok(context.directory().history().mark_behind()?)).await;
+    let path = context.config().data_directory.clone();
+    context
+        .lifecycle()
+        .set_phase(Phase::Failed(marked.err().unwrap_or(NodeError::DirectoryBehind { path })));
+    context.lifecycle().stop();
 }
 
 /// Answers the first frame of a connection if it is a request from a node of this cluster.
-pub(crate) fn answer_peer(state: &NodeState, frame: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn answer_peer(context: &NodeContext, frame: &[u8]) -> Option<Vec<u8>> {
     let PeerRequest::Compare { cluster, from, remembered } = decode_as(VERSION_10, frame).ok()?;
-    let own = state.identity().membership.filter(|own| own.cluster == cluster)?;
-    if is_behind(state, &remembered) {
-        state.found_behind.notify_one();
+    let own = context.directory().identity().membership.filter(|own| own.cluster == cluster)?;
+    if is_behind(context, &remembered) {
+        context.directory().report_rollback();
     }
-    let (history, remembered) = (state.history.history(), state.history.remembered(from));
+    let (history, remembered) =
+        (context.directory().history().history(), context.directory().history().remembered(from));
     Some(encode_as(VERSION_10, &PeerAnswer::Compared { node: own.node, history, remembered }))
 }
 
-async fn keep_advancing(state: &Arc<NodeState>) {
+async fn keep_advancing(context: &Arc<NodeContext>) {
     let mut has_failed = false;
     loop {
-        tokio::time::sleep(state.timings().renew * RENEWALS_PER_GENERATION).await;
-        let advanced = on_disk(state, |state| Ok(state.history.advance()?)).await;
+        tokio::time::sleep(context.timings().renew * RENEWALS_PER_GENERATION).await;
+        let advanced =
+            on_disk(context, |context| Ok(context.directory().history().advance()?)).await;
         if let (Err(error), false) = (&advanced, has_failed) {
             tracing::error!(%error, "the generation does not advance; a rollback could go unnoticed");
         }
@@ -88,48 +98,48 @@ async fn keep_advancing(state: &Arc<NodeState>) {
 }
 
 /// Resolves once a peer remembers a stamp that this directory lacks.
-async fn until_behind(state: &NodeState) {
+async fn until_behind(context: &NodeContext, peers: &PeerTable) {
     let asking = async {
         loop {
-            let peers = fastrand::Rng::new()
-                .choose_multiple(state.peers.borrow().values().cloned(), PEERS_PER_ROUND);
-            let asked = stream::iter(&peers).map(|peer| compare(state, peer));
+            let peers = fastrand::Rng::new().choose_multiple(peers.all(), PEERS_PER_ROUND);
+            let asked = stream::iter(&peers).map(|peer| compare(context, peer));
             if asked.buffer_unordered(PEERS_PER_ROUND).any(std::future::ready).await {
                 return;
             }
-            tokio::time::sleep(state.timings().renew * RENEWALS_PER_GENERATION).await;
+            tokio::time::sleep(context.timings().renew * RENEWALS_PER_GENERATION).await;
         }
     };
     tokio::select! {
         () = asking => {}
-        () = state.found_behind.notified() => {}
+        () = context.directory().rollback_reported() => {}
     }
 }
 
 /// Judges what a peer remembers of this node.
-fn is_behind(state: &NodeState, remembered: &[Remembered]) -> bool {
-    let history = state.history.history();
+fn is_behind(context: &NodeContext, remembered: &[Remembered]) -> bool {
+    let history = context.directory().history().history();
     if remembered.iter().any(|known| known.is_start_of(&history)) {
-        state.history.confirm();
+        context.directory().history().confirm();
     }
     remembered.iter().any(|known| known.is_ahead_of(&history))
 }
 
 /// Returns whether a peer proves this directory to be an old copy. An absent peer proves nothing.
-async fn compare(state: &NodeState, peer: &Peer) -> bool {
+async fn compare(context: &NodeContext, peer: &Peer) -> bool {
     // A peer that has started again learns from the second exchange that it was found.
     for _ in 0..2 {
-        match within(state.timings().renew, exchange(state, peer)).await {
+        match within(context.timings().renew, exchange(context, peer)).await {
             Ok(Some(PeerAnswer::Compared { node, history, remembered })) => {
-                let is_new_start = node == peer.node && state.history.remember(node, &history);
-                let is_behind = is_behind(state, &remembered);
+                let is_new_start =
+                    node == peer.node && context.directory().history().remember(node, &history);
+                let is_behind = is_behind(context, &remembered);
                 if is_behind || !is_new_start {
                     return is_behind;
                 }
             }
             // A peer of an older build can confirm nothing, and must not hold up an election.
             Ok(None) => {
-                state.history.confirm();
+                context.directory().history().confirm();
                 break;
             }
             Err(error) => {
@@ -142,12 +152,12 @@ async fn compare(state: &NodeState, peer: &Peer) -> bool {
 }
 
 /// Sends one request to a peer's data port. `None`: the peer speaks wire version 9 only.
-async fn exchange(state: &NodeState, peer: &Peer) -> Result<Option<PeerAnswer>, WireError> {
-    let own = state.identity().membership;
+async fn exchange(context: &NodeContext, peer: &Peer) -> Result<Option<PeerAnswer>, WireError> {
+    let own = context.directory().identity().membership;
     let own = own.ok_or(WireError::Unexpected { expected: "a node that has registered" })?;
-    let remembered = state.history.remembered(peer.node);
+    let remembered = context.directory().history().remembered(peer.node);
     let request = PeerRequest::Compare { cluster: own.cluster, from: own.node, remembered };
-    let mut stream = state.resolver.connect(&peer.address).await?;
+    let mut stream = context.resolver().connect(&peer.address).await?;
     Versioned::<(), _>::V10(request).send(&mut stream).await?;
     let frame = read_frame(&mut stream, HELLO_BYTES_MAX).await?.ok_or(WireError::Closed)?;
     match frame.first() {
@@ -157,14 +167,15 @@ async fn exchange(state: &NodeState, peer: &Peer) -> Result<Option<PeerAnswer>, 
 }
 
 /// Returns whether a voter proves this directory to be an old copy.
-async fn ask_voter(state: &NodeState, voter: &str) -> bool {
+async fn ask_voter(context: &NodeContext, voter: &str) -> bool {
     let asking = async {
-        let (hello, wait) = (control_hello(&state.identity()), state.timings().renew);
-        let (mut stream, welcome) = connect::open(&state.resolver, voter, &hello, wait).await?;
+        let (hello, wait) =
+            (control_hello(&context.directory().identity()), context.timings().renew);
+        let (mut stream, welcome) = connect::open(context.resolver(), voter, &hello, wait).await?;
         if !welcome.speaks_v10() {
             return Ok::<_, LinkError>(false);
         }
-        NodeMessage::V10(DirectoryRequest::Check(state.history.history()))
+        NodeMessage::V10(DirectoryRequest::Check(context.directory().history().history()))
             .send(&mut stream)
             .await?;
         let answer = VoterMessage::receive(&mut stream, HELLO_BYTES_MAX).await?;
@@ -178,9 +189,9 @@ async fn ask_voter(state: &NodeState, voter: &str) -> bool {
 
 /// Runs a step that waits for the disk on a thread where it delays nothing else.
 async fn on_disk(
-    state: &Arc<NodeState>,
-    step: impl FnOnce(&NodeState) -> Result<(), NodeError> + Send + 'static,
+    context: &Arc<NodeContext>,
+    step: impl FnOnce(&NodeContext) -> Result<(), NodeError> + Send + 'static,
 ) -> Result<(), NodeError> {
-    let state = state.clone();
-    tokio::task::spawn_blocking(move || step(&state)).await.unwrap_or(Err(NodeError::Stopped))
+    let context = context.clone();
+    tokio::task::spawn_blocking(move || step(&context)).await.unwrap_or(Err(NodeError::Stopped))
 }

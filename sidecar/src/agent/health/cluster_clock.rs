@@ -12,7 +12,7 @@ use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::{Clock, ClockReading, WallTime};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::agent::context::lock;
+use crate::agent::sync::lock;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
 /// For how long a voter's answer counts.

@@ -14,7 +14,7 @@ use palisade_engine::engine::ShardMetrics;
 use rustix::io::Errno;
 
 use super::blocking;
-use crate::agent::context::lock;
+use crate::agent::sync::lock;
 
 /// A disk is stalled once a write or a shard has waited this long.
 const STALLED_AFTER: Duration = Duration::from_secs(3);

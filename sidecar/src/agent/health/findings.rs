@@ -7,8 +7,8 @@ use palisade_engine::io::clock::Clock;
 use palisade_engine::io::probe::probe_storage;
 use palisade_engine::partition::LeaseState;
 
-use super::{blocking, millis};
-use crate::agent::context::NodeState;
+use super::{Health, blocking, millis};
+use crate::agent::context::NodeContext;
 use crate::role::Finding;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
@@ -35,28 +35,34 @@ impl Findings {
     /// Returns what is wrong now, and logs what is new.
     pub(super) fn examine(
         &mut self,
-        state: &NodeState,
+        context: &NodeContext,
+        health: &Health,
         stalled: Option<Duration>,
         now: Duration,
     ) -> Vec<Finding> {
-        let mut found = Vec::from_iter(self.check_wall_clock(state, now));
-        found.extend(self.check_lease_clocks(state, now));
-        found.extend(check_disk(state, stalled));
-        found.extend(check_kept_records(&state.config.name, state.health.kept_files()));
+        let mut found = Vec::from_iter(self.check_wall_clock(context, health, now));
+        found.extend(self.check_lease_clocks(context, now));
+        found.extend(check_disk(context, health, stalled));
+        found.extend(check_kept_records(&context.config().name, health.kept_files()));
         for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
             tracing::warn!(code = finding.code, "{}; {}", finding.what, finding.advice);
         }
         self.logged = found.iter().map(|finding| finding.code.clone()).collect();
         // The engine has logged these when it opened.
-        found.extend(state.health.storage_findings.get().into_iter().flatten().cloned());
+        found.extend_from_slice(health.storage_findings());
         found
     }
 
-    fn check_wall_clock(&self, state: &NodeState, now: Duration) -> Option<Finding> {
-        let name = &state.config.name;
-        let is_trusted = state.health.clock.is_wall_trusted();
+    fn check_wall_clock(
+        &self,
+        context: &NodeContext,
+        health: &Health,
+        now: Duration,
+    ) -> Option<Finding> {
+        let name = &context.config().name;
+        let is_trusted = health.cluster_clock().is_wall_trusted();
         let is_far = |ms: &i64| ms.unsigned_abs() > millis(CLOCKS_AGREE_WITHIN);
-        if let Some(ahead_ms) = state.health.clock_ahead_ms().filter(is_far) {
+        if let Some(ahead_ms) = health.clock_ahead_ms().filter(is_far) {
             let what = format!("the clock of node {name} is {}", Finding::clock_offset(ahead_ms));
             let advice = "set that clock and let it follow a time server; meanwhile the node goes \
                           by the cluster's time";
@@ -73,15 +79,15 @@ impl Findings {
         })
     }
 
-    fn check_lease_clocks(&mut self, state: &NodeState, now: Duration) -> Option<Finding> {
-        if state.engine()?.gate().status().lease == LeaseState::ClocksParted {
+    fn check_lease_clocks(&mut self, context: &NodeContext, now: Duration) -> Option<Finding> {
+        if context.engine()?.gate().status().lease == LeaseState::ClocksParted {
             self.parted_at = Some(now);
         }
         (now.saturating_sub(self.parted_at?) <= PARTED_TOLD_FOR).then(|| {
             let what = format!(
                 "node {} dropped its lease within the last minute, because CLOCK_BOOTTIME and \
                  CLOCK_MONOTONIC_RAW parted",
-                state.config.name
+                context.config().name
             );
             let advice = "check whether its machine was suspended, and check its clock source";
             Finding::new("lease_clocks_parted", what, advice)
@@ -89,27 +95,31 @@ impl Findings {
     }
 }
 
-fn check_disk(state: &NodeState, stalled: Option<Duration>) -> Option<Finding> {
-    let name = &state.config.name;
+fn check_disk(
+    context: &NodeContext,
+    health: &Health,
+    stalled: Option<Duration>,
+) -> Option<Finding> {
+    let name = &context.config().name;
     let advice = "look at the device and the kernel's log, and stop no other node meanwhile";
     if let Some(stalled) = stalled {
         let what = format!("the disk of node {name} has not answered for {} s", stalled.as_secs());
         return Some(Finding::new("disk_stalled", what, advice));
     }
-    let error = state.health.disk.error()?;
+    let error = health.disk().error()?;
     let what = format!("the data directory of node {name} takes no write: {error}");
     Some(Finding::new("disk_failing", what, advice))
 }
 
 /// Looks at the file system of the data directory.
-pub(super) async fn check_storage(state: &NodeState) -> Vec<Finding> {
-    let directory = state.config.data_directory.clone();
+pub(super) async fn check_storage(context: &NodeContext) -> Vec<Finding> {
+    let directory = context.config().data_directory.clone();
     let found = blocking(move || probe_storage(&directory)).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "the file system of the data directory was not examined");
         Vec::new()
     });
     let found = found.iter().filter(|found| found.endangers_records()).map(|found| {
-        let what = format!("the data directory of node {} {found}", state.config.name);
+        let what = format!("the data directory of node {} {found}", context.config().name);
         Finding::new(found.code(), what, found.advice())
     });
     found.collect()

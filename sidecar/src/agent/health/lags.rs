@@ -9,12 +9,12 @@ use uuid::Uuid;
 
 use super::millis;
 use crate::agent::assignments::apply::partition_id;
-use crate::agent::context::NodeState;
+use crate::agent::assignments::state::Assignments;
 use crate::state::PartitionId;
 use crate::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
 
 /// Every replica that is not known to be in sync, with its node.
-pub(super) fn list(state: &NodeState, engine: &Engine) -> Vec<(u32, PartitionLag)> {
+pub(super) fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> {
     let owned = engine.partitions().into_iter().filter_map(|it| Some((it.id, it.owned?)));
     let owned: BTreeMap<_, _> = owned.collect();
     let lags = engine.lagging_replicas().into_iter().map(|(id, lag)| {
@@ -25,7 +25,7 @@ pub(super) fn list(state: &NodeState, engine: &Engine) -> Vec<(u32, PartitionLag
     // The engine measures nothing until it owns a partition, and a replica that the report leaves
     // out would count as in sync.
     let own = engine.config().coordinator.map(|coordinator| coordinator.node.get());
-    for grant in state.inbox().held() {
+    for grant in assignments.inbox().held() {
         let id = partition_id(grant.partition);
         if owned.get(&id).is_none_or(|epoch| *epoch < Epoch::from_packed(grant.epoch)) {
             let partition = id_of(id);

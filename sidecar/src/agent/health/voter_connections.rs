@@ -12,10 +12,12 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
+use super::Health;
 use super::cluster_clock::BootedAt;
-use crate::agent::context::NodeState;
+use crate::agent::context::NodeContext;
 use crate::agent::session::connect::{self, LinkError};
 use crate::agent::session::lookup::hello_of;
+use crate::agent::session::quorum_view::QuorumView;
 use crate::wire::WireError;
 use crate::wire::frame::{HELLO_BYTES_MAX, within};
 use crate::wire::hello::{Hello, Welcome};
@@ -36,11 +38,16 @@ pub(super) struct VoterLanes {
 
 impl VoterLanes {
     /// Keeps a lane to each configured address, and to each voter that was added elsewhere since.
-    pub(super) fn follow_voters(&mut self, state: &Arc<NodeState>) {
-        let configured = &state.config.sidecars;
+    pub(super) fn follow_voters(
+        &mut self,
+        context: &Arc<NodeContext>,
+        health: &Arc<Health>,
+        quorum: &QuorumView,
+    ) {
+        let configured = &context.config().sidecars;
         let lanes = configured.iter().filter_map(|address| self.lanes.get(address));
         let reached: BTreeSet<_> = lanes.map(|(_, name)| name.borrow().clone()).collect();
-        let quorum = state.quorum().status(state.clock.now(), configured, Duration::ZERO);
+        let quorum = quorum.status(context.now(), configured, Duration::ZERO);
         let added = quorum.voters.into_iter().filter(|voter| !reached.contains(&voter.name));
         let wanted: BTreeSet<_> =
             added.map(|voter| voter.address).chain(configured.iter().cloned()).collect();
@@ -51,7 +58,15 @@ impl VoterLanes {
         for address in wanted {
             self.lanes.entry(address.clone()).or_insert_with(|| {
                 let (name, named) = watch::channel(String::new());
-                (self.tasks.spawn(keep_reporting(Arc::clone(state), address, name)), named)
+                (
+                    self.tasks.spawn(keep_reporting(
+                        context.clone(),
+                        health.clone(),
+                        address,
+                        name,
+                    )),
+                    named,
+                )
             });
         }
     }
@@ -64,11 +79,16 @@ struct Lane {
     welcome: Welcome,
 }
 
-async fn keep_reporting(state: Arc<NodeState>, address: String, name: watch::Sender<String>) {
-    let mut reports = state.health.report.subscribe();
+async fn keep_reporting(
+    context: Arc<NodeContext>,
+    health: Arc<Health>,
+    address: String,
+    name: watch::Sender<String>,
+) {
+    let mut reports = health.watch_reports();
     let mut open = None;
     loop {
-        match report(&state, &address, open.take()).await {
+        match report(&context, &health, &address, open.take()).await {
             Ok(lane) => {
                 name.send_replace(lane.welcome.name.clone());
                 open = Some(lane);
@@ -82,13 +102,18 @@ async fn keep_reporting(state: Arc<NodeState>, address: String, name: watch::Sen
 }
 
 /// Sends the latest report. A lane that fails is dropped, because its answer may still come.
-async fn report(state: &NodeState, address: &str, open: Option<Lane>) -> Result<Lane, LinkError> {
-    let hello = hello_of(state);
+async fn report(
+    context: &NodeContext,
+    health: &Health,
+    address: &str,
+    open: Option<Lane>,
+) -> Result<Lane, LinkError> {
+    let hello = hello_of(context);
     // The voter files reports under the run that said hello.
     let mut lane = match open.filter(|lane| lane.hello == hello) {
         Some(lane) => lane,
         None => {
-            let opening = connect::open(&state.resolver, address, &hello, ANSWER_WITHIN);
+            let opening = connect::open(context.resolver(), address, &hello, ANSWER_WITHIN);
             let (stream, welcome) = opening.await?;
             Lane { stream, hello, welcome }
         }
@@ -96,8 +121,8 @@ async fn report(state: &NodeState, address: &str, open: Option<Lane>) -> Result<
     if !lane.welcome.speaks_v10() {
         return Err(WireError::Unexpected { expected: "a voter of wire version 10" }.into());
     }
-    let report = to_json(&**state.health.report.borrow());
-    let sent = state.clock.now().boottime;
+    let report = to_json(&*health.report());
+    let sent = context.now().boottime;
     let question = LookupV10::Health { wall_ms: SystemClock.wall().0 / 1000, report };
     let asking = async {
         Versioned::<Lookup, _>::V10(question).send(&mut lane.stream).await?;
@@ -107,14 +132,14 @@ async fn report(state: &NodeState, address: &str, open: Option<Lane>) -> Result<
     else {
         return Err(WireError::Unexpected { expected: "the answer to a health report" }.into());
     };
-    let now = state.clock.now().boottime;
+    let now = context.now().boottime;
     let round_trip = now.saturating_sub(sent);
     // A process that stood still finds an old answer waiting, and no timer has run out.
     if let Some(time_ms) = from_json::<HealthAnswer>(&answer)?.time_ms
         && round_trip <= ANSWER_WITHIN
     {
         let told = BootedAt::of(Duration::from_millis(time_ms), sent + round_trip / 2);
-        state.health.learn_time(&lane.welcome.name, told, now);
+        health.learn_time(&lane.welcome.name, told, now);
     }
     Ok(lane)
 }

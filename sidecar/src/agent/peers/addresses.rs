@@ -13,7 +13,7 @@ use palisade_engine::id::NodeId;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::refresh::Peers;
+use super::Peers;
 use crate::rare_warning::RareWarning;
 use crate::wire::resolver::Resolver;
 

@@ -2,3 +2,58 @@
 
 mod addresses;
 pub(crate) mod refresh;
+
+use std::collections::BTreeMap;
+
+use tokio::sync::watch;
+
+use crate::wire::session::Peer;
+
+/// Other nodes by their id.
+pub(crate) type Peers = BTreeMap<u32, Peer>;
+
+/// The other nodes as the voters last announced them. Entries are replaced, but never removed.
+#[derive(Debug, Default)]
+pub(crate) struct PeerTable(watch::Sender<Peers>);
+
+impl PeerTable {
+    /// Adds peers, and replaces those that are already known.
+    pub(crate) fn update(&self, peers: impl IntoIterator<Item = Peer>) {
+        self.0.send_modify(|known| known.extend(peers.into_iter().map(|peer| (peer.node, peer))));
+    }
+
+    pub(crate) fn watch(&self) -> watch::Receiver<Peers> {
+        self.0.subscribe()
+    }
+
+    pub(crate) fn all(&self) -> Vec<Peer> {
+        self.0.borrow().values().cloned().collect()
+    }
+
+    pub(crate) fn address_of(&self, node: u32) -> Option<String> {
+        self.0.borrow().get(&node).map(|peer| peer.address.clone())
+    }
+
+    /// Returns the name of a node, or its id if the voters have not announced the node yet.
+    pub(crate) fn name_of(&self, node: u32) -> String {
+        self.0.borrow().get(&node).map_or_else(|| node.to_string(), |peer| peer.name.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn update_replaces_the_named_peers_and_keeps_the_others() {
+        let peer =
+            |node, address: &str| Peer { node, address: address.into(), name: format!("n{node}") };
+        let table = PeerTable::default();
+        table.update([peer(2, "old:1"), peer(3, "other:1")]);
+
+        table.update([peer(2, "new:1")]);
+
+        assert_eq!(table.all(), [peer(2, "new:1"), peer(3, "other:1")]);
+        assert_eq!([table.name_of(3), table.name_of(4)], ["n3", "4"]);
+    }
+}

@@ -6,15 +6,15 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 
 use palisade_engine::id::NodeId;
 
 use super::addresses::PeerAddresses;
-use crate::agent::context::NodeState;
 use crate::agent::directory::state_file;
 use crate::stop_flag::raised;
-use crate::wire::session::Peer;
+
+use super::{PeerTable, Peers};
+use crate::agent::context::NodeContext;
 use crate::wire::{decode_as, encode_as};
 
 const MAGIC: &[u8; 8] = b"PALPEER1";
@@ -25,28 +25,25 @@ const FILE_NAME: &str = "peers";
 /// Names are resolved again after so many renewals; after one if a name did not resolve.
 const RENEWALS_BETWEEN: u32 = 10;
 
-/// Each node that is known.
-pub(crate) type Peers = BTreeMap<u32, Peer>;
-
 /// Starts from the addresses that the last run knew.
-pub(crate) fn recall(state: &NodeState) {
-    state.peers.send_replace(load(&state.config.data_directory.join(FILE_NAME)));
+pub(crate) fn recall(context: &NodeContext, peers: &PeerTable) {
+    peers.update(load(&context.config().data_directory.join(FILE_NAME)).into_values());
 }
 
 /// Keeps the engine's picture and the file fresh until the node stops.
-pub(crate) async fn run(state: Arc<NodeState>) {
-    let mut stopping = state.stopping.subscribe();
+pub(crate) async fn run(context: &NodeContext, peers: &PeerTable) {
+    let mut stopping = context.lifecycle().watch_stop();
     tokio::select! {
-        () = keep(&state) => {}
+        () = keep(context, peers) => {}
         () = raised(&mut stopping) => {}
     }
 }
 
-async fn keep(state: &NodeState) {
-    let path = state.config.data_directory.join(FILE_NAME);
+async fn keep(context: &NodeContext, peers: &PeerTable) {
+    let path = context.config().data_directory.join(FILE_NAME);
     let mut stored = load(&path);
     let mut addresses = PeerAddresses::default();
-    let mut news = state.peers.subscribe();
+    let mut news = peers.watch();
     loop {
         let known = news.borrow_and_update().clone();
         if known != stored {
@@ -54,7 +51,7 @@ async fn keep(state: &NodeState) {
             stored.clone_from(&known);
         }
         // A node that was never admitted has no engine yet.
-        let pause = match state.engine() {
+        let pause = match context.engine() {
             Some(engine) if !known.is_empty() => {
                 engine.gate().name_peers(names_of(&known));
                 // Nodes that advertise an IP address do not wait for a name server.
@@ -65,9 +62,9 @@ async fn keep(state: &NodeState) {
                 if after != before {
                     engine.gate().set_peers(after);
                 }
-                state.timings().renew * if is_complete { RENEWALS_BETWEEN } else { 1 }
+                context.timings().renew * if is_complete { RENEWALS_BETWEEN } else { 1 }
             }
-            _ => state.timings().renew,
+            _ => context.timings().renew,
         };
         tokio::select! {
             changed = news.changed() => if changed.is_err() { return },
@@ -107,6 +104,7 @@ fn names_of(known: &Peers) -> BTreeMap<NodeId, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::session::Peer;
 
     #[tokio::test]
     async fn addresses_outlive_the_process_and_damage_costs_only_them() {

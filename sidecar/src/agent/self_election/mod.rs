@@ -15,7 +15,10 @@ use palisade_engine::id::{Epoch, NodeId, PartitionId};
 use palisade_engine::io::clock::ClockReading;
 
 use self::probes::{Absence, Followed, Probes};
-use super::context::NodeState;
+use super::context::NodeContext;
+use super::peers::PeerTable;
+use super::session::quorum_view::QuorumView;
+use super::session::state::SessionState;
 use crate::role::Timings;
 use crate::stop_flag::raised;
 
@@ -23,6 +26,15 @@ use crate::stop_flag::raised;
 const TAKEN_AT_A_TIME: usize = 256;
 /// Partitions taken over between two checks that no other node has stood for the remaining ones.
 const TAKEN_PER_CHECK: usize = 1024;
+
+/// The components that self-election uses.
+#[derive(Clone, Debug)]
+pub(crate) struct SelfElection {
+    pub(crate) context: Arc<NodeContext>,
+    pub(crate) session: Arc<SessionState>,
+    pub(crate) quorum: Arc<QuorumView>,
+    pub(crate) peers: Arc<PeerTable>,
+}
 
 /// A partition that nobody serves.
 #[derive(Clone, Copy, Debug)]
@@ -41,47 +53,49 @@ struct Vacant {
 struct Vacancies(BTreeMap<PartitionId, (Vacant, ClockReading)>);
 
 /// Watches majority and owners until the node stops.
-pub(crate) async fn run(state: Arc<NodeState>) {
-    let mut stopping = state.stopping.subscribe();
+pub(crate) async fn run(election: SelfElection) {
+    let mut stopping = election.context.lifecycle().watch_stop();
     tokio::select! {
-        () = watch(&state) => {}
+        () = watch(&election) => {}
         () = raised(&mut stopping) => {}
     }
 }
 
-async fn watch(state: &NodeState) {
+async fn watch(election: &SelfElection) {
     let mut lost_since = None;
     let mut probes = Probes::default();
     let mut vacancies = Vacancies::default();
     loop {
-        let timings = state.timings();
+        let timings = election.context.timings();
         tokio::time::sleep(timings.renew / 2).await;
-        let now = state.clock.now();
-        let (is_held, lacks_voters) = {
-            let quorum = state.quorum();
-            (quorum.is_held(), quorum.lacks_voters())
-        };
+        let now = election.context.now();
+        let (is_held, lacks_voters) = (election.quorum.is_held(), election.quorum.lacks_voters());
         lost_since = (!is_held).then(|| lost_since.unwrap_or(now));
         let is_lost = lost_since.is_some_and(|since| {
             let lost_for = now.elapsed_for_waiter(since);
-            is_majority_lost(lacks_voters, lost_for, state.metadata_age(), &timings)
+            is_majority_lost(lacks_voters, lost_for, election.session.metadata_age(now), &timings)
         });
-        let me = state.identity().membership.and_then(|place| NodeId::new(place.node));
+        let me = election
+            .context
+            .directory()
+            .identity()
+            .membership
+            .and_then(|place| NodeId::new(place.node));
         // A clone of this node could stand with the same ballot, and so hold the same epoch.
-        let may_stand = is_lost && state.history.is_confirmed();
-        let (true, Some(engine), Some(me)) = (may_stand, state.engine(), me) else {
+        let may_stand = is_lost && election.context.directory().history().is_confirmed();
+        let (true, Some(engine), Some(me)) = (may_stand, election.context.engine(), me) else {
             (probes, vacancies) = Default::default();
             continue;
         };
         let followed = find_followed(engine, me);
-        probes.advance(state, &followed, me);
+        probes.advance(&election.context, &election.peers, &followed, me);
         let vacant = followed.iter().filter_map(|copy| {
             let Followed { id, promised, rank, .. } = *copy;
             let pause = pause_of(rank, promised, probes.absence(copy, me)?, timings.lease);
             Some(Vacant { id, promised, rank, pause })
         });
         let due = vacancies.look(&vacant.collect::<Vec<_>>(), &followed, now);
-        take_over(state, engine, due).await;
+        take_over(&election.quorum, engine, due).await;
     }
 }
 
@@ -161,7 +175,7 @@ fn find_followed(engine: &Engine, me: NodeId) -> Vec<Followed> {
     .collect()
 }
 
-async fn take_over(state: &NodeState, engine: &Engine, due: Vec<Vacant>) {
+async fn take_over(quorum: &QuorumView, engine: &Engine, due: Vec<Vacant>) {
     let gate = engine.gate();
     for part in due.chunks(TAKEN_PER_CHECK) {
         // To stand now for a partition that another successor has taken meanwhile would depose that
@@ -172,7 +186,7 @@ async fn take_over(state: &NodeState, engine: &Engine, due: Vec<Vacant>) {
         let untaken: Vec<_> = untaken.map(|copy| copy.id).collect();
         // Each that finds too few others takes seconds; once the majority is back, elections are
         // its business.
-        let taking = untaken.into_iter().take_while(|_| !state.quorum().is_held()).map(|id| {
+        let taking = untaken.into_iter().take_while(|_| !quorum.is_held()).map(|id| {
             let gate = gate.clone();
             async move { (id, gate.self_elect(id).await) }
         });

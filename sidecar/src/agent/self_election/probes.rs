@@ -10,7 +10,8 @@ use futures_util::stream::{self, StreamExt};
 use palisade_engine::id::{Epoch, NodeId, PartitionId, StreamName};
 use tokio::task::JoinSet;
 
-use crate::agent::context::NodeState;
+use crate::agent::context::NodeContext;
+use crate::agent::peers::PeerTable;
 use crate::client::{ClientError, DataClient, DataClientConfig, DataError, StreamOwners};
 
 /// Questions to one owner under way at a time.
@@ -50,7 +51,13 @@ pub(super) struct Probes {
 
 impl Probes {
     /// Collects the probes that have ended, and starts one for each owner that has none under way.
-    pub(super) fn advance(&mut self, state: &NodeState, followed: &[Followed], me: NodeId) {
+    pub(super) fn advance(
+        &mut self,
+        context: &NodeContext,
+        peers: &PeerTable,
+        followed: &[Followed],
+        me: NodeId,
+    ) {
         while let Some(ended) = self.tasks.try_join_next() {
             match ended {
                 Ok((owner, unserved)) => {
@@ -73,11 +80,11 @@ impl Probes {
         for (owner, copies) in to_ask {
             // Each probe connects anew: a node that still answers a greeting is alive.
             let client = DataClient::new(DataClientConfig {
-                name: state.config.name.clone(),
-                connect_wait: state.timings().node_silent,
+                name: context.config().name.clone(),
+                connect_wait: context.timings().node_silent,
                 ..DataClientConfig::new(Vec::new())
             });
-            let address = state.peers.borrow().get(&owner.get()).map(|peer| peer.address.clone());
+            let address = peers.address_of(owner.get());
             self.asked.insert(owner);
             self.tasks.spawn(async move { (owner, probe(client, owner, address, copies).await) });
         }

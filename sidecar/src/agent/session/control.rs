@@ -3,7 +3,6 @@
 //! One session at a time. Whatever ends it, the next is tried at once or after a short, capped pause.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use palisade_engine::engine::Engine;
@@ -13,18 +12,23 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::connect::LinkError;
-use super::registration::{Session, register};
+use super::registration::{Session, SessionError, register};
 use super::stale_pushes::LatePushes;
+use super::state::{SessionEnd, SessionState};
 use super::voter_choice::VoterChoice;
 use crate::agent::assignments::promises::by_shard;
+use crate::agent::assignments::state::Assignments;
 use crate::agent::assignments::{
     apply_loop, deleted_streams, failed_replicas, learners, promises, reports, stray_replicas,
     watchdog,
 };
 use crate::agent::config::NodeError;
-use crate::agent::context::{NodeState, Phase, SessionEnd};
+use crate::agent::context::NodeContext;
 use crate::agent::directory::rollback;
-use crate::agent::start;
+use crate::agent::health::Health;
+use crate::agent::lifecycle::Phase;
+use crate::agent::peers::PeerTable;
+use crate::agent::start::EngineStarter;
 use crate::net::backoff::Backoff;
 use crate::state::Stamp;
 use crate::stop_flag::raised;
@@ -39,61 +43,59 @@ const PUSHES_MAX: usize = 64;
 /// Messages to the voter that may wait for the connection.
 const REPORTS_MAX: usize = 64;
 
-/// Why a session could not go on.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum SessionError {
-    #[error(transparent)]
-    Link(#[from] LinkError),
-    #[error(transparent)]
-    Wire(#[from] WireError),
-    #[error("the data directory is an old copy")]
-    Behind,
-    /// Nothing will get better by itself.
-    #[error(transparent)]
-    Final(#[from] NodeError),
+/// The components that the control session and its tasks use.
+#[derive(Clone, Debug)]
+pub(crate) struct ControlSession {
+    pub(crate) context: Arc<NodeContext>,
+    pub(crate) session: Arc<SessionState>,
+    pub(crate) assignments: Arc<Assignments>,
+    pub(crate) peers: Arc<PeerTable>,
+    pub(crate) health: Arc<Health>,
+    pub(crate) starter: EngineStarter,
 }
 
 /// Keeps a session until the node stops or fails for good; then gives back what it owns.
-pub(crate) async fn run(state: Arc<NodeState>) {
-    let mut stopping = state.stopping.subscribe();
-    let start = fastrand::usize(..state.config.sidecars.len().max(1));
-    let mut voters = VoterChoice::new(state.config.sidecars.clone(), start);
-    let mut backoff = Backoff::new(state.timings().renew);
+pub(crate) async fn run(control: ControlSession) {
+    let mut stopping = control.context.lifecycle().watch_stop();
+    let start = fastrand::usize(..control.context.config().sidecars.len().max(1));
+    let mut voters = VoterChoice::new(control.context.config().sidecars.clone(), start);
+    let mut backoff = Backoff::new(control.context.timings().renew);
     let mut late = LatePushes::default();
     let mut in_use_since = None;
     loop {
         let Some(voter) = voters.next() else {
             let what = "no voter is configured; name at least one".to_owned();
-            state.set_phase(Phase::Failed(NodeError::Config { what }));
+            control.context.lifecycle().set_phase(Phase::Failed(NodeError::Config { what }));
             return;
         };
-        let sessions_before = state.sessions.load(Ordering::Relaxed);
+        let sessions_before = control.session.sessions();
         // Ends by itself when the node stops.
-        let outcome = session(&state, &voter, &mut late).await;
+        let outcome = session(&control, &voter, &mut late).await;
         if *stopping.borrow() {
             return;
         }
-        if state.sessions.load(Ordering::Relaxed) > sessions_before {
-            backoff = Backoff::new(state.timings().renew);
+        if control.session.sessions() > sessions_before {
+            backoff = Backoff::new(control.context.timings().renew);
             voters.succeeded(&voter);
         }
         if matches!(outcome, Err(SessionError::Behind)) {
-            return rollback::stop_as_behind(&state).await;
+            return rollback::stop_as_behind(&control.context).await;
         }
-        let outcome = outcome.and_then(|end| yield_to_rival(&state, end, &mut in_use_since));
-        let pause = match judge(&state, &mut voters, &voter, outcome, &mut backoff) {
+        let outcome =
+            outcome.and_then(|end| yield_to_rival(&control.context, end, &mut in_use_since));
+        let pause = match judge(&control.context, &mut voters, &voter, outcome, &mut backoff) {
             Ok(pause) => pause,
             Err(error) => {
                 // Whoever runs the node learns it from `NodeAgent::failed`, and says it.
                 tracing::info!(%error, "the node gives up");
                 // Another run may have its place by now: nothing is acknowledged here any more.
-                apply_loop::release_all(&state).await;
-                state.set_phase(Phase::Failed(error));
+                apply_loop::release_all(&control.context, &control.assignments).await;
+                control.context.lifecycle().set_phase(Phase::Failed(error));
                 return;
             }
         };
         if !pause.is_zero() {
-            state.sessions_held_back.fetch_add(1, Ordering::Relaxed);
+            control.session.count_backoff();
         }
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
@@ -105,7 +107,7 @@ pub(crate) async fn run(state: Arc<NodeState>) {
 /// Gives up once another process keeps the node's name. A process that has just started waits for
 /// two leases first: the other one may be its predecessor, whose connection has not closed yet.
 fn yield_to_rival(
-    state: &NodeState,
+    context: &NodeContext,
     end: SessionEnd,
     in_use_since: &mut Option<ClockReading>,
 ) -> Result<SessionEnd, SessionError> {
@@ -114,9 +116,9 @@ fn yield_to_rival(
         in_use_since.take_if(|_| !matches!(end, SessionEnd::NotLeading(_)));
         return Ok(end);
     };
-    let now = state.clock.now();
+    let now = context.now();
     let waited = now.elapsed_for_waiter(*in_use_since.get_or_insert(now));
-    if !state.history.is_admitted() && waited <= state.timings().lease * 2 {
+    if !context.directory().history().is_admitted() && waited <= context.timings().lease * 2 {
         return Ok(end);
     }
     let reason = format!(
@@ -128,7 +130,7 @@ fn yield_to_rival(
 
 /// Says how long to pause before the next attempt, or why there is none.
 fn judge(
-    state: &NodeState,
+    context: &NodeContext,
     voters: &mut VoterChoice,
     voter: &str,
     outcome: Result<SessionEnd, SessionError>,
@@ -147,7 +149,7 @@ fn judge(
         Err(error) => format!("{voter}: {error}"),
     };
     tracing::info!(voter, reason, "a session ended");
-    state.set_phase(Phase::Waiting { reason });
+    context.lifecycle().set_phase(Phase::Waiting { reason });
     match outcome {
         Ok(SessionEnd::Again) => Ok(Duration::ZERO),
         Ok(SessionEnd::NotLeading(Some(leader))) => match voters.follow(leader.address) {
@@ -155,7 +157,7 @@ fn judge(
             false => Ok(backoff.next(fastrand::f64())),
         },
         Ok(SessionEnd::DeclaredGone) => {
-            state.next_run()?;
+            context.directory().next_incarnation()?;
             Ok(backoff.next(fastrand::f64()))
         }
         Ok(SessionEnd::Later { pause, .. }) => Ok(pause.max(backoff.next(fastrand::f64()))),
@@ -182,60 +184,60 @@ fn judge(
 }
 
 async fn session(
-    state: &Arc<NodeState>,
+    control: &ControlSession,
     voter: &str,
     late: &mut LatePushes,
 ) -> Result<SessionEnd, SessionError> {
-    let mut stopping = state.stopping.subscribe();
+    let mut stopping = control.context.lifecycle().watch_stop();
     let session = tokio::select! {
-        registered = register(state, voter) => match registered? {
+        registered = register(&control.context, &control.session, voter) => match registered? {
             Ok(session) => session,
             Err(end) => return Ok(end),
         },
         () = raised(&mut stopping) => return Ok(SessionEnd::Lost),
     };
     let generation = session.generation;
-    let outcome = serve(state, session, late).await;
-    state.end_session(generation, SessionEnd::Lost);
+    let outcome = serve(control, session, late).await;
+    control.session.end(generation, SessionEnd::Lost);
     outcome
 }
 
 async fn serve(
-    state: &Arc<NodeState>,
+    control: &ControlSession,
     session: Session,
     late: &mut LatePushes,
 ) -> Result<SessionEnd, SessionError> {
-    let mut stopping = state.stopping.subscribe();
+    let mut stopping = control.context.lifecycle().watch_stop();
     // The lease is renewed meanwhile; pushes wait in the socket.
     tokio::select! {
-        opened = start::open_once(state) => opened?,
+        opened = control.starter.open_once() => opened?,
         () = raised(&mut stopping) => return Ok(SessionEnd::Lost),
     }
-    let Some(engine) = state.engine().cloned() else { return Ok(SessionEnd::Again) };
-    if state.advertised_address() != session.data_address {
+    let Some(engine) = control.context.engine().cloned() else { return Ok(SessionEnd::Again) };
+    if control.context.addresses().advertised_data() != session.data_address {
         return Ok(SessionEnd::Again);
     }
-    state.inbox().begin_session();
+    control.assignments.begin_session();
     let (reader, writer) = session.stream.into_split();
     let (sender, mut messages) = mpsc::channel(PUSHES_MAX);
     let (outbox, outgoing) = mpsc::channel(REPORTS_MAX);
     let mut speaking = JoinSet::new();
-    let stamps = session.takes_stamps.then(|| state.history.stamps());
+    let stamps = session.takes_stamps.then(|| control.context.directory().history().stamps());
     let speaker = speaking.spawn(speak(writer, outgoing, stamps));
     // Receiving is not cancel safe, so it has a task of its own, the only one that outlasts the session.
     let mut listening = JoinSet::new();
     listening.spawn(listen(reader, sender));
     let mut lanes = JoinSet::new();
-    look_after(state, &engine, &outbox, &mut lanes);
+    look_after(control, &engine, &outbox, &mut lanes);
     let (pushes, mut to_take_up) = mpsc::channel(PUSHES_MAX);
     let taken = pushes.clone();
     let (over, is_over) = watch::channel(false);
-    lanes.spawn(hush(state.clone(), speaker, is_over.clone()));
+    lanes.spawn(hush(control.context.clone(), speaker, is_over.clone()));
     let sorting = async {
-        let sort = sort(state, &engine, &mut messages, pushes, &outbox, &mut lanes);
+        let sort = sort(control, &engine, &mut messages, pushes, &outbox, &mut lanes);
         let outcome = tokio::select! {
             outcome = sort => outcome,
-            end = ended(state, session.generation) => Ok(end),
+            end = control.session.ended(session.generation) => Ok(end),
             // A push could not be taken up: why is told below.
             () = taken.closed() => Ok(SessionEnd::Lost),
             () = raised(&mut stopping) => Ok(SessionEnd::Lost),
@@ -243,12 +245,21 @@ async fn serve(
         over.send_replace(true);
         outcome
     };
-    let taking_up = apply_loop::run(state, &engine, &mut to_take_up, outbox.clone(), is_over);
+    let ControlSession { context, assignments, health, .. } = control;
+    let taking_up = apply_loop::run(
+        context,
+        assignments,
+        health,
+        &engine,
+        &mut to_take_up,
+        outbox.clone(),
+        is_over,
+    );
     let (outcome, taken_up) = tokio::join!(sorting, taking_up);
-    late.count(state.clone(), to_take_up, messages, listening);
-    if *state.stopping.borrow() {
+    late.count(assignments.clone(), to_take_up, messages, listening);
+    if control.context.lifecycle().is_stopping() {
         lanes.shutdown().await;
-        leave(state, outbox, speaking).await;
+        leave(control, outbox, speaking).await;
     }
     match outcome {
         // Why a push could not be taken up says more.
@@ -259,40 +270,49 @@ async fn serve(
 
 /// Ends the speaker of a session that is over, a moment later if the node is stopping and has a last word: a machine that is
 /// gone takes no more and closes nothing, and whoever still has something to say would wait for it.
-async fn hush(state: Arc<NodeState>, speaker: AbortHandle, mut is_over: watch::Receiver<bool>) {
+async fn hush(context: Arc<NodeContext>, speaker: AbortHandle, mut is_over: watch::Receiver<bool>) {
     // An error means that the session has ended altogether.
     raised(&mut is_over).await;
-    if *state.stopping.borrow() {
-        tokio::time::sleep(state.timings().lease).await;
+    if context.lifecycle().is_stopping() {
+        tokio::time::sleep(context.timings().lease).await;
     }
     speaker.abort();
 }
 
 /// Starts what goes on for as long as a session lasts.
 fn look_after(
-    state: &Arc<NodeState>,
+    control: &ControlSession,
     engine: &Engine,
     outbox: &mpsc::Sender<FromNode>,
     lanes: &mut JoinSet<()>,
 ) {
-    lanes.spawn(reports::tell(state.clone(), engine.clone(), outbox.clone()));
-    lanes.spawn(deleted_streams::keep_asking(state.clone(), engine.clone(), outbox.clone()));
-    lanes.spawn(stray_replicas::keep_asking(state.clone(), engine.clone(), outbox.clone()));
-    lanes.spawn(failed_replicas::keep_telling(state.clone(), engine.clone(), outbox.clone()));
-    lanes.spawn(learners::bring_up(state.clone(), engine.clone(), outbox.clone()));
-    lanes.spawn(watchdog::tell(state.clone(), engine.clone(), outbox.clone()));
-}
-
-/// Waits until somebody else ends the session.
-async fn ended(state: &NodeState, generation: u64) -> SessionEnd {
-    let mut ended = state.ended.subscribe();
-    let ended = ended.wait_for(|(which, _)| *which >= generation).await;
-    ended.map_or(SessionEnd::Lost, |ended| ended.1.clone())
+    let ControlSession { context, assignments, .. } = control;
+    lanes.spawn(reports::tell(assignments.clone(), engine.clone(), outbox.clone()));
+    lanes.spawn(deleted_streams::keep_asking(
+        context.clone(),
+        assignments.clone(),
+        engine.clone(),
+        outbox.clone(),
+    ));
+    lanes.spawn(stray_replicas::keep_asking(context.clone(), engine.clone(), outbox.clone()));
+    lanes.spawn(failed_replicas::keep_telling(
+        context.clone(),
+        assignments.clone(),
+        engine.clone(),
+        outbox.clone(),
+    ));
+    lanes.spawn(learners::bring_up(
+        context.clone(),
+        assignments.clone(),
+        engine.clone(),
+        outbox.clone(),
+    ));
+    lanes.spawn(watchdog::tell(context.clone(), engine.clone(), outbox.clone()));
 }
 
 /// Hands each message to whom it concerns, and waits for none of them.
 async fn sort(
-    state: &Arc<NodeState>,
+    control: &ControlSession,
     engine: &Engine,
     messages: &mut mpsc::Receiver<Result<FromVoter, WireError>>,
     pushes: mpsc::Sender<Push>,
@@ -313,9 +333,7 @@ async fn sort(
                     lanes.spawn(promises::answer(engine.clone(), terms, under_way, outbox));
                 }
             }
-            FromVoter::Peers(peers) => state.peers.send_modify(|known| {
-                known.extend(peers.into_iter().map(|peer| (peer.node, peer)));
-            }),
+            FromVoter::Peers(peers) => control.peers.update(peers),
             FromVoter::Describe(partitions) => {
                 for partitions in by_shard(engine, partitions, |partition| *partition) {
                     lanes.spawn(promises::describe(engine.clone(), partitions, outbox.clone()));
@@ -325,7 +343,11 @@ async fn sort(
                 lanes.spawn(stray_replicas::remove(engine.clone(), terms));
             }
             FromVoter::Deleted(streams) => {
-                lanes.spawn(deleted_streams::delete(state.clone(), engine.clone(), streams));
+                lanes.spawn(deleted_streams::delete(
+                    control.assignments.clone(),
+                    engine.clone(),
+                    streams,
+                ));
             }
             FromVoter::NotLeading(not_leading) => {
                 return Ok(SessionEnd::NotLeading(not_leading.leader));
@@ -339,8 +361,12 @@ async fn sort(
 }
 
 /// Gives back what the node owns and tells the voters, who need not wait until they miss it.
-async fn leave(state: &NodeState, outbox: mpsc::Sender<FromNode>, mut speaking: JoinSet<()>) {
-    let released = apply_loop::release_all(state).await;
+async fn leave(
+    control: &ControlSession,
+    outbox: mpsc::Sender<FromNode>,
+    mut speaking: JoinSet<()>,
+) {
+    let released = apply_loop::release_all(&control.context, &control.assignments).await;
     let last_word = async {
         if let Err(error) = apply_loop::tell(&outbox, released).await {
             tracing::debug!(%error, "the voters find out by themselves that the node has stopped");
@@ -349,7 +375,7 @@ async fn leave(state: &NodeState, outbox: mpsc::Sender<FromNode>, mut speaking: 
         // It ends when everything has been said.
         speaking.join_next().await
     };
-    if tokio::time::timeout(state.timings().renew, last_word).await.is_err() {
+    if tokio::time::timeout(control.context.timings().renew, last_word).await.is_err() {
         tracing::debug!("the voter takes no last word");
     }
 }

@@ -10,7 +10,10 @@ use palisade_engine::io::clock::ClockReading;
 use tokio::net::TcpStream;
 
 use super::connect;
-use crate::agent::context::{NodeState, SessionEnd, SessionTarget, lock};
+use super::state::{SessionEnd, SessionState, SessionTarget};
+use crate::agent::assignments::state::Assignments;
+use crate::agent::context::NodeContext;
+use crate::agent::load::LoadMeter;
 use crate::net::backoff::Backoff;
 use crate::wire::WireError;
 use crate::wire::frame::{RENEWAL_BYTES_MAX, receive, send, within};
@@ -19,11 +22,20 @@ use crate::wire::session::{
     MetadataPoint, NotLeading, Renewal, RenewalAnswer, RenewalOutcome, ShardProgress,
 };
 
+/// The components that the lease thread uses.
+#[derive(Clone, Debug)]
+pub(crate) struct LeaseRenewer {
+    pub(crate) context: Arc<NodeContext>,
+    pub(crate) session: Arc<SessionState>,
+    pub(crate) assignments: Arc<Assignments>,
+    pub(crate) load: Arc<LoadMeter>,
+}
+
 /// Renews for as long as the node runs. Each session has its own lane; without one nothing is renewed.
-pub(crate) async fn run(state: Arc<NodeState>) {
-    let mut targets = state.target.subscribe();
-    let mut stopping = state.stopping.subscribe();
-    let mut backoff = Backoff::new(state.timings().renew);
+pub(crate) async fn run(renewer: LeaseRenewer) {
+    let mut targets = renewer.session.watch_target();
+    let mut stopping = renewer.context.lifecycle().watch_stop();
+    let mut backoff = Backoff::new(renewer.context.timings().renew);
     loop {
         let target = targets.borrow_and_update().clone();
         let Some(target) = target else {
@@ -35,7 +47,7 @@ pub(crate) async fn run(state: Arc<NodeState>) {
         };
         backoff.limit(target.renew_every);
         let outcome = tokio::select! {
-            outcome = renew_at(&state, &target, &mut backoff) => outcome,
+            outcome = renew_at(&renewer, &target, &mut backoff) => outcome,
             changed = targets.changed() => if changed.is_ok() { continue } else { return },
             _ = stopping.changed() => return,
         };
@@ -47,36 +59,42 @@ pub(crate) async fn run(state: Arc<NodeState>) {
             }
         };
         // The control session decides where to go on; it publishes another target then.
-        state.end_session(target.generation, end);
+        renewer.session.end(target.generation, end);
         tokio::time::sleep(backoff.next(fastrand::f64())).await;
     }
 }
 
 async fn renew_at(
-    state: &NodeState,
+    renewer: &LeaseRenewer,
     target: &SessionTarget,
     backoff: &mut Backoff,
 ) -> Result<SessionEnd, connect::LinkError> {
     let hello = Hello {
         lane: Lane::Lease,
         cluster: Some(target.cluster),
-        name: state.config.name.clone(),
+        name: renewer.context.config().name.clone(),
         node: Some(target.node),
         incarnation: target.incarnation,
     };
     let patience = patience_of(target.lease, target.renew_every);
-    let opening = connect::open(&state.resolver, &target.address, &hello, patience);
+    let opening = connect::open(renewer.context.resolver(), &target.address, &hello, patience);
     let (mut stream, _welcome) = opening.await?;
     let mut was_put_off = false;
     for sequence in 1.. {
-        let sent = state.clock.now();
-        let answer = ask(state, &mut stream, sequence, patience).await?;
+        let sent = renewer.context.now();
+        let answer = ask(renewer, &mut stream, sequence, patience).await?;
         match answer.outcome {
             RenewalOutcome::Renewed { at, lease_us } => {
                 backoff.reset();
                 was_put_off = false;
                 // Not longer than what was agreed at registration: the voters count on that.
-                use_lease(state, sent, at, Duration::from_micros(lease_us).min(target.lease));
+                use_lease(
+                    &renewer.context,
+                    &renewer.session,
+                    sent,
+                    at,
+                    Duration::from_micros(lease_us).min(target.lease),
+                );
             }
             // It still leads as far as anybody knows. Twice in a row, and the rest of the lease is for finding another.
             RenewalOutcome::Later if !was_put_off => {
@@ -89,22 +107,22 @@ async fn renew_at(
             RenewalOutcome::NotRegistered | RenewalOutcome::Later => return Ok(SessionEnd::Lost),
             RenewalOutcome::DeclaredGone => return Ok(SessionEnd::DeclaredGone),
         }
-        let spent = state.clock.now().elapsed_for_holder(sent);
+        let spent = renewer.context.now().elapsed_for_holder(sent);
         tokio::time::sleep(target.renew_every.saturating_sub(spent)).await;
     }
     Ok(SessionEnd::Lost)
 }
 
 async fn ask(
-    state: &NodeState,
+    renewer: &LeaseRenewer,
     stream: &mut TcpStream,
     sequence: u64,
     patience: Duration,
 ) -> Result<RenewalAnswer, WireError> {
     // Measured by another thread: this one waits for nothing but its voter.
-    let load = *lock(&state.load);
-    let shards = shard_progress(state);
-    let renewal = Renewal { sequence, applied: state.applied(), shards, load };
+    let load = renewer.load.latest();
+    let shards = shard_progress(&renewer.context);
+    let renewal = Renewal { sequence, applied: renewer.assignments.applied(), shards, load };
     let asking = async {
         send(stream, &renewal).await?;
         let answer: RenewalAnswer = receive(stream, RENEWAL_BYTES_MAX).await?;
@@ -124,22 +142,24 @@ pub(crate) fn patience_of(lease: Duration, renew_every: Duration) -> Duration {
 
 /// Puts a lease to use that lasts `duration` from `sent`, when its renewal or registration was sent.
 pub(crate) fn use_lease(
-    state: &NodeState,
+    context: &NodeContext,
+    session: &SessionState,
     sent: ClockReading,
     at: MetadataPoint,
     duration: Duration,
 ) {
-    state.note_confirmed(sent);
-    if let Some(engine) = state.engine() {
+    session.record_confirmation(sent);
+    if let Some(engine) = context.engine() {
         let lease = Lease { sent, duration, lineage: at.lineage, index: at.index };
-        let renewal = engine.gate().renew(lease);
-        state.note_renewal(renewal);
+        if !matches!(engine.gate().renew(lease), palisade_engine::partition::Renewal::Dropped) {
+            session.count_renewal();
+        }
     }
 }
 
-fn shard_progress(state: &NodeState) -> Vec<ShardProgress> {
-    let Some(engine) = state.engine() else { return Vec::new() };
-    let now = state.clock.now().boottime;
+fn shard_progress(context: &NodeContext) -> Vec<ShardProgress> {
+    let Some(engine) = context.engine() else { return Vec::new() };
+    let now = context.now().boottime;
     let progress = |shard: &palisade_engine::engine::ShardMetrics| ShardProgress {
         turns: shard.turns,
         oldest_io_us: shard.oldest_write.map_or(0, |since| {

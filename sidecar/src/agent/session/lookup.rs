@@ -6,7 +6,7 @@ use tokio::net::TcpStream;
 
 use super::connect::{self, LinkError};
 use super::voter_choice::VoterChoice;
-use crate::agent::context::NodeState;
+use crate::agent::context::NodeContext;
 use crate::wire::WireError;
 use crate::wire::frame::{MESSAGE_BYTES_MAX, receive, send, within};
 use crate::wire::hello::{self, Hello};
@@ -60,14 +60,14 @@ impl LookupLink {
     /// Otherwise the answer that was worth most; `None` if nobody answers.
     pub(crate) async fn ask(
         &mut self,
-        state: &NodeState,
+        context: &NodeContext,
         question: &Lookup,
         worth: impl Fn(&LookupAnswer) -> Worth,
     ) -> Option<LookupAnswer> {
         let mut best: Option<(usize, LookupAnswer)> = None;
         // One more than there are: the open lane may have ended since the last question.
         for _ in 0..=self.count {
-            let answer = match self.ask_one(state, question).await {
+            let answer = match self.ask_one(context, question).await {
                 Ok(answer) => answer,
                 Err(error) => {
                     tracing::debug!(%error, "a voter did not answer a look-up");
@@ -90,12 +90,12 @@ impl LookupLink {
     /// A lane that fails is dropped: an answer that comes late must not answer the next question.
     async fn ask_one(
         &mut self,
-        state: &NodeState,
+        context: &NodeContext,
         question: &Lookup,
     ) -> Result<LookupAnswer, LinkError> {
         let mut lane = match self.open.take() {
             Some(lane) => lane,
-            None => self.connect(state).await?,
+            None => self.connect(context).await?,
         };
         let asking = async {
             send(&mut lane.stream, question).await?;
@@ -106,17 +106,18 @@ impl LookupLink {
         Ok(answer)
     }
 
-    async fn connect(&mut self, state: &NodeState) -> Result<Lane, LinkError> {
+    async fn connect(&mut self, context: &NodeContext) -> Result<Lane, LinkError> {
         let voter = self.voters.next().ok_or(WireError::Closed)?;
-        let hello = hello_of(state);
-        let (stream, _welcome) = connect::open(&state.resolver, &voter, &hello, VOTER_WAIT).await?;
+        let hello = hello_of(context);
+        let (stream, _welcome) =
+            connect::open(context.resolver(), &voter, &hello, VOTER_WAIT).await?;
         Ok(Lane { voter, stream })
     }
 }
 
 /// What this run says first on a look-up lane.
-pub(crate) fn hello_of(state: &NodeState) -> Hello {
-    let identity = state.identity();
+pub(crate) fn hello_of(context: &NodeContext) -> Hello {
+    let identity = context.directory().identity();
     Hello {
         lane: hello::Lane::Lookup,
         cluster: identity.membership.map(|membership| membership.cluster),

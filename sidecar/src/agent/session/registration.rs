@@ -1,15 +1,15 @@
 //! Registers a node at one voter: shows the history of its directory, and takes in the answer.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
 
 use super::connect;
-use super::control::SessionError;
+use super::connect::LinkError;
 use super::lease::use_lease;
+use super::state::{SessionEnd, SessionState, SessionTarget};
 use crate::agent::config::NodeError;
-use crate::agent::context::{NodeState, SessionEnd, SessionTarget};
+use crate::agent::context::NodeContext;
 use crate::agent::directory::identity::{Membership, NodeIdentity};
 use crate::wire::WireError;
 use crate::wire::directory::{DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage};
@@ -17,6 +17,20 @@ use crate::wire::frame::{MESSAGE_BYTES_MAX, within};
 use crate::wire::hello::{Hello, Lane};
 use crate::wire::session::{FromNode, FromVoter, Registered, Registration, RegistrationRefusal};
 use crate::wire::version::Versioned::{V9, V10};
+
+/// Why a session could not go on.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SessionError {
+    #[error(transparent)]
+    Link(#[from] LinkError),
+    #[error(transparent)]
+    Wire(#[from] WireError),
+    #[error("the data directory is an old copy")]
+    Behind,
+    /// Nothing will get better by itself.
+    #[error(transparent)]
+    Final(#[from] NodeError),
+}
 
 /// An admitted registration.
 pub(crate) struct Session {
@@ -40,20 +54,21 @@ pub(crate) fn control_hello(identity: &NodeIdentity) -> Hello {
 
 /// Registers at a voter. The inner error says why that gave no session.
 pub(crate) async fn register(
-    state: &NodeState,
+    context: &NodeContext,
+    session: &SessionState,
     voter: &str,
 ) -> Result<Result<Session, SessionEnd>, SessionError> {
-    let (identity, timings) = (state.identity(), state.timings());
+    let (identity, timings) = (context.directory().identity(), context.timings());
     let hello = control_hello(&identity);
     let (mut stream, welcome) =
-        connect::open(&state.resolver, voter, &hello, timings.lease / 4).await?;
-    let said = registration(state, &identity);
+        connect::open(context.resolver(), voter, &hello, timings.lease / 4).await?;
+    let said = registration(context, &identity);
     let (data_address, takes_stamps) = (said.data_address.clone(), welcome.speaks_v10());
     let request: NodeMessage = match takes_stamps {
-        true => V10(DirectoryRequest::Register(said, state.history.history())),
+        true => V10(DirectoryRequest::Register(said, context.directory().history().history())),
         false => V9(FromNode::Register(said)),
     };
-    let sent = state.clock.now();
+    let sent = context.now();
     request.send(&mut stream).await?;
     // Half a lease is left for finding another voter.
     let answer = within(timings.lease / 2, VoterMessage::receive(&mut stream, MESSAGE_BYTES_MAX));
@@ -63,15 +78,14 @@ pub(crate) async fn register(
         other => return no_session(other).map(Err),
     };
     let membership = Membership { cluster: registered.cluster, node: registered.node };
-    state.join(membership, incarnation).map_err(NodeError::from)?;
-    state.history.admit();
-    let generation = state.sessions.fetch_add(1, Ordering::Relaxed) + 1;
+    context.directory().record_registration(membership, incarnation).map_err(NodeError::from)?;
+
     let Registered { cluster, node, lease_us, renew_every_us, lease_at, .. } = registered;
     let (lease, renew_every) =
         (Duration::from_micros(lease_us), Duration::from_micros(renew_every_us));
-    state.take_timings(lease, renew_every);
+    context.adopt_timings(lease, renew_every);
     // The lease thread renews there from now on.
-    state.target.send_replace(Some(SessionTarget {
+    let generation = session.begin(|generation| SessionTarget {
         generation,
         address: voter.to_owned(),
         voter: welcome.name,
@@ -80,23 +94,23 @@ pub(crate) async fn register(
         incarnation,
         lease,
         renew_every,
-    }));
+    });
     if let Some(at) = lease_at {
-        use_lease(state, sent, at, lease);
+        use_lease(context, session, sent, at, lease);
     }
     Ok(Ok(Session { stream, generation, data_address, takes_stamps }))
 }
 
-fn registration(state: &NodeState, identity: &NodeIdentity) -> Registration {
+fn registration(context: &NodeContext, identity: &NodeIdentity) -> Registration {
     // Until the data port is open, its address is the configured one. If that has port 0, the node
     // registers again with the port that it got.
     Registration {
         name: identity.name.clone(),
         incarnation: identity.incarnation,
         storage_id: identity.storage_id,
-        data_address: state.advertised_address(),
-        admin_address: state.advertised_admin_address(),
-        rack: state.config.rack.clone(),
+        data_address: context.addresses().advertised_data(),
+        admin_address: context.addresses().advertised_admin(),
+        rack: context.config().rack.clone(),
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::agent::context::NodeState;
+use crate::agent::assignments::state::Assignments;
 use crate::wire::WireError;
 use crate::wire::session::{FromVoter, Push};
 
@@ -29,13 +29,13 @@ impl LatePushes {
     /// Counts the pushes that a session has left `queued`, and those that `listening` still puts into `messages`.
     pub(crate) fn count(
         &mut self,
-        state: Arc<NodeState>,
+        assignments: Arc<Assignments>,
         mut queued: mpsc::Receiver<Push>,
         mut messages: mpsc::Receiver<Result<FromVoter, WireError>>,
         listening: JoinSet<()>,
     ) {
         while let Ok(push) = queued.try_recv() {
-            state.inbox().drop_late(&push);
+            assignments.drop_late(&push);
         }
         self.counting.retain_mut(|task| task.try_join_next().is_none());
         if self.counting.len() == CONNECTIONS_MAX {
@@ -45,7 +45,7 @@ impl LatePushes {
             let _listening = listening;
             while let Some(Ok(message)) = messages.recv().await {
                 if let FromVoter::Push(push) = message {
-                    state.inbox().drop_late(&push);
+                    assignments.drop_late(&push);
                 }
             }
         };

@@ -1,0 +1,132 @@
+//! [`Health`]: the results of the health monitor, as the rest of the node reads them.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use palisade_engine::io::clock::Clock;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout_at};
+
+use super::cluster_clock::{BootedAt, ClusterClock};
+use super::disk_watch::DiskWatch;
+use crate::role::Finding;
+use crate::wire::session::health::HealthReport;
+
+/// What the rest of the node may know of its health.
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    clock: Arc<ClusterClock>,
+    disk: DiskWatch,
+    /// Files with records that a replica dropped after an accepted loss.
+    kept_files: AtomicUsize,
+    /// What endangers records on the file system of the data directory.
+    storage_findings: OnceLock<Vec<Finding>>,
+    report: watch::Sender<Arc<HealthReport>>,
+    /// Asks for a report before the next one is due.
+    report_now: Notify,
+    time_learnt: Notify,
+    /// Until when grants wait for the cluster's time; set by the first that does.
+    grants_wait_until: OnceLock<Instant>,
+}
+
+impl Health {
+    /// The clock for the engine.
+    pub(crate) fn clock(&self) -> Arc<dyn Clock> {
+        self.clock.clone()
+    }
+
+    /// How far the machine's clock is ahead of the cluster's time, if that is known.
+    pub(crate) fn clock_ahead_ms(&self) -> Option<i64> {
+        self.clock.machine_ahead_ms()
+    }
+
+    /// How many files hold records that were dropped after an accepted loss.
+    pub(crate) fn kept_files(&self) -> usize {
+        self.kept_files.load(Ordering::Relaxed)
+    }
+
+    /// The latest report.
+    pub(crate) fn report(&self) -> Arc<HealthReport> {
+        Arc::clone(&self.report.borrow())
+    }
+
+    /// Waits until the cluster's time is known: a new owner stamps a marker at once, and append
+    /// times never fall along a log. A run waits `patience` in all, as the clocks may never agree.
+    pub(crate) async fn until_time_is_known(&self, patience: Duration) {
+        let learnt = self.time_learnt.notified();
+        if self.clock.is_wall_trusted() {
+            return;
+        }
+        let until = *self.grants_wait_until.get_or_init(|| Instant::now() + patience);
+        self.report_now.notify_one();
+        if timeout_at(until, learnt).await.is_err() {
+            tracing::debug!("grants are taken up although the cluster's time is not known");
+        }
+    }
+
+    /// Publishes a new report.
+    pub(super) fn publish(&self, report: HealthReport) {
+        self.report.send_replace(Arc::new(report));
+    }
+
+    pub(super) fn watch_reports(&self) -> watch::Receiver<Arc<HealthReport>> {
+        self.report.subscribe()
+    }
+
+    /// Resolves when a report is needed before the next one is due.
+    pub(super) async fn report_requested(&self) {
+        self.report_now.notified().await;
+    }
+
+    pub(super) fn cluster_clock(&self) -> &ClusterClock {
+        &self.clock
+    }
+
+    pub(super) fn disk(&self) -> &DiskWatch {
+        &self.disk
+    }
+
+    pub(super) fn set_kept_files(&self, files: usize) {
+        self.kept_files.store(files, Ordering::Relaxed);
+    }
+
+    pub(super) fn storage_findings(&self) -> &[Finding] {
+        self.storage_findings.get().map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn set_storage_findings(&self, findings: Vec<Finding>) {
+        let is_first = self.storage_findings.set(findings).is_ok();
+        assert!(is_first, "the file system is examined once");
+    }
+
+    /// Resolves at the next call of [`learn_time`](Self::learn_time).
+    pub(super) async fn time_learnt(&self) {
+        self.time_learnt.notified().await;
+    }
+
+    /// Records the cluster's time as a voter reported it.
+    pub(super) fn learn_time(&self, voter: &str, told: BootedAt, now: Duration) {
+        self.clock.learn(voter, told, BootedAt::by_machine(), now);
+        self.time_learnt.notify_waiters();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn grant_requests_a_report_and_waits_for_the_cluster_time() {
+        let health = Health::default();
+        let mut waiting = std::pin::pin!(health.until_time_is_known(Duration::from_secs(3600)));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        assert!(health.report_requested().now_or_never().is_some());
+
+        health.learn_time("v1", BootedAt::by_machine(), Duration::ZERO);
+
+        assert!(waiting.now_or_never().is_some());
+    }
+}

@@ -1,0 +1,196 @@
+//! [`QuorumView`]: what a node knows of the metadata majority. It does no I/O.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use palisade_engine::io::clock::ClockReading;
+
+use crate::agent::sync::lock;
+use crate::role::{Load, Majority, Membership, QuorumStatus, Seen, what_goes_on};
+use crate::state::FailedCopies;
+
+/// The last known state of the majority. While no voter answers, the majority counts as lost.
+#[derive(Debug, Default)]
+pub(crate) struct QuorumView(Mutex<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    /// The last answer of any voter, and when it came.
+    last: Option<(QuorumStatus, ClockReading)>,
+    /// Since when no voter has answered.
+    silent_since: Option<ClockReading>,
+    /// Where the last good answer came from.
+    voter: Option<String>,
+}
+
+impl QuorumView {
+    /// Records a voter's answer.
+    pub(crate) fn record_answer(
+        &self,
+        status: QuorumStatus,
+        voter: Option<String>,
+        now: ClockReading,
+    ) {
+        *lock(&self.0) = Known { last: Some((status, now)), silent_since: None, voter };
+    }
+
+    /// Records that no voter answered, and returns since when none has.
+    pub(crate) fn record_silence(&self, now: ClockReading) -> ClockReading {
+        *lock(&self.0).silent_since.get_or_insert(now)
+    }
+
+    /// The voter whose picture this is.
+    pub(crate) fn voter(&self) -> Option<String> {
+        lock(&self.0).voter.clone()
+    }
+
+    /// Whether some voter answers, and says that the majority is held.
+    pub(crate) fn is_held(&self) -> bool {
+        let is_held = |(status, _): &(QuorumStatus, _)| status.majority.held;
+        let known = lock(&self.0);
+        known.silent_since.is_none() && known.last.as_ref().is_some_and(is_held)
+    }
+
+    /// Whether no voter answered when they were last asked.
+    pub(crate) fn is_silent(&self) -> bool {
+        lock(&self.0).silent_since.is_some()
+    }
+
+    /// Whether too few voters are live to elect a leader, as far as this node can see.
+    pub(crate) fn lacks_voters(&self) -> bool {
+        let known = lock(&self.0);
+        let majority = known.last.as_ref().map(|(status, _)| &status.majority);
+        known.silent_since.is_some()
+            || majority.is_some_and(|majority| majority.live < majority.needed)
+    }
+
+    /// The majority as of `now`. Without any voter that answers, nothing can be admitted as far as can be
+    /// seen from here: never a green light on old news.
+    pub(crate) fn status(
+        &self,
+        now: ClockReading,
+        voters: &[String],
+        lease: Duration,
+    ) -> QuorumStatus {
+        let since = |earlier: ClockReading| {
+            u64::try_from(now.elapsed_for_holder(earlier).as_millis()).unwrap_or(u64::MAX)
+        };
+        let known = lock(&self.0);
+        let (mut status, age_ms) = match &known.last {
+            Some((status, at)) => (status.clone(), since(*at)),
+            None => (never_heard(voters), 0),
+        };
+        status.age_ms = status.age_ms.saturating_add(age_ms);
+        for voter in &mut status.voters {
+            voter.last_contact_ms = voter.last_contact_ms.map(|ms| ms.saturating_add(age_ms));
+        }
+        let last_admitted = &mut status.majority.last_admitted_age_ms;
+        *last_admitted = last_admitted.map(|ms| ms.saturating_add(age_ms));
+        let is_silent = known.last.is_none() || known.silent_since.is_some();
+        if is_silent {
+            let leader_since_ms = known.silent_since.map_or(0, since);
+            lose(&mut status, leader_since_ms, lease);
+        }
+        status
+    }
+}
+
+fn lose(status: &mut QuorumStatus, leader_since_ms: u64, lease: Duration) {
+    let needed = status.majority.needed;
+    status.majority = Majority {
+        held: false,
+        live: 0,
+        needed,
+        margin: i64::try_from(needed).map_or(i64::MIN, |needed| -needed),
+        leader: None,
+        leader_since_ms,
+        missing: status.voters.iter().map(|voter| voter.name.clone()).collect(),
+        last_admitted_age_ms: status.majority.last_admitted_age_ms,
+        drill_ms_left: None,
+    };
+    for voter in &mut status.voters {
+        voter.live = false;
+        voter.leads = false;
+    }
+    let age = Duration::from_millis(status.age_ms);
+    let seen = Seen { held: false, live: 0, needed, age, lease };
+    (status.continues, status.stops) = what_goes_on(&seen, &status.policies);
+}
+
+/// Before any voter has answered, the configured addresses stand for their names.
+fn never_heard(voters: &[String]) -> QuorumStatus {
+    let voter = |address: &String| crate::role::VoterStatus {
+        name: address.clone(),
+        address: address.clone(),
+        ..crate::role::VoterStatus::default()
+    };
+    QuorumStatus {
+        majority: Majority {
+            held: false,
+            live: 0,
+            needed: voters.len() / 2 + 1,
+            margin: 0,
+            leader: None,
+            leader_since_ms: 0,
+            missing: Vec::new(),
+            last_admitted_age_ms: None,
+            drill_ms_left: None,
+        },
+        continues: Vec::new(),
+        stops: Vec::new(),
+        voters: voters.iter().map(voter).collect(),
+        age_ms: 0,
+        membership: Membership::default(),
+        policies: Vec::new(),
+        load: Load::default(),
+        failed_copies: FailedCopies::default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEASE: Duration = Duration::from_secs(4);
+
+    fn voters() -> Vec<String> {
+        ["a:1", "b:1", "c:1"].map(str::to_owned).to_vec()
+    }
+
+    fn at(milliseconds: u64) -> ClockReading {
+        let now = Duration::from_millis(milliseconds);
+        ClockReading { boottime: now, monotonic_raw: now }
+    }
+
+    #[test]
+    fn a_node_that_never_heard_a_voter_says_so() {
+        let status = QuorumView::default().status(at(5), &voters(), LEASE);
+
+        assert!(!status.majority.held);
+        assert_eq!((status.majority.live, status.majority.needed), (0, 2));
+        assert_eq!(status.majority.missing, voters());
+        assert!(!status.stops.is_empty());
+    }
+
+    #[test]
+    fn old_news_of_a_held_majority_is_no_green_light() {
+        let mut held = never_heard(&voters());
+        held.majority = Majority { held: true, live: 3, margin: 1, ..held.majority };
+        held.age_ms = 10;
+        let known = QuorumView::default();
+        known.record_answer(held, None, at(100));
+
+        let fresh = known.status(at(150), &voters(), LEASE);
+        assert_eq!((fresh.majority.held, fresh.age_ms), (true, 60));
+        assert!(known.is_held());
+
+        known.record_silence(at(200));
+        assert_eq!(known.record_silence(at(250)), at(200));
+        let silent = known.status(at(300), &voters(), LEASE);
+
+        assert_eq!((silent.majority.held, silent.majority.live), (false, 0));
+        assert!(!known.is_held());
+        assert_eq!((silent.majority.margin, silent.age_ms), (-2, 210));
+        assert_eq!(silent.majority.missing, voters());
+    }
+}

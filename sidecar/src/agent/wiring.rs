@@ -1,0 +1,120 @@
+//! Creates the components of a node and gives each task the ones that it uses.
+//!
+//! | component | state | changed by |
+//! |---|---|---|
+//! | [`NodeContext`] | configuration, identity, engine, phase | start-up, control session |
+//! | [`SessionState`] | the open session and its lease | control session, lease thread |
+//! | [`QuorumView`] | the last known state of the metadata majority | quorum watch |
+//! | [`Assignments`] | grants and their results | the tasks of a session |
+//! | [`PeerTable`] | addresses of other nodes | control session |
+//! | [`DataConnections`] | connection limits and counters | data port, load meter |
+//! | [`LoadMeter`] | throughput and disk usage | quorum watch |
+//! | [`Health`] | cluster clock, disk state, replica lag | health monitor |
+
+use std::sync::Arc;
+
+use super::assignments::state::Assignments;
+use super::context::NodeContext;
+use super::data::connections::DataConnections;
+use super::data::owner_lookup::OwnerLookups;
+use super::data::server::DataService;
+use super::health::{Health, HealthMonitor};
+use super::load::LoadMeter;
+use super::peers::PeerTable;
+use super::self_election::SelfElection;
+use super::session::control::ControlSession;
+use super::session::lease::LeaseRenewer;
+use super::session::quorum_view::QuorumView;
+use super::session::state::SessionState;
+use super::start::EngineStarter;
+use crate::descriptors::Descriptors;
+
+/// Handles to all components of one node. Only `NodeAgent` and the admin API, which reports on
+/// every component, hold this.
+#[derive(Debug)]
+pub(crate) struct Components {
+    pub(crate) context: Arc<NodeContext>,
+    pub(crate) session: Arc<SessionState>,
+    pub(crate) quorum: Arc<QuorumView>,
+    pub(crate) assignments: Arc<Assignments>,
+    pub(crate) peers: Arc<PeerTable>,
+    pub(crate) connections: Arc<DataConnections>,
+    pub(crate) load: Arc<LoadMeter>,
+    pub(crate) health: Arc<Health>,
+    lookups: OwnerLookups,
+}
+
+impl Components {
+    pub(crate) fn new(context: NodeContext, lookups: OwnerLookups) -> Components {
+        Components {
+            context: Arc::new(context),
+            session: Arc::default(),
+            quorum: Arc::default(),
+            assignments: Arc::default(),
+            peers: Arc::default(),
+            connections: Arc::new(DataConnections::new(Descriptors::of_process())),
+            load: Arc::default(),
+            health: Arc::default(),
+            lookups,
+        }
+    }
+
+    pub(crate) fn control_session(&self) -> ControlSession {
+        ControlSession {
+            context: self.context.clone(),
+            session: self.session.clone(),
+            assignments: self.assignments.clone(),
+            peers: self.peers.clone(),
+            health: self.health.clone(),
+            starter: self.engine_starter(),
+        }
+    }
+
+    pub(crate) fn lease_renewer(&self) -> LeaseRenewer {
+        LeaseRenewer {
+            context: self.context.clone(),
+            session: self.session.clone(),
+            assignments: self.assignments.clone(),
+            load: self.load.clone(),
+        }
+    }
+
+    pub(crate) fn self_election(&self) -> SelfElection {
+        SelfElection {
+            context: self.context.clone(),
+            session: self.session.clone(),
+            quorum: self.quorum.clone(),
+            peers: self.peers.clone(),
+        }
+    }
+
+    pub(crate) fn health_monitor(&self) -> HealthMonitor {
+        HealthMonitor {
+            context: self.context.clone(),
+            health: self.health.clone(),
+            assignments: self.assignments.clone(),
+            quorum: self.quorum.clone(),
+        }
+    }
+
+    pub(crate) fn engine_starter(&self) -> EngineStarter {
+        EngineStarter {
+            context: self.context.clone(),
+            clock: self.health.clock(),
+            data_service: self.data_service(),
+        }
+    }
+
+    fn data_service(&self) -> DataService {
+        DataService {
+            context: self.context.clone(),
+            session: self.session.clone(),
+            quorum: self.quorum.clone(),
+            assignments: self.assignments.clone(),
+            peers: self.peers.clone(),
+            connections: self.connections.clone(),
+            load: self.load.clone(),
+            lookups: self.lookups.clone(),
+        }
+    }
+}
