@@ -12,5 +12,4 @@ pub mod placement;
 pub mod ratio;
 pub mod raw_ring;
 pub mod scratch;
-pub mod second_ring;
 pub mod stopwatch;
