@@ -278,7 +278,9 @@ mod tests {
         let path = save(directory.path(), "append", &machine, &figures, &[]).unwrap();
         let lines = load(&path).unwrap();
 
-        assert!(matches!(&lines[0], Line::Machine(loaded) if loaded.kernel == machine.kernel));
+        assert!(
+            matches!(&lines[0], Line::Machine(loaded) if loaded.host.kernel == machine.host.kernel)
+        );
         assert!(matches!(&lines[1], Line::Figure(loaded) if loaded.engine == figures[0].engine));
     }
 }

@@ -10,6 +10,7 @@ pub mod load;
 pub mod machine;
 pub mod placement;
 pub mod ratio;
-pub mod raw_ring;
 pub mod scratch;
-pub mod stopwatch;
+
+pub use palisade_raw_ring as raw_ring;
+pub use palisade_raw_ring::stopwatch;

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use palisade_raw_ring::Host;
 use serde::{Deserialize, Serialize};
 
 const UNKNOWN: &str = "unknown";
@@ -12,16 +13,9 @@ const UNKNOWN: &str = "unknown";
 /// The machine, its software and the state of the sources at the start of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Machine {
-    /// The processor's model.
-    pub cpu: String,
-    /// Cores this process may use.
-    pub cores: usize,
-    /// Name and release of the kernel.
-    pub kernel: String,
-    /// Type and options of the file system under the scratch directory.
-    pub file_system: String,
-    /// The block device under it, with its cache mode.
-    pub device: String,
+    /// The hardware, kernel and file system.
+    #[serde(flatten)]
+    pub host: Host,
     /// The commit of the sources, `+` when changed since.
     pub commit: String,
     /// The load average of the last minute at the start: above 0.5 the machine was not idle.
@@ -32,68 +26,16 @@ impl Machine {
     /// Describes the machine as `directory` sees it. What cannot be found out is `unknown`, never an error.
     #[must_use]
     pub fn of(directory: &Path) -> Machine {
-        let (file_system, device) = mount_of(directory);
-        Machine {
-            cpu: cpu_model(),
-            cores: std::thread::available_parallelism().map_or(1, usize::from),
-            kernel: kernel(),
-            file_system,
-            device,
-            commit: commit(),
-            load: load(),
-        }
+        Machine { host: Host::of(directory), commit: commit(), load: load() }
     }
 }
 
 impl fmt::Display for Machine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "machine: {}, {} cores, load {:.2}", self.cpu, self.cores, self.load)?;
-        writeln!(f, "kernel: {}; file system: {}", self.kernel, self.file_system)?;
-        write!(f, "device: {}; commit: {}", self.device, self.commit)
-    }
-}
-
-fn cpu_model() -> String {
-    let text = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = text.lines().find_map(|line| line.strip_prefix("model name"));
-    model.map_or(UNKNOWN.into(), |rest| rest.trim_start_matches([' ', '\t', ':']).to_owned())
-}
-
-fn kernel() -> String {
-    let name = rustix::system::uname();
-    format!("{} {}", name.sysname().to_string_lossy(), name.release().to_string_lossy())
-}
-
-/// Finds the mount that holds `directory`: the entry of `/proc/self/mountinfo` with the longest matching path.
-/// Source: proc_pid_mountinfo(5).
-fn mount_of(directory: &Path) -> (String, String) {
-    let directory = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
-    let text = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let mut found = (UNKNOWN.to_owned(), UNKNOWN.to_owned());
-    let mut longest = 0;
-    for line in text.lines() {
-        let Some((mount, source)) = line.split_once(" - ") else { continue };
-        let mount: Vec<&str> = mount.split(' ').collect();
-        let source: Vec<&str> = source.split(' ').collect();
-        let ([_, _, number, _, point, options, ..], [kind, name, ..]) =
-            (mount.as_slice(), source.as_slice())
-        else {
-            continue;
-        };
-        if directory.starts_with(point) && point.len() >= longest {
-            longest = point.len();
-            found = (format!("{kind} ({options})"), device(name, number));
-        }
-    }
-    found
-}
-
-fn device(name: &str, number: &str) -> String {
-    let queue = Path::new("/sys/dev/block").join(number).join("queue");
-    let read = |file| fs::read_to_string(queue.join(file)).map(|text| text.trim().to_owned());
-    match (read("write_cache"), read("fua")) {
-        (Ok(cache), Ok(fua)) => format!("{name} ({cache}, fua {fua})"),
-        _ => name.to_owned(),
+        let Host { device, kernel, file_system, cpu, cores } = &self.host;
+        writeln!(f, "machine: {cpu}, {cores} cores, load {:.2}", self.load)?;
+        writeln!(f, "kernel: {kernel}; file system: {file_system}")?;
+        write!(f, "device: {device}; commit: {}", self.commit)
     }
 }
 
@@ -165,18 +107,4 @@ pub fn device_bytes_read() -> u64 {
     let text = fs::read_to_string("/proc/self/io").expect("/proc/self/io of a Linux kernel");
     let line = text.lines().find_map(|line| line.strip_prefix("read_bytes: "));
     line.and_then(|count| count.parse().ok()).expect("a read_bytes line")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn this_machine_is_described() {
-        let machine = Machine::of(Path::new("."));
-
-        assert_ne!(machine.file_system, UNKNOWN);
-        assert!(machine.kernel.starts_with("Linux"), "{machine}");
-        assert!(machine.cores > 0);
-    }
 }

@@ -2,6 +2,7 @@
 
 use palisade_engine::format::GROUP_HEADER_BYTES;
 use palisade_engine::{Partition, RecordBatch};
+use palisade_raw_ring::Host;
 
 use super::appending::Appender;
 use super::args::{AppendArgs, CommonArgs, PartitionsArgs, RawArgs, WriteArgs};
@@ -9,7 +10,7 @@ use super::lane::Lane;
 use super::meter::{Measured, Meter, Section};
 use super::pace::Pace;
 use super::raw::{RawSide, RawTurn};
-use super::report::{Place, Report};
+use super::report::Report;
 use super::site::{Site, Trimmer, begin, close, create, disk_bytes, settings_of};
 use super::{check, finish, make_batch};
 use crate::outcome::Outcome;
@@ -52,7 +53,7 @@ fn measure(
     let batch_bytes = batch.bytes() + GROUP_HEADER_BYTES;
     let site = Site::new(common, disk_bytes(partitions, write.keep))?;
     check::open_files(partitions)?;
-    let place = Place::of(site.path());
+    let host = Host::of(site.path());
     let engine = site.open("log", common)?;
     let stored = (batch_bytes as u64).div_ceil(write.batch);
     let target = |side, name: &str, count| -> anyhow::Result<Target> {
@@ -95,7 +96,7 @@ fn measure(
     drop((many, one));
     close(engine)?;
     let bench = if beside_one { "partitions" } else { "append" };
-    let mut report = Report::of(bench, common, &turns, place).beside_raw(ring.as_ref(), &raw_turns);
+    let mut report = Report::of(bench, common, &turns, host).beside_raw(ring.as_ref(), &raw_turns);
     if beside_one {
         report = report.beside_one(&one_turns);
     }

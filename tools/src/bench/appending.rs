@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use palisade_benches::stopwatch::Stopwatch;
 use palisade_engine::{AppendError, AppendOptions, Appended, Durability, Partition, RecordBatch};
+use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::calls::Calls;
 use super::lane::Lane;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use palisade_benches::stopwatch::{Stopwatch, pause};
+use palisade_raw_ring::stopwatch::{Stopwatch, pause};
 
 use super::lane::{Lane, Sample};
 use super::usage::Usage;

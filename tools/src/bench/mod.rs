@@ -24,8 +24,8 @@ mod usage;
 use std::fs::File;
 
 use anyhow::Context;
-use palisade_benches::raw_ring::fill_with_noise;
 use palisade_engine::RecordBatch;
+use palisade_raw_ring::fill_with_noise;
 
 use crate::outcome::{Outcome, UsageError};
 use args::{BenchCommand, CommonArgs};

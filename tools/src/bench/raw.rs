@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use palisade_benches::raw_ring::{DEPTH_MAX, RawFile, RawOperation, RawRing, RawWork};
 use palisade_engine::id::BLOCK_BYTES;
+use palisade_raw_ring::{DEPTH_MAX, RawFile, RawOperation, RawRing, RawWork};
 
 use super::args::Promise;
 use super::lane::Sample;

@@ -1,19 +1,19 @@
 //! `palisade bench read`: scans of a log that lies on disk and in no memory, beside raw reads of the same files.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use futures_executor::block_on;
 use futures_util::{StreamExt, TryStreamExt};
-use palisade_benches::executor::block_on;
-use palisade_benches::scratch::files_below;
 use palisade_engine::{AppendError, AppendOptions, Engine, Partition, RecordBatch};
+use palisade_raw_ring::Host;
 
 use super::args::{CommonArgs, RawArgs, ReadArgs};
 use super::lane::Lane;
 use super::meter::{Meter, Section};
 use super::raw::{RawSide, RawTurn};
 use super::reading::{Scanner, Span, split};
-use super::report::{Place, Report};
+use super::report::Report;
 use super::site::{Site, close, create, settings_of};
 use super::{check, finish, make_batch};
 use crate::outcome::{Outcome, UsageError};
@@ -34,7 +34,7 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
         .into());
     }
     let site = Site::new(common, args.data.saturating_mul(2))?;
-    let place = Place::of(site.path());
+    let host = Host::of(site.path());
     let engine = site.open("log", common)?;
     let filled = create(&engine, "bench", 1, settings_of(1, args.data))?;
     fill(&filled[0], &batch, batches)?;
@@ -70,7 +70,7 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
     let cold_reads = cold_reads(&engine);
     drop(partition);
     close(engine)?;
-    let report = Report::of("read", common, &turns, place)
+    let report = Report::of("read", common, &turns, host)
         .with_cold_reads(cold_reads)
         .beside_raw(ring.as_ref(), &raw_turns);
     finish(&report, &meter, common, json)
@@ -118,10 +118,7 @@ fn rounds(raw: &RawArgs) -> u32 {
 
 /// The longest segments, as many as hold the log; what one read of them stands for follows from their bytes.
 fn raw_side(site: &Site, args: &ReadArgs, batches: u64) -> anyhow::Result<RawSide> {
-    let mut files: Vec<(PathBuf, u64)> = files_below(&site.join("log"))
-        .into_iter()
-        .filter(|(path, _)| path.extension().is_some_and(|extension| extension == "segment"))
-        .collect();
+    let mut files = segment_files(&site.join("log")).context("listing the segments")?;
     files.sort_by_key(|(_, length)| std::cmp::Reverse(*length));
     let mut bytes = 0;
     files.retain(|(_, length)| {
@@ -135,4 +132,21 @@ fn raw_side(site: &Site, args: &ReadArgs, batches: u64) -> anyhow::Result<RawSid
     let records_per_byte = (batches * args.batch) as f64 / args.data as f64;
     let depth = args.common.depth;
     RawSide::reading(&paths, read_bytes, depth, records_per_byte, args.common.size)
+}
+
+/// Lists the segment files below `directory` with their lengths, sorted by path.
+fn segment_files(directory: &Path) -> std::io::Result<Vec<(PathBuf, u64)>> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(directory)? {
+        let path = entry?.path();
+        // The engine is running and may have removed the file since it was listed.
+        let Ok(metadata) = path.symlink_metadata() else { continue };
+        if metadata.is_dir() {
+            files.extend(segment_files(&path)?);
+        } else if path.extension().is_some_and(|extension| extension == "segment") {
+            files.push((path, metadata.len()));
+        }
+    }
+    files.sort();
+    Ok(files)
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use palisade_benches::stopwatch::Stopwatch;
 use palisade_engine::id::Offset;
 use palisade_engine::{Partition, Read, ReadError};
+use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::calls::Calls;
 use super::lane::Lane;

@@ -1,8 +1,6 @@
 //! What a bench says at its end: the JSON that scripts rely on, or the same in words.
 
-use std::path::Path;
-
-use palisade_benches::machine::Machine;
+use palisade_raw_ring::Host;
 use serde::Serialize;
 
 use super::args::CommonArgs;
@@ -36,23 +34,6 @@ pub(crate) struct RawReport {
     depth: u32,
 }
 
-/// What it was measured on.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Place {
-    device: String,
-    kernel: String,
-    file_system: String,
-    cpu: String,
-    cores: usize,
-}
-
-impl Place {
-    pub(crate) fn of(directory: &Path) -> Place {
-        let Machine { cpu, cores, kernel, file_system, device, .. } = Machine::of(directory);
-        Place { device, kernel, file_system, cpu, cores }
-    }
-}
-
 /// One bench's figures. With several rounds rates are medians of them, latencies are of all rounds together.
 /// Bytes are those of the records themselves, on every side.
 #[derive(Clone, Debug, Serialize)]
@@ -82,7 +63,7 @@ pub(crate) struct Report {
     depth: u32,
     shards: u16,
     #[serde(flatten)]
-    place: Place,
+    host: Host,
 }
 
 impl Report {
@@ -91,7 +72,7 @@ impl Report {
         bench: &'static str,
         common: &CommonArgs,
         turns: &[Measured],
-        place: Place,
+        host: Host,
     ) -> Report {
         let mut sample = Sample::new();
         turns.iter().for_each(|turn| sample.merge(&turn.sample));
@@ -118,7 +99,7 @@ impl Report {
             size: common.size,
             depth: common.depth,
             shards: common.shards,
-            place,
+            host,
         }
     }
 
@@ -168,10 +149,10 @@ impl Report {
 
     /// The same in words.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let place = &self.place;
+        let host = &self.host;
         let mut lines = vec![
-            format!("device: {}; file system: {}", place.device, place.file_system),
-            format!("kernel: {}; {}, {} cores", place.kernel, place.cpu, place.cores),
+            format!("device: {}; file system: {}", host.device, host.file_system),
+            format!("kernel: {}; {}, {} cores", host.kernel, host.cpu, host.cores),
             format!(
                 "{}: {:.0} records/s, {:.1} MB/s; {}; {:.2} CPU s/GB, {} context switches, {} records in {:.1} s",
                 self.bench,
@@ -216,6 +197,24 @@ fn megabytes(records: f64, bytes: u64) -> f64 {
     records * bytes as f64 / 1e6
 }
 
+/// Returns the median, or 0 if there are no values.
 fn median(values: &[f64]) -> f64 {
-    palisade_benches::figure::Spread::of(values).map_or(0.0, |spread| spread.median)
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    match sorted.len() {
+        0 => 0.0,
+        count => f64::midpoint(sorted[(count - 1) / 2], sorted[count / 2]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn median_of_an_even_count_is_the_mean_of_the_middle_two() {
+        let medians = [median(&[]), median(&[3.0, 1.0, 2.0]), median(&[4.0, 1.0, 3.0, 2.0])];
+
+        assert_eq!(medians, [0.0, 2.0, 2.5]);
+    }
 }

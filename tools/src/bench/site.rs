@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
+use futures_executor::block_on;
 use futures_util::future::join_all;
-use palisade_benches::executor::block_on;
 use palisade_engine::engine::{CreateError, OpenError};
 use palisade_engine::id::{Offset, PartitionId, PartitionIndex, PartitionName, StreamId};
 use palisade_engine::io::disk::DiskSpace;

@@ -1,15 +1,16 @@
 //! `palisade bench tail`: what readers at the tail are handed out of memory, in bytes.
 
 use anyhow::Context as _;
-use palisade_benches::executor::block_on;
+use futures_executor::block_on;
 use palisade_engine::partition::Read;
+use palisade_raw_ring::Host;
 
 use super::args::TailArgs;
 use super::lane::Lane;
 use super::meter::{Meter, Section, Stop};
 use super::read::{cold_reads, fill, scanner};
 use super::reading::{Span, split};
-use super::report::{Place, Report};
+use super::report::Report;
 use super::site::{Site, close, create, settings_of};
 use super::{check, finish, make_batch};
 use crate::outcome::Outcome;
@@ -24,7 +25,7 @@ pub(crate) fn run(args: &TailArgs, json: bool) -> anyhow::Result<Outcome> {
     let batch = make_batch(args.batch, common.size)?;
     let batches = (TAIL_BYTES / batch.bytes() as u64).max(1);
     let site = Site::new(common, 2 * KEEP_BYTES)?;
-    let place = Place::of(site.path());
+    let host = Host::of(site.path());
     let engine = site.open("log", common)?;
     let partitions = create(&engine, "bench", 1, settings_of(1, KEEP_BYTES))?;
     let partition = &partitions[0];
@@ -47,6 +48,6 @@ pub(crate) fn run(args: &TailArgs, json: bool) -> anyhow::Result<Outcome> {
     let cold_reads = cold_reads(&engine);
     drop(partitions);
     close(engine)?;
-    let report = Report::of("tail", common, &[measured], place).with_cold_reads(cold_reads);
+    let report = Report::of("tail", common, &[measured], host).with_cold_reads(cold_reads);
     finish(&report, &meter, common, json)
 }
