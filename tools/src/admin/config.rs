@@ -5,7 +5,7 @@ use comfy_table::{ContentArrangement, Table};
 use palisade_sidecar::admin::{AdminChange, ConfigEntry};
 use palisade_sidecar::state::SETTINGS;
 
-use super::{client, explained, make, not_found, show};
+use super::{client, explained, make, not_found, show, terminal_size};
 use crate::cli::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 use crate::input::parse_duration;
 use crate::outcome::Outcome;
@@ -30,10 +30,7 @@ async fn get(args: &ConfigGetArgs, json: bool) -> anyhow::Result<Outcome> {
     show(&settings, json, |settings| {
         let mut table = Table::new();
         table.load_preset(UTF8_FULL_CONDENSED).set_content_arrangement(ContentArrangement::Dynamic);
-        if table.width().is_none() {
-            // Not on a terminal, which would say.
-            table.set_width(WIDTH);
-        }
+        table.set_width(terminal_size().map_or(WIDTH, |(columns, _rows)| columns));
         table.set_header(["setting", "value", "version", "what it is"]);
         for setting in settings {
             let default = if setting.value.is_none() { " (default)" } else { "" };

@@ -83,6 +83,12 @@ fn show<T: Serialize>(
     Ok(Outcome::Done)
 }
 
+/// Returns the columns and rows of the terminal on standard output, if there is one.
+fn terminal_size() -> Option<(u16, u16)> {
+    let size = rustix::termios::tcgetwinsize(stdout()).ok()?;
+    (size.ws_col > 0 && size.ws_row > 0).then_some((size.ws_col, size.ws_row))
+}
+
 /// Refuses because there is no such thing.
 fn not_found(what: &str, name: &str) -> anyhow::Error {
     let reason = format!("{what}_not_found");

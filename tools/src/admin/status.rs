@@ -4,12 +4,11 @@ use std::io::{IsTerminal, Write as _, stdout};
 use std::time::Duration;
 
 use palisade_sidecar::admin::StatusReport;
-use rustix::termios::tcgetwinsize;
 use tokio::time::{Instant, sleep_until};
 
 use super::status_page::page;
 use super::watch_page::{WatchPage, drawn};
-use super::{client, explained, show};
+use super::{client, explained, show, terminal_size};
 use crate::cli::StatusArgs;
 use crate::outcome::Outcome;
 
@@ -64,8 +63,7 @@ async fn watch_on_screen(args: &StatusArgs) -> anyhow::Result<Outcome> {
         let next = Instant::now() + WATCH_EVERY;
         let asked = client.status(args.admin.deadline).await;
         page.take(asked.map_err(|error| error.to_string()), opened.elapsed());
-        let size = tcgetwinsize(stdout()).ok().filter(|size| size.ws_row > 0 && size.ws_col > 0);
-        let (width, height) = size.map_or(SIZE_UNKNOWN, |size| (size.ws_col, size.ws_row));
+        let (width, height) = terminal_size().unwrap_or(SIZE_UNKNOWN);
         write(&drawn(&page.lines(opened.elapsed(), width.into(), height.into())))?;
         sleep_until(next).await;
     }
