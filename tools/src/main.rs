@@ -1,4 +1,5 @@
-//! The `palisade` command: parses, runs, and ends with the exit code scripts rely on.
+//! The entry point of the `palisade` command: parses the arguments, runs the subcommand and sets
+//! the exit code.
 
 mod admin;
 mod bench;
@@ -66,7 +67,7 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
     }
 }
 
-/// Runs a process; what has not stopped within its bound is left behind, not waited for.
+/// Runs a long-lived command. Tasks that are still running when it returns are abandoned.
 fn until_it_ends(
     process: impl Future<Output = anyhow::Result<Outcome>>,
 ) -> anyhow::Result<Outcome> {
@@ -99,10 +100,12 @@ fn on_threads() -> anyhow::Result<tokio::runtime::Runtime> {
         .context("starting a runtime")
 }
 
-/// Events go to standard error: warnings by default, more by `PALISADE_LOG`.
+/// Sends log events to standard error. The default level is `warn`, and `PALISADE_LOG` overrides
+/// it.
 ///
-/// openraft reports each heartbeat that a stopped peer does not answer as an error; what matters of that is
-/// in the quorum status. Quickstart stops voters itself and says so.
+/// openraft is silenced because it logs an error for every heartbeat that a stopped peer misses.
+/// The quorum status has the useful part of that. Quickstart is quieter still, because it stops
+/// voters on purpose.
 fn start_tracing(cli: &Cli) {
     let default = match cli.command {
         Command::Quickstart(_) => "error,palisade_engine=warn,openraft=off",

@@ -1,22 +1,22 @@
-//! How a command ends: its exit code, and its words on standard error or in JSON.
+//! Maps the result of a command to its exit code and its error message, as text or JSON.
 
 use std::fmt;
 use std::process::ExitCode;
 
 use palisade_sidecar::admin::AdminAnswer;
 
-/// The exit codes scripts rely on (docs/OPERATIONS.md; clap itself ends with 2 for usage).
+/// The exit codes, which scripts rely on. clap itself exits with 2 on a usage error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// What was asked is done.
+    /// The command succeeded.
     Done,
-    /// It failed, or a check found faults.
+    /// The command failed, or a check found faults.
     Failed,
-    /// It was asked in a way that makes no sense, and nothing was begun.
+    /// The arguments are invalid, and nothing was started.
     Usage,
-    /// It was refused, and nothing changed.
+    /// The request was refused, and nothing changed.
     Refused,
-    /// It may or may not have happened; ask again by operation id.
+    /// The change may or may not have happened. Its operation ID can be used to find out.
     Unknown,
 }
 
@@ -32,7 +32,7 @@ impl From<Outcome> for ExitCode {
     }
 }
 
-/// An error that is a refusal: nothing was changed, and the text says what to do.
+/// An error that leads to [`Outcome::Refused`]. The message says what to do.
 #[derive(Debug)]
 pub(crate) struct Refusal(pub(crate) String);
 
@@ -44,12 +44,13 @@ impl fmt::Display for Refusal {
 
 impl std::error::Error for Refusal {}
 
-/// A refusal as the admin API words it, with the keys that scripts rely on.
+/// A refusal in the format of the admin API, with the JSON keys that scripts rely on.
 #[derive(Debug)]
 pub(crate) struct AnsweredRefusal(pub(crate) Box<AdminAnswer>);
 
 impl AnsweredRefusal {
-    /// One that no voter was needed for: another request would be answered otherwise, another moment would not.
+    /// Creates a refusal that the command decided on its own. Retrying the same request will not
+    /// help.
     pub(crate) fn new(reason: &str, message: &str) -> AnsweredRefusal {
         AnsweredRefusal(Box::new(AdminAnswer::Refused {
             reason: reason.to_owned(),
@@ -73,7 +74,7 @@ impl fmt::Display for AnsweredRefusal {
 
 impl std::error::Error for AnsweredRefusal {}
 
-/// An error of the command line that only the values together show; nothing was begun.
+/// An invalid combination of arguments that clap cannot detect. Nothing was started.
 #[derive(Debug)]
 pub(crate) struct UsageError(pub(crate) String);
 
@@ -85,7 +86,7 @@ impl fmt::Display for UsageError {
 
 impl std::error::Error for UsageError {}
 
-/// An error after which nobody can tell whether the thing happened. The text says how to find out.
+/// An error that leads to [`Outcome::Unknown`]. The message says how to find out what happened.
 #[derive(Debug)]
 pub(crate) struct UnknownOutcome(pub(crate) String);
 
@@ -97,7 +98,7 @@ impl fmt::Display for UnknownOutcome {
 
 impl std::error::Error for UnknownOutcome {}
 
-/// Says why a command did not do what was asked, and returns how it ends.
+/// Prints the error of a command and returns the matching outcome.
 pub(crate) fn report(error: &anyhow::Error, json: bool) -> Outcome {
     if reader_is_gone(error) {
         return Outcome::Done;
@@ -120,7 +121,7 @@ pub(crate) fn report(error: &anyhow::Error, json: bool) -> Outcome {
     outcome
 }
 
-/// Every refusal has the same keys, whoever refused.
+/// Formats an error as JSON. All refusals have the same keys, wherever they come from.
 fn to_json(outcome: Outcome, answered: Option<&AnsweredRefusal>, words: &str) -> serde_json::Value {
     let word = match outcome {
         Outcome::Refused => {
@@ -136,7 +137,7 @@ fn to_json(outcome: Outcome, answered: Option<&AnsweredRefusal>, words: &str) ->
     serde_json::json!({ "outcome": word, "error": words })
 }
 
-/// The error and its causes, each said once: many of our errors say their cause themselves.
+/// Joins the error and its causes. Many errors already quote their cause, so repeats are skipped.
 fn words_of(error: &anyhow::Error) -> String {
     let mut words = String::new();
     for cause in error.chain().map(ToString::to_string) {
@@ -150,7 +151,7 @@ fn words_of(error: &anyhow::Error) -> String {
     words
 }
 
-/// `palisade log read ... | head` closes our standard output: that is no failure of ours.
+/// `palisade log read ... | head` closes standard output early, which is not a failure.
 fn reader_is_gone(error: &anyhow::Error) -> bool {
     error
         .chain()

@@ -1,21 +1,21 @@
-//! What several commands print alike.
+//! Formatting helpers that several commands share.
 
 use std::fmt::Display;
 
 use serde_json::{Value, json};
 
-/// `1 stream`, `2 streams`.
+/// Formats a count with its noun: `1 stream`, `2 streams`.
 pub(crate) fn counted<N: Display + PartialEq + From<u8>>(count: N, one: &str) -> String {
     let ending = if count == N::from(1) { "" } else { "s" };
     format!("{count} {one}{ending}")
 }
 
-/// A record with `--json`, whichever command reads it.
+/// Formats a record for `--json`. All commands that print records use this format.
 pub(crate) fn record_to_json(partition: u32, offset: u64, time_us: u64, record: &[u8]) -> Value {
     let mut line = json!({ "partition": partition, "offset": offset, "time_us": time_us });
     match std::str::from_utf8(record) {
         Ok(text) => line["record"] = text.into(),
-        // JSON has no bytes.
+        // JSON has no type for binary data, so the bytes become an array of numbers.
         Err(_) => line["record_bytes"] = record.into(),
     }
     line

@@ -1,4 +1,5 @@
-//! `palisade recover` and `palisade snapshot`: prints what the library found and did.
+//! `palisade recover` and `palisade snapshot`: calls the sidecar's recovery functions and prints
+//! their results.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -33,13 +34,13 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
                 return Ok(Outcome::Done);
             }
             print_survivor(&plan.survivor);
-            println!("it would go on alone, in lineage {}:", plan.new_lineage);
+            println!("it would continue as the only voter, in lineage {}:", plan.new_lineage);
             plan.losses.iter().for_each(|loss| println!("  {loss}"));
             if plan.unsure_entries > 0 {
                 let count = plan.unsure_entries;
                 println!("  its last {count} entries may never have been admitted; they are kept");
             }
-            println!("if none of the other voters will ever run again on its old directory:");
+            println!("if no other voter will ever run on its old directory again, run:");
             println!(
                 "  palisade recover apply --data-dir {} --plan {}",
                 data_dir.display(),
@@ -53,7 +54,7 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
             } else {
                 let (name, lineage) = (&plan.survivor.name, plan.new_lineage);
                 println!("{name} is the only voter of lineage {lineage}; start it as before");
-                println!("then add others, on empty directories: `palisade voter add`");
+                println!("then add new voters on empty directories with `palisade voter add`");
             }
         }
     }
@@ -62,7 +63,7 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
 
 fn print_survivor(survivor: &Survivor) {
     println!(
-        "{} in {}: lineage {}, last entry {} of term {}, {} known to be admitted",
+        "{} in {}: lineage {}, last entry {} of term {}, committed up to {}",
         survivor.name,
         survivor.data_dir.display(),
         survivor.lineage,
@@ -89,12 +90,12 @@ pub(crate) async fn snapshot(command: &SnapshotCommand, json: bool) -> anyhow::R
 
 async fn save(path: &Path, admin: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = AdminClient::new(admin.admin.clone());
-    let bytes = client.snapshot(admin.deadline).await.context("asking for a snapshot")?;
+    let bytes = client.snapshot(admin.deadline).await.context("requesting a snapshot")?;
     let writing = || format!("writing {}", path.display());
     let mut file = File::create_new(path).with_context(writing)?;
     file.write_all(&bytes).with_context(writing)?;
     file.sync_all().with_context(writing)?;
-    // What came over the network is checked as it will be when it is needed.
+    // Verify the saved file now, with the same checks that a restore will apply.
     inspect(path, None, json)
 }
 
@@ -107,7 +108,7 @@ fn inspect(file: &Path, against: Option<&Path>, json: bool) -> anyhow::Result<Ou
         return Ok(Outcome::Done);
     }
     println!(
-        "{}: sound; lineage {}, index {}, {} with {}, {}, voters {}",
+        "{}: valid; lineage {}, index {}, {} with {}, {}, voters {}",
         file.display(),
         summary.lineage,
         summary.index,
@@ -117,12 +118,12 @@ fn inspect(file: &Path, against: Option<&Path>, json: bool) -> anyhow::Result<Ou
         summary.voters.join(", ")
     );
     for difference in differences.iter().flatten() {
-        let text = |side: &Option<String>| side.clone().unwrap_or_else(|| "not there".to_owned());
+        let text = |side: &Option<String>| side.clone().unwrap_or_else(|| "absent".to_owned());
         println!("{}: {}", difference.what, text(&difference.first));
-        println!("  in the other: {}", text(&difference.second));
+        println!("  in the other snapshot: {}", text(&difference.second));
     }
     if differences.is_some_and(|differences| differences.is_empty()) {
-        println!("nothing differs");
+        println!("no differences");
     }
     Ok(Outcome::Done)
 }
@@ -143,7 +144,7 @@ async fn restore(args: &SnapshotRestoreArgs, json: bool) -> anyhow::Result<Outco
     Ok(Outcome::Done)
 }
 
-/// A refusal changed nothing and says what to do; a file that cannot be read is a failure.
+/// Treats an unreadable file as a failure, and every other recovery error as a refusal.
 fn explained(error: RecoveryError) -> anyhow::Error {
     match error {
         RecoveryError::Unreadable { .. } => anyhow::Error::new(error),

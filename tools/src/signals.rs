@@ -1,4 +1,5 @@
-//! SIGTERM and SIGINT: the first asks for an orderly end, another one ends at once.
+//! Handles SIGTERM and SIGINT. The first signal starts a graceful shutdown, and the second exits
+//! immediately.
 
 use std::future::Future;
 use std::time::Duration;
@@ -10,12 +11,13 @@ use tokio::time::Instant;
 
 use crate::outcome::Outcome;
 
-/// How long an orderly stop may take by default.
+/// The default time limit for a graceful shutdown.
 const STOP_WITHIN: Duration = Duration::from_secs(20);
-/// Signals so close together are one: whoever ends a group of processes reaches some of them twice, as `timeout` does.
+/// Signals that arrive within this interval count as one. Tools such as `timeout` signal both the
+/// process and its group, so one request can arrive twice.
 const ONE_SIGNAL: Duration = Duration::from_millis(500);
 
-/// Both signals, taken from before the start on, so that none is lost.
+/// Listens for both signals. Create it before starting the work, so that no signal is missed.
 pub(crate) struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
@@ -45,8 +47,9 @@ impl StopSignals {
         }
     }
 
-    /// Waits for an orderly stop, but no longer than `within`, and not beyond a second signal. After that the process ends
-    /// here: whatever holds up the stop would hold up the way out as well. `failed` is why the process ends if nobody asked for it.
+    /// Waits for the graceful shutdown `stop`. If `within` passes or a second signal arrives first,
+    /// this exits the process directly, because whatever blocks the shutdown would also block a
+    /// normal return. `failed` is the error that caused the shutdown, if no signal did.
     pub(crate) async fn bound<T>(
         &mut self,
         within: Option<Duration>,
@@ -61,25 +64,26 @@ impl StopSignals {
                     None => stopped.map(|_| Outcome::Done),
                 };
             }
-            () = tokio::time::sleep(within) => format!("the orderly stop took over {within:?}"),
-            () = self.next() => "a second signal came".to_owned(),
+            () = tokio::time::sleep(within) => format!("the graceful shutdown took longer than {within:?}"),
+            () = self.next() => "received a second signal".to_owned(),
         };
         if let Some(error) = failed {
             eprintln!("palisade: {error:#}");
         }
-        eprintln!("palisade: {why}: ending at once, as after a crash; the next start recovers");
+        eprintln!("palisade: {why}: exiting immediately; the next start will run crash recovery");
         std::process::exit(1)
     }
 
-    /// For commands that end what they are at by themselves: tells of the first signal. Another one ends the process.
+    /// Returns a channel that fires on the first signal, for commands that wind down by themselves.
+    /// A second signal exits the process.
     pub(crate) fn first(mut self) -> oneshot::Receiver<()> {
         let (tell, told) = oneshot::channel();
         tokio::spawn(async move {
             self.next().await;
-            // A command that is ending anyway does not listen any more.
+            // The receiver is gone if the command is already finishing.
             let _ = tell.send(());
             self.next().await;
-            eprintln!("palisade: a second signal came: ending at once");
+            eprintln!("palisade: received a second signal: exiting immediately");
             std::process::exit(1);
         });
         told

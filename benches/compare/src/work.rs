@@ -200,7 +200,8 @@ mod tests {
     #[test]
     fn only_small_synced_appends_of_many_callers_are_to_be_three_times_as_fast() {
         let goals = WORKS.map(|work| (work.name, work.goal()));
-        let high: Vec<_> = goals.iter().filter(|(_, goal)| *goal > 1.0).map(|(name, _)| *name).collect();
+        let high: Vec<_> =
+            goals.iter().filter(|(_, goal)| *goal > 1.0).map(|(name, _)| *name).collect();
 
         assert_eq!(high, ["1k-x1-c64", "100b-p1", "100b-p100", "100b-p1000", "100b-p10000"]);
         assert!(SHORT.iter().all(|name| Work::named(name).is_some()));

@@ -1,4 +1,4 @@
-//! `palisade config`: the settings of the cluster.
+//! `palisade config`: shows and changes the cluster settings.
 
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use comfy_table::{ContentArrangement, Table};
@@ -10,7 +10,7 @@ use crate::cli::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 use crate::input::parse_duration;
 use crate::outcome::Outcome;
 
-/// How wide the table of settings is where nobody says how wide it may be.
+/// The width of the settings table when the output is not a terminal.
 const WIDTH: u16 = 100;
 
 pub(crate) async fn run(command: &ConfigCommand, json: bool) -> anyhow::Result<Outcome> {
@@ -31,7 +31,7 @@ async fn get(args: &ConfigGetArgs, json: bool) -> anyhow::Result<Outcome> {
         let mut table = Table::new();
         table.load_preset(UTF8_FULL_CONDENSED).set_content_arrangement(ContentArrangement::Dynamic);
         table.set_width(terminal_size().map_or(WIDTH, |(columns, _rows)| columns));
-        table.set_header(["setting", "value", "version", "what it is"]);
+        table.set_header(["setting", "value", "version", "description"]);
         for setting in settings {
             let default = if setting.value.is_none() { " (default)" } else { "" };
             let value = format!("{}{default}", in_force(setting)).trim_start().to_owned();
@@ -55,8 +55,9 @@ async fn set(args: &ConfigSetArgs, json: bool) -> anyhow::Result<Outcome> {
     make(change, &args.change, json).await
 }
 
-/// Rewrites a time into whole seconds or milliseconds. The voters accept nothing else, and what
-/// they accept must not differ between builds. Any other value is left for them to judge.
+/// Rewrites a duration as whole seconds or milliseconds. The voters accept no other form, and what
+/// they accept must not differ between builds. Other values are passed on for the voters to
+/// validate.
 fn normalised(key: &str, value: &str) -> String {
     let is_time =
         SETTINGS.iter().any(|setting| setting.key == key && setting.rule.starts_with("a time"));

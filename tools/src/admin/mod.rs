@@ -1,6 +1,8 @@
-//! The commands that ask a running cluster. Each builds what is asked, and prints the answer; none decides.
+//! The commands that call the admin API of a running cluster. Each builds a request and prints the
+//! response.
 //!
-//! To add a change: its arguments in `cli/`, a function here that names the `AdminChange` and calls [`make`].
+//! To add a change, define its arguments in `cli/`, then write a function here that builds the
+//! `AdminChange` and calls [`submit_and_print`].
 
 mod config;
 mod node;
@@ -38,12 +40,12 @@ fn client(args: &AdminArgs) -> AdminClient {
     AdminClient::new(args.admin.clone())
 }
 
-/// Asks for a change, and prints what became of it.
+/// Submits a change and prints the result.
 async fn make(change: AdminChange, args: &ChangeArgs, json: bool) -> anyhow::Result<Outcome> {
     print_answer(&ask(change, args).await?, json)
 }
 
-/// Asks for a change.
+/// Submits a change and returns the response.
 async fn ask(change: AdminChange, args: &ChangeArgs) -> anyhow::Result<AdminAnswer> {
     let request = ChangeRequest {
         change,
@@ -54,7 +56,7 @@ async fn ask(change: AdminChange, args: &ChangeArgs) -> anyhow::Result<AdminAnsw
     asked.map_err(explained)
 }
 
-/// Gives an error of the client the exit code it stands for.
+/// Wraps an admin client error in the error type that selects its exit code.
 fn explained(error: AdminError) -> anyhow::Error {
     match &error {
         AdminError::BadUrl { .. } | AdminError::NoAddress => {
@@ -65,7 +67,7 @@ fn explained(error: AdminError) -> anyhow::Error {
     }
 }
 
-/// Prints what was shown: as JSON, or as `text` puts it, with its line ends.
+/// Prints `value` as JSON, or as formatted by `text`, which must include the final newline.
 fn show<T: Serialize>(
     value: &T,
     json: bool,
@@ -75,10 +77,11 @@ fn show<T: Serialize>(
         true => serde_json::to_string(value).context("writing JSON")? + "\n",
         false => text(value),
     };
-    // Not `print!`: whoever reads may have had enough, and that is no failure, nor does it change what was found.
+    // `print!` would panic if the reader has closed the pipe. That is not a failure, and it must
+    // not change the exit code.
     match stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
-        written => written.context("writing the answer")?,
+        written => written.context("writing the output")?,
     }
     Ok(Outcome::Done)
 }
@@ -89,13 +92,13 @@ fn terminal_size() -> Option<(u16, u16)> {
     (size.ws_col > 0 && size.ws_row > 0).then_some((size.ws_col, size.ws_row))
 }
 
-/// Refuses because there is no such thing.
+/// Returns the refusal for an object that does not exist.
 fn not_found(what: &str, name: &str) -> anyhow::Error {
     let reason = format!("{what}_not_found");
     AnsweredRefusal::new(&reason, &format!("there is no {what} {name:?}")).into()
 }
 
-/// The word of the API for a value.
+/// Returns the name that the admin API uses for an enum value.
 fn word_of<T: Serialize>(value: &T) -> String {
     match serde_json::to_value(value) {
         Ok(serde_json::Value::String(word)) => word,
@@ -104,7 +107,7 @@ fn word_of<T: Serialize>(value: &T) -> String {
     }
 }
 
-/// Prints what became of a change, in the keys scripts rely on, and returns how the command ends.
+/// Prints the response to a change and returns the matching outcome.
 fn print_answer(answer: &AdminAnswer, json: bool) -> anyhow::Result<Outcome> {
     if json {
         writeln!(stdout(), "{}", serde_json::to_string(answer)?)?;
@@ -117,7 +120,9 @@ fn print_answer(answer: &AdminAnswer, json: bool) -> anyhow::Result<Outcome> {
                 writeln!(stdout(), "admitted at index {index}, operation {operation_id}")?;
             }
             if !json {
-                keeps.iter().try_for_each(|kept| writeln!(stdout(), "  it keeps {kept}"))?;
+                keeps
+                    .iter()
+                    .try_for_each(|kept| writeln!(stdout(), "  still on the node: {kept}"))?;
             }
             Outcome::Done
         }
@@ -129,7 +134,7 @@ fn print_answer(answer: &AdminAnswer, json: bool) -> anyhow::Result<Outcome> {
                     eprintln!("  live {live}, needed {needed}, missing {missing}");
                 }
                 if *retry_after_ms > 0 {
-                    eprintln!("  nothing was changed; ask again in {retry_after_ms} ms");
+                    eprintln!("  nothing was changed; retry in {retry_after_ms} ms");
                 }
             }
             Outcome::Refused
@@ -137,8 +142,9 @@ fn print_answer(answer: &AdminAnswer, json: bool) -> anyhow::Result<Outcome> {
         AdminAnswer::Unknown { operation_id } => {
             if !json {
                 eprintln!(
-                    "the outcome is unknown: `palisade op show {operation_id}` tells it later, and the same \
-                     request with --operation-id {operation_id} returns the first answer"
+                    "the outcome is unknown; check it later with `palisade op show \
+                     {operation_id}`, or safely repeat the request with --operation-id \
+                     {operation_id}"
                 );
             }
             Outcome::Unknown

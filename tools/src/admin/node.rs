@@ -1,4 +1,4 @@
-//! `palisade node`: what nodes there are, and what they may be given.
+//! `palisade node`: lists nodes, and admits, drains or retires them.
 
 use std::io::{Write as _, stdout};
 
@@ -47,19 +47,21 @@ async fn set_duty(args: &NodeDutyArgs, duty: Duty, json: bool) -> anyhow::Result
     Ok(outcome)
 }
 
-/// Says what a node does from now on, and how to see when it is done.
+/// Describes the effect of the node's new duty, and how to follow its progress.
 fn what_follows(node: &str, duty: Duty) -> String {
     let watch = format!("`palisade node show {node}` shows how many are left");
     match duty {
         Duty::Serving => {
-            format!("{node} serves; `palisade rebalance` gives it a share of existing partitions")
+            format!(
+                "{node} is in service; `palisade rebalance` gives it a share of existing partitions"
+            )
         }
         Duty::Drained => {
-            format!("{node} hands over the partitions it owns and keeps its replicas; {watch}")
+            format!("{node} is handing over the partitions it owns and keeps its replicas; {watch}")
         }
-        Duty::Emptying => format!("the replicas of {node} move to other nodes; {watch}"),
+        Duty::Emptying => format!("the replicas of {node} are moving to other nodes; {watch}"),
         Duty::Retired => format!("{node} is retired and can be stopped"),
-        Duty::Waiting => format!("{node} waits for `palisade node admit {node}`"),
+        Duty::Waiting => format!("{node} is waiting for `palisade node admit {node}`"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `palisade op show`: what became of a change.
+//! `palisade op show`: prints the outcome and progress of a change.
 
 use palisade_sidecar::admin::OperationEntry;
 use palisade_sidecar::state::{KeptBecause, OperationId, Progress, Stage};
@@ -26,19 +26,19 @@ fn text_of(operation: &OperationEntry) -> String {
         text += &format!("  {reason}: {message}\n");
     }
     if let Some(stream) = operation.stream {
-        text += &format!("  made stream {stream}\n");
+        text += &format!("  created stream {stream}\n");
     }
     if let Some(Progress { stage, left, all }) = operation.progress {
-        // What has no other copy was never to go.
+        // A partition with a single replica is expected to stay, so it does not block the drain.
         let is_held_up = operation.keeps.iter().any(|kept| kept.reason != KeptBecause::OnlyCopy);
-        let word = if is_held_up { "held up" } else { "under way" };
+        let word = if is_held_up { "blocked" } else { "in progress" };
         text += &match stage {
             Stage::UnderWay => format!("  {word}: {} of {all} done\n", all - left),
             Stage::Finished => "  finished\n".to_owned(),
-            Stage::Replaced => "  a later change has taken its place\n".to_owned(),
+            Stage::Replaced => "  superseded by a later change\n".to_owned(),
         };
     }
-    operation.keeps.iter().for_each(|kept| text += &format!("  it keeps {kept}\n"));
+    operation.keeps.iter().for_each(|kept| text += &format!("  still on the node: {kept}\n"));
     text
 }
 
@@ -57,7 +57,7 @@ mod tests {
 
         let text = text_of(&serde_json::from_value(operation).unwrap());
 
-        assert!(text.contains("held up: 2 of 3 done"), "{text}");
-        assert!(text.contains("it keeps s/0: n2, which has a copy, is away"), "{text}");
+        assert!(text.contains("blocked: 2 of 3 done"), "{text}");
+        assert!(text.contains("still on the node: s/0: n2"), "{text}");
     }
 }

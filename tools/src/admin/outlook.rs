@@ -1,5 +1,5 @@
-//! `palisade can-stop`, `explain`, `doctor` and `drill`: what to know before something is stopped, by a hand or by a
-//! fault.
+//! `palisade can-stop`, `explain`, `doctor` and `drill`: the commands that predict or simulate the
+//! effect of an outage.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(crate) async fn can_stop(args: &CanStopArgs, json: bool) -> anyhow::Result<O
             }
             CanStop::No(refusal) => return print_answer(&refusal, json),
             yes @ CanStop::Yes { .. } => {
-                let text = format!("{} can stop; nothing else stops with it\n", args.name);
+                let text = format!("{} can stop without affecting anything else\n", args.name);
                 return show(&yes, json, |_| text);
             }
         }
@@ -41,7 +41,7 @@ pub(crate) async fn explain(args: &ExplainArgs, json: bool) -> anyhow::Result<Ou
 
 fn text_of(outlook: &Outlook) -> String {
     let without = match outlook.lost.as_slice() {
-        [] => "as it is now".to_owned(),
+        [] => "current state".to_owned(),
         lost => format!("without {}", lost.join(", ")),
     };
     let word = if outlook.majority_held { "held" } else { "LOST" };
@@ -64,7 +64,7 @@ fn text_of(outlook: &Outlook) -> String {
     text + &format!("as of {} ms ago\n", outlook.age_ms)
 }
 
-/// Exit code 1 if there is something to put right.
+/// Prints the findings. The exit code is 1 if there are any.
 pub(crate) async fn doctor(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
     let findings = client(args).doctor(args.deadline).await.map_err(explained)?;
     show(&findings, json, |findings| {
@@ -82,14 +82,14 @@ pub(crate) async fn drill(command: &DrillCommand, json: bool) -> anyhow::Result<
     let answer = client(admin).drill(*lasts, admin.deadline).await.map_err(explained)?;
     show(&answer, json, |answer| {
         let mut text = match lasts.is_zero() {
-            true => "the drill is over\n".to_owned(),
+            true => "the drill has ended\n".to_owned(),
             false => format!(
-                "a drill for {lasts:?}: the voters refuse as if the majority were lost\n\
-                 `palisade drill lose-majority --for 0s` ends it at once\n"
+                "drill started for {lasts:?}: the voters act as if the majority were lost\n\
+                 `palisade drill lose-majority --for 0s` ends it early\n"
             ),
         };
         if !answer.missed.is_empty() {
-            text += &format!("these did not hear of it: {}\n", answer.missed.join(", "));
+            text += &format!("these voters could not be reached: {}\n", answer.missed.join(", "));
         }
         text
     })

@@ -1,4 +1,4 @@
-//! `palisade partition`: owners, replicas, and the elections that led to them.
+//! `palisade partition`: shows and changes owners and replicas, and shows the election history.
 
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
@@ -103,7 +103,9 @@ fn table_of_elections(history: &[palisade_sidecar::admin::ElectionEntry]) -> Str
         ]);
     }
     if history.len() >= HISTORY_MAX && history[0].evidence != FIRST_EVIDENCE {
-        return format!("{table}\nOlder lines were dropped; accepted losses never are.\n");
+        return format!(
+            "{table}\nOlder entries were dropped. Unclean elections are always kept.\n"
+        );
     }
     format!("{table}\n")
 }

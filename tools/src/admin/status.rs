@@ -1,4 +1,5 @@
-//! `palisade status`: whether structural change can be admitted, and what goes on while it cannot.
+//! `palisade status`: shows whether the cluster can admit changes, and what is still served if it
+//! cannot.
 
 use std::io::{IsTerminal, Write as _, stdout};
 use std::time::Duration;
@@ -12,9 +13,9 @@ use super::{client, explained, show, terminal_size};
 use crate::cli::StatusArgs;
 use crate::outcome::Outcome;
 
-/// How often the page is made anew.
+/// The refresh interval of `--watch`.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
-/// Columns and rows of a terminal that does not tell.
+/// The columns and rows to assume if the terminal does not report its size.
 const SIZE_UNKNOWN: (u16, u16) = (80, 24);
 
 pub(crate) async fn run(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -29,7 +30,7 @@ pub(crate) async fn run(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome
     }
 }
 
-/// Shows the status again and again; what does not answer is shown as such.
+/// Prints the status repeatedly. A failed request is shown and does not end the loop.
 async fn watch(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome> {
     if stdout().is_terminal() && !json {
         return watch_on_screen(args).await;
@@ -53,7 +54,7 @@ async fn watch(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome> {
     }
 }
 
-/// One page, drawn in place.
+/// Redraws the status in place on a terminal.
 async fn watch_on_screen(args: &StatusArgs) -> anyhow::Result<Outcome> {
     let client = client(&args.admin);
     let opened = Instant::now();
@@ -69,7 +70,7 @@ async fn watch_on_screen(args: &StatusArgs) -> anyhow::Result<Outcome> {
     }
 }
 
-/// A screen of its own: afterwards the terminal shows what it showed before.
+/// Switches to the terminal's alternate screen, and restores the normal screen when dropped.
 struct Screen;
 
 impl Screen {
@@ -81,7 +82,7 @@ impl Screen {
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        // A terminal that is gone shows nothing.
+        // If the terminal is gone, there is nothing to restore.
         let _ = write("\x1b[?25h\x1b[?1049l");
     }
 }

@@ -1,4 +1,5 @@
-//! The status as text: the majority first, then what stops, then the rest. Pure.
+//! Formats the status as text: first the majority, then what is stopped, then the rest. Does no
+//! I/O.
 
 use std::fmt::Write as _;
 
@@ -10,24 +11,24 @@ use palisade_sidecar::state::Duty;
 
 use crate::output::counted;
 
-/// How many nodes are listed; the rest is counted.
+/// The maximum number of nodes to list. The rest are only counted.
 const NODES_MAX: usize = 20;
 
 pub(super) const GREEN: &str = "\x1b[1;32m";
 pub(super) const RED: &str = "\x1b[1;31m";
 pub(super) const PLAIN: &str = "\x1b[0m";
 
-/// The whole page; with colours for a terminal.
+/// Formats the whole page, optionally with terminal colours.
 pub(super) fn page(status: &StatusReport, with_colours: bool) -> String {
     let mut text = String::new();
     let majority = &status.majority;
     let colour = if majority.held { GREEN } else { RED };
     let (begin, end) = if with_colours { (colour, PLAIN) } else { ("", "") };
     let word = if majority.held { "HELD" } else { "LOST" };
-    // Writing to a string does not fail.
+    // Writing to a `String` cannot fail.
     let _ = writeln!(
         text,
-        "{begin}metadata majority {word}{end}: {}, as {} sees it",
+        "{begin}metadata majority {word}{end}: {}, as seen by {}",
         counts(majority),
         status.seen_by
     );
@@ -41,10 +42,10 @@ pub(super) fn page(status: &StatusReport, with_colours: bool) -> String {
     };
     let _ = writeln!(text, "  {leader} for {}; {admitted}", time(majority.leader_since_ms));
     if let Some(left) = majority.drill_ms_left {
-        let _ = writeln!(text, "  THIS IS A DRILL; it ends by itself in {}", time(left));
+        let _ = writeln!(text, "  THIS IS A DRILL; it ends automatically in {}", time(left));
     }
     for (word, sign, list) in
-        [("stops now", "x", &status.stops), ("goes on", "-", &status.continues)]
+        [("stops now", "x", &status.stops), ("continues", "-", &status.continues)]
     {
         if !list.is_empty() {
             let _ = writeln!(text, "\n{word}");
@@ -58,8 +59,8 @@ pub(super) fn page(status: &StatusReport, with_colours: bool) -> String {
         let _ = writeln!(text, "\n{}", nodes(status));
     }
     let voters = match status.membership.index {
-        None => return text + "\nno metadata is known here yet\n",
-        Some(0) => "the voters are those that formed the cluster".to_owned(),
+        None => return text + "\nthis process has no metadata yet\n",
+        Some(0) => "the voters have not changed since the cluster was formed".to_owned(),
         Some(index) => format!("the voters last changed at index {index}"),
     };
     let _ = writeln!(text, "\nmetadata as of {} ago; {voters}", time(status.age_ms));
@@ -76,22 +77,23 @@ pub(super) fn counts(majority: &Majority) -> String {
         ..0 => format!("{live} live, {needed} needed{missing}"),
         _ if !majority.held => {
             let lacks = match majority.leader {
-                Some(_) => "no change is admitted",
-                None => "none of them leads",
+                Some(_) => "changes are not being admitted",
+                None => "there is no leader",
             };
             format!("{live} live, {needed} needed, but {lacks}{missing}")
         }
-        0 => format!("{live} live, {needed} needed, none more may fail{missing}"),
+        0 => format!("{live} live, {needed} needed, no more may fail{missing}"),
         _ => format!("{live} live, {needed} needed, {margin} more may fail{missing}"),
     }
 }
 
-/// What an operator has to look after: copies that take no part, and what drained nodes keep.
+/// Lists what needs an operator's attention: offline replicas, and partitions that drained nodes
+/// still own.
 fn faults(status: &StatusReport) -> String {
     let failed = &status.failed_copies;
     let mut text = String::new();
     if failed.count > 0 {
-        let _ = writeln!(text, "\ncopies that take no part");
+        let _ = writeln!(text, "\noffline replicas");
         failed.first.iter().for_each(|copy| text.push_str(&format!("  ! {copy}\n")));
         let more = failed.count.saturating_sub(failed.first.len() as u64);
         if more > 0 {
@@ -101,12 +103,12 @@ fn faults(status: &StatusReport) -> String {
     text + &kept(&status.nodes)
 }
 
-/// What drained nodes go on owning, and why; empty if there is nothing.
+/// Lists the partitions that drained nodes still own, with the reasons. Empty if there are none.
 pub(super) fn kept(nodes: &[NodeEntry]) -> String {
     let keeping = nodes.iter().filter(|node| !node.keeps.is_empty());
     let lines = keeping.map(|node| {
         let kept = node.keeps.iter().map(|kept| format!("  ! {kept}\n"));
-        format!("\n{} is drained and keeps\n{}", node.name, kept.collect::<String>())
+        format!("\n{} is drained but still has\n{}", node.name, kept.collect::<String>())
     });
     lines.collect()
 }
@@ -115,7 +117,7 @@ fn load(status: &StatusReport) -> String {
     let load = &status.load;
     let strained = |job| if load.under_strain == Some(job) { "UNDER STRAIN: " } else { "" };
     let data = load.data.as_ref().map_or_else(
-        || "no node has told yet".to_owned(),
+        || "no node has reported yet".to_owned(),
         |data| {
             format!(
                 "{}{}/s in, {}/s out, {}, {} stored; {} % used of {}",
@@ -131,7 +133,7 @@ fn load(status: &StatusReport) -> String {
     );
     let metadata = &load.metadata;
     if metadata.tightest.is_empty() {
-        return format!("\nload\n  records   {data}\n  metadata  no voter has told yet\n");
+        return format!("\nload\n  records   {data}\n  metadata  no voter has reported yet\n");
     }
     format!(
         "\nload\n  records   {data}\n  metadata  {}{}, {}, {}, {}/s; {} % used of {}\n",
@@ -189,7 +191,7 @@ fn table(head: [&str; 5]) -> Table {
     table
 }
 
-/// `40 ms`, `2.5 s`, `12 min`.
+/// Formats milliseconds as `40 ms`, `2.5 s` or `12 min`.
 pub(super) fn time(ms: u64) -> String {
     match ms {
         0..1000 => format!("{ms} ms"),
@@ -199,7 +201,7 @@ pub(super) fn time(ms: u64) -> String {
     }
 }
 
-/// `12 MiB`.
+/// Formats a size, for example as `12 MiB`.
 pub(super) fn bytes(bytes: u64) -> String {
     let units = ["B", "KiB", "MiB", "GiB", "TiB"];
     let unit = (0..units.len()).rev().find(|unit| bytes >> (10 * unit) > 0).unwrap_or(0);
@@ -230,7 +232,7 @@ mod tests {
             text.starts_with("metadata majority LOST: 1 live, 2 needed; missing v2, v3"),
             "{text}"
         );
-        assert!(text.find("stops now") < text.find("goes on"));
+        assert!(text.find("stops now") < text.find("continues"));
         assert!(text.contains("no leader for 2.5 s") && !text.contains('\x1b'), "{text}");
         assert!(page(&status(2), true).starts_with("\x1b[1;32mmetadata majority HELD"));
     }
@@ -240,8 +242,8 @@ mod tests {
         let leaderless = Majority { held: false, ..status(2).majority };
         let led = Majority { leader: Some("v1".into()), ..leaderless.clone() };
 
-        assert!(counts(&leaderless).starts_with("2 live, 2 needed, but none of them leads;"));
-        assert!(counts(&led).starts_with("2 live, 2 needed, but no change is admitted;"));
+        assert!(counts(&leaderless).starts_with("2 live, 2 needed, but there is no leader;"));
+        assert!(counts(&led).starts_with("2 live, 2 needed, but changes are not being admitted;"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `palisade stream`: create, show, change and delete streams.
+//! `palisade stream`: creates, shows, changes and deletes streams.
 
 use std::io::{Write as _, stdout};
 
@@ -132,7 +132,8 @@ async fn set(args: &StreamSetArgs, json: bool) -> anyhow::Result<Outcome> {
 }
 
 async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
-    // The count only makes the message exact. If it cannot be read, the change itself says why.
+    // The previous count is only used in the warning. If it cannot be read, the change itself
+    // reports the error.
     let admin = &args.change.admin;
     let before = client(admin).stream(&args.name, admin.deadline / 4).await.ok().flatten();
     let before = before.map(|stream| stream.partitions);
@@ -149,10 +150,9 @@ async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
             writeln!(stdout(), "  {} {has} {}", args.name, counted(args.partitions, "partition"))?;
         }
         eprintln!(
-            "warning: with more partitions most keys go to another one. A key's new records are \
-             not ordered after its old ones, and input that is sent again under the same \
-             --producer is appended twice. `palisade produce --partitions {before}` keeps the \
-             former mapping."
+            "warning: most keys now hash to a different partition. A key's new records are not \
+             ordered after its old ones, and input that is resent with the same --producer is \
+             appended twice. `palisade produce --partitions {before}` keeps the previous mapping."
         );
     }
     Ok(outcome)
@@ -163,7 +163,7 @@ async fn delete(args: &StreamDeleteArgs, json: bool) -> anyhow::Result<Outcome> 
     make(AdminChange::DeleteStream { name, expected_version }, &args.change, json).await
 }
 
-/// Reads a word as the admin API writes it.
+/// Parses the value of a flag by the name that the admin API uses for it.
 fn word<'de, T: Deserialize<'de>>(flag: &str, text: &'de str) -> anyhow::Result<T> {
     let deserializer: StrDeserializer<'de, ValueError> = text.into_deserializer();
     let word = T::deserialize(deserializer);

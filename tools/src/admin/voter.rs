@@ -1,4 +1,4 @@
-//! `palisade voter`: who votes on the metadata.
+//! `palisade voter`: shows and changes the membership of the metadata Raft group.
 
 use std::io::{Write as _, stdout};
 use std::time::Duration;
@@ -13,9 +13,9 @@ use super::{ask, client, explained, make, not_found, print_answer, show};
 use crate::cli::{AdminArgs, ChangeArgs, VoterChangeArgs, VoterCommand, VoterReplaceArgs};
 use crate::outcome::{Outcome, Refusal};
 
-/// How often the list is looked at while a change settles.
+/// How often the voter list is polled while a change takes effect.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// How long a replacement waits for a new voter that was started a moment ago to listen.
+/// How long a replacement waits for a newly started voter to begin listening.
 const STARTS_WITHIN: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(command: &VoterCommand, json: bool) -> anyhow::Result<Outcome> {
@@ -80,7 +80,7 @@ fn state_of(voter: &VoterStatus) -> String {
     state
 }
 
-/// Takes a voter in and waits until it votes.
+/// Adds a voter and waits until it is promoted from learner.
 async fn add(
     name: &str,
     address: &str,
@@ -96,12 +96,12 @@ async fn add(
     }
     let votes = votes_by(until, name, &asked.admin).await?;
     if votes && !json {
-        writeln!(stdout(), "{name} has caught up and votes")?;
+        writeln!(stdout(), "{name} has caught up and is now voting")?;
     }
     Ok(if votes { Outcome::Done } else { Outcome::Unknown })
 }
 
-/// Waits until a voter that learns has caught up; says so if that takes longer.
+/// Waits until a learner has caught up. Prints a note and returns `false` if `until` passes first.
 async fn votes_by(until: Instant, name: &str, args: &AdminArgs) -> anyhow::Result<bool> {
     let client = client(args);
     while Instant::now() < until {
@@ -110,11 +110,14 @@ async fn votes_by(until: Instant, name: &str, args: &AdminArgs) -> anyhow::Resul
         }
         sleep(LOOK_AGAIN).await;
     }
-    eprintln!("{name} is still catching up and votes by itself once it has: `palisade voter list`");
+    eprintln!(
+        "{name} is still catching up and will start voting automatically; check with `palisade \
+         voter list`"
+    );
     Ok(false)
 }
 
-/// Records where a member runs now, and waits until the list shows it there.
+/// Records a member's new address, and waits until the voter list shows it.
 async fn set_address(
     name: &str,
     address: &str,
@@ -123,7 +126,7 @@ async fn set_address(
 ) -> anyhow::Result<Outcome> {
     let asked = args.change();
     let (client, until) = (client(&asked.admin), Instant::now() + asked.admin.deadline);
-    // Under any other name the same change would add a voter.
+    // With an unknown name, the same request would add a voter.
     find(&client, name, &asked.admin).await?.ok_or_else(|| not_found("voter", name))?;
     let change = VoterChange::Add { name: name.to_owned(), address: address.to_owned() };
     let outcome = changed(change, args, json).await?;
@@ -137,15 +140,15 @@ async fn set_address(
         sleep(LOOK_AGAIN).await;
     }
     eprintln!(
-        "{name} is not listed at {address}: the voter that was asked reaches it elsewhere (see \
-         its --peers), or the leader runs a build that changes no addresses"
+        "{name} is not listed at {address}: either the voter that responded reaches it at another \
+         address (see its --peers), or the leader runs an older build that cannot change addresses"
     );
     Ok(Outcome::Unknown)
 }
 
-/// Two changes, each of which leaves a majority that survives no less than now. Both are tried dry
-/// before the first is made. Repeating the command goes on where it ended, so it has no operation
-/// id. Prints the last answer.
+/// Replaces a voter in two changes, neither of which reduces the current fault tolerance. Both get
+/// a dry run before the first is made. Repeating the command resumes where it stopped, so it takes
+/// no operation ID. Prints the last response.
 async fn replace(args: &VoterReplaceArgs, json: bool) -> anyhow::Result<Outcome> {
     let admin = args.admin.admin();
     let until = Instant::now() + admin.deadline;
@@ -162,10 +165,10 @@ async fn replace(args: &VoterReplaceArgs, json: bool) -> anyhow::Result<Outcome>
         answer = ask(AdminChange::Voters(step.clone()), &change).await?;
         if let (Some(done), AdminAnswer::Refused { message, .. }) = (steps[..place].last(), &answer)
         {
-            // Not the exit code of a refusal, which says that nothing has changed.
+            // Do not use the exit code of a refusal, which promises that nothing has changed.
             anyhow::bail!(
-                "the replacement is half done: \"{done}\" was admitted and \"{step}\" was refused: {message}. \
-                 Put that right and repeat the command"
+                "the replacement is half done: \"{done}\" was admitted and \"{step}\" was refused: \
+                 {message}. Fix that and run the command again"
             );
         }
         if !is_admitted(&answer) {
@@ -180,8 +183,8 @@ async fn replace(args: &VoterReplaceArgs, json: bool) -> anyhow::Result<Outcome>
     print_answer(&answer, json)
 }
 
-/// The changes that are left of a replacement, in order, and the answer of the dry run that decides
-/// whether it begins.
+/// Returns the remaining steps of a replacement in order, and the dry-run response that decides
+/// whether it can start.
 async fn plan_replacement(
     args: &VoterReplaceArgs,
     dry_run: &ChangeArgs,
@@ -196,12 +199,15 @@ async fn plan_replacement(
         added = ask(AdminChange::Voters(add.clone()), dry_run).await?;
     }
     let Some(old) = old else {
-        eprintln!("{} is no voter (any more); what is left is to add {}", args.old, args.new);
+        eprintln!(
+            "{} is not a voter (it may have been removed already); only adding {} remains",
+            args.old, args.new
+        );
         return Ok((vec![add], added));
     };
     let is_same_name = args.old == args.new;
-    // The leader gives these reasons only for a newcomer that it reaches and that waits to be
-    // added.
+    // The leader gives these reasons only if it can reach the new voter and that voter is waiting
+    // to be added.
     let is_cured_by_removal = match &added {
         AdminAnswer::Refused { reason, .. } => match reason.as_str() {
             "voter_exists" => is_same_name,
@@ -212,23 +218,25 @@ async fn plan_replacement(
         _ => false,
     };
     if is_same_name && is_admitted(&added) {
-        // The member itself answers there: it is the new one, after an earlier try.
+        // The member at that address is already the new voter, from an earlier attempt.
         return Ok((vec![add], added));
     }
     if is_same_name && old.live {
-        let what =
-            format!("{} still runs: stop it first, or give the new one another name", args.old);
+        let what = format!(
+            "{} is still running: stop it first, or give the new voter another name",
+            args.old
+        );
         return Err(Refusal(what).into());
     }
     if !is_admitted(&added) && !is_cured_by_removal {
         return Ok((Vec::new(), added));
     }
     if old.live && !old.learner {
-        // Once the new one votes, the old one can go without taking away from the margin that there
-        // is now.
+        // Once the new voter votes, removing the old one does not reduce the current fault
+        // tolerance.
         return Ok((vec![add, remove], added));
     }
-    // One that is down adds nothing: without it the others need no more than before.
+    // A voter that is down contributes nothing, and removing it does not raise the quorum size.
     let removed = ask(AdminChange::Voters(remove.clone()), dry_run).await?;
     let is_under_way = is_admitted(&added) && is_refused_as(&removed, "voter_change_running");
     Ok(if is_under_way { (vec![add, remove], added) } else { (vec![remove, add], removed) })

@@ -1,4 +1,5 @@
-//! `palisade status --watch` on a terminal: one page that fits it, with what has happened since it was opened. Pure.
+//! Formats `palisade status --watch` for a terminal: one page that fits the screen, with the events
+//! since the command started. Does no I/O.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
@@ -9,42 +10,43 @@ use palisade_sidecar::admin::StatusReport;
 use super::status_page::{GREEN, PLAIN, RED, bytes, counts, nodes, time, voters};
 use crate::output::counted;
 
-/// How many events are remembered.
+/// The maximum number of events to keep.
 const EVENTS_MAX: usize = 100;
-/// How many of them have a place for sure, however much else there is.
+/// The number of events that are always shown, even if the rest of the page has to be cut.
 const EVENTS_SHOWN: usize = 6;
-/// How many samples a plot shows, one a look.
+/// The number of samples in a plot. Each refresh adds one.
 const SAMPLES_MAX: usize = 40;
-/// What a plot is drawn with.
+/// The characters of a plot, from lowest to highest.
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// What was seen since the page was opened.
+/// The latest status, and the history since the command started.
 #[derive(Debug, Default)]
 pub(super) struct WatchPage {
     last: Option<StatusReport>,
-    /// Why the last question had no answer.
+    /// The error of the last request, if it failed.
     silence: Option<String>,
-    /// What changed, and when, the newest first.
+    /// The events with their times, newest first.
     events: VecDeque<(Duration, String)>,
-    /// Bytes appended, bytes read and changes a second, the newest last.
+    /// Bytes appended, bytes read and metadata changes per second, newest last.
     samples: VecDeque<[u64; 3]>,
 }
 
 impl WatchPage {
-    /// Takes in an answer, or why there is none. `at` counts from when the page was opened.
+    /// Records a status or the error of a failed request. `at` is the time since the command
+    /// started.
     pub(super) fn take(&mut self, asked: Result<StatusReport, String>, at: Duration) {
         let status = match asked {
             Ok(status) => status,
             Err(reason) => {
                 if self.silence.is_none() {
-                    self.note(at, "nobody answers".to_owned());
+                    self.note(at, "no response".to_owned());
                 }
                 self.silence = Some(reason);
                 return;
             }
         };
         if self.silence.take().is_some() {
-            self.note(at, format!("{} answers", status.seen_by));
+            self.note(at, format!("{} is responding", status.seen_by));
         }
         let changes = self.last.as_ref().map(|last| changes(last, &status)).unwrap_or_default();
         changes.into_iter().for_each(|change| self.note(at, change));
@@ -62,7 +64,7 @@ impl WatchPage {
         self.events.truncate(EVENTS_MAX);
     }
 
-    /// The page as lines, none wider and no more than the terminal has room for.
+    /// Returns the lines of the page, cut to the width and height of the terminal.
     pub(super) fn lines(&self, at: Duration, width: usize, height: usize) -> Vec<String> {
         let mut lines = self.body();
         let events = self.events.len().min(EVENTS_SHOWN);
@@ -70,11 +72,12 @@ impl WatchPage {
         if lines.len() > room {
             let more = lines.len() - room + 1;
             lines.truncate(room.saturating_sub(1));
-            lines
-                .push(format!("... {more} more lines: enlarge the terminal, or `palisade status`"));
+            lines.push(format!(
+                "... {more} more lines: enlarge the terminal, or run `palisade status`"
+            ));
         }
         if events > 0 {
-            lines.extend([String::new(), "what happened".to_owned()]);
+            lines.extend([String::new(), "events".to_owned()]);
         }
         let room = height.saturating_sub(lines.len());
         lines.extend(self.events.iter().take(room).map(|(when, what)| {
@@ -88,7 +91,7 @@ impl WatchPage {
         let mut lines = Vec::new();
         if let Some(reason) = &self.silence {
             lines.push(format!("{RED}NO ANSWER{PLAIN}: {reason}"));
-            lines.push("  what follows is the last there was".to_owned());
+            lines.push("  showing the last known status".to_owned());
         }
         let Some(status) = &self.last else { return lines };
         let majority = &status.majority;
@@ -97,11 +100,11 @@ impl WatchPage {
         let leader = majority.leader.as_ref();
         let leader = leader.map_or("no leader".to_owned(), |leader| format!("leader {leader}"));
         let since = time(majority.leader_since_ms);
-        lines.push(format!("  {leader} for {since}, as {} sees it", status.seen_by));
+        lines.push(format!("  {leader} for {since}, as seen by {}", status.seen_by));
         if let Some(left) = majority.drill_ms_left {
-            lines.push(format!("  THIS IS A DRILL; it ends by itself in {}", time(left)));
+            lines.push(format!("  THIS IS A DRILL; it ends automatically in {}", time(left)));
         }
-        for (word, list) in [("stops now", &status.stops), ("goes on", &status.continues)] {
+        for (word, list) in [("stops now", &status.stops), ("continues", &status.continues)] {
             if !list.is_empty() {
                 lines.extend([String::new(), word.to_owned()]);
                 lines.extend(list.iter().map(|line| format!("  {line}")));
@@ -124,7 +127,7 @@ impl WatchPage {
     }
 }
 
-/// What is different, in words.
+/// Describes the differences between two consecutive reports.
 fn changes(before: &StatusReport, now: &StatusReport) -> Vec<String> {
     let mut changes = Vec::new();
     match (before.majority.held, now.majority.held) {
@@ -134,7 +137,7 @@ fn changes(before: &StatusReport, now: &StatusReport) -> Vec<String> {
     }
     match &now.majority.leader {
         Some(leader) if before.majority.leader.as_ref() != Some(leader) => {
-            changes.push(format!("{leader} leads"));
+            changes.push(format!("{leader} is the leader"));
         }
         _ => {}
     }
@@ -144,7 +147,7 @@ fn changes(before: &StatusReport, now: &StatusReport) -> Vec<String> {
             Some(live) if live == voter.live => {}
             None => changes.push(format!("voter {} has joined", voter.name)),
             Some(_) if voter.live => changes.push(format!("voter {} is back", voter.name)),
-            Some(_) => changes.push(format!("voter {} is away", voter.name)),
+            Some(_) => changes.push(format!("voter {} is down", voter.name)),
         }
     }
     for node in &now.nodes {
@@ -166,7 +169,7 @@ fn changes(before: &StatusReport, now: &StatusReport) -> Vec<String> {
     changes
 }
 
-/// One bar for each value, the highest as high as there is.
+/// Draws one bar per value, scaled so that the largest value has the full height.
 fn plot(values: impl Iterator<Item = u64> + Clone) -> String {
     let highest = values.clone().max().unwrap_or(0).max(1);
     let last = BARS.len() as u64 - 1;
@@ -177,7 +180,7 @@ fn plot(values: impl Iterator<Item = u64> + Clone) -> String {
     values.map(bar).collect()
 }
 
-/// Cuts a line to what fits; colours take no room.
+/// Truncates a line to `width` characters. Colour codes do not count.
 fn cut(line: &str, width: usize) -> String {
     let (mut text, mut room, mut is_colour) = (String::new(), width, false);
     for character in line.chars() {
@@ -191,12 +194,12 @@ fn cut(line: &str, width: usize) -> String {
     text
 }
 
-/// Puts lines over what the terminal shows, without a moment of nothing.
+/// Returns the escape sequences that draw `lines` over the current screen without flicker.
 pub(super) fn drawn(lines: &[String]) -> String {
     let mut text = String::from("\x1b[H");
     for (place, line) in lines.iter().enumerate() {
         let end = if place + 1 < lines.len() { "\r\n" } else { "" };
-        // Writing to a string does not fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(text, "{line}\x1b[K{end}");
     }
     text + "\x1b[J"
@@ -235,7 +238,7 @@ mod tests {
         let text = lines.join("\n");
         assert!(text.contains("NO ANSWER") && text.contains("majority LOST"), "{text}");
         assert!(text.contains("2.0 s ago  MAJORITY LOST: 1 live, 2 needed"), "{text}");
-        assert!(text.contains("voter v3 is away") && text.contains("nobody answers"), "{text}");
+        assert!(text.contains("voter v3 is down") && text.contains("no response"), "{text}");
 
         let small = page.lines(at(12), 20, 12);
         assert_eq!(small.len(), 12);

@@ -1,4 +1,5 @@
-//! `palisade bench append` and `palisade bench partitions`: acknowledged appends, beside a raw ring and beside one partition.
+//! `palisade bench append` and `palisade bench partitions`: measures acknowledged appends,
+//! optionally compared with a raw ring or with a single partition.
 
 use palisade_engine::format::GROUP_HEADER_BYTES;
 use palisade_engine::{Partition, RecordBatch};
@@ -15,14 +16,14 @@ use super::site::{Site, Trimmer, begin, close, create, disk_bytes, settings_of};
 use super::{check, finish, make_batch};
 use crate::outcome::Outcome;
 
-/// One kind of log a load runs on.
+/// The partitions of one side of the comparison.
 struct Target {
     side: &'static str,
     partitions: Vec<Partition>,
     trimmer: Trimmer,
 }
 
-/// Everything a turn needs.
+/// The workload, which is the same for all sides and rounds.
 struct Load<'a> {
     common: &'a CommonArgs,
     write: &'a WriteArgs,
@@ -108,7 +109,7 @@ impl Load<'_> {
         Section { side, ramp: self.common.ramp, length: self.common.runtime / rounds }
     }
 
-    /// Runs one turn; an append that failed ends it, and the command.
+    /// Runs one round. A failed append ends the round and the command.
     fn turn(&self, target: &Target, rounds: u32, meter: &mut Meter) -> anyhow::Result<Measured> {
         let threads = self.lanes.len();
         let depth = usize::try_from(self.common.depth)?;
@@ -130,14 +131,14 @@ impl Load<'_> {
         check::measured(meter.run(section, &self.lanes, work, tend))
     }
 
-    #[expect(clippy::cast_precision_loss, reason = "a rate below 2^52 a second")]
+    #[expect(clippy::cast_precision_loss, reason = "a rate is below 2^52 per second")]
     fn pace(&self, thread: usize, threads: usize) -> Option<Pace> {
         let batches_per_s = self.write.rate? as f64 / self.write.batch as f64;
         Some(Pace::new(batches_per_s, thread as u64, threads as u64))
     }
 }
 
-/// The part of `depth` that thread `index` of `threads` has in flight.
+/// Returns the share of `depth` that thread `index` of `threads` keeps in flight.
 fn share_of(depth: usize, index: usize, threads: usize) -> usize {
     depth / threads + usize::from(index < depth % threads)
 }

@@ -1,4 +1,5 @@
-//! One thread that appends: a closed loop of so many batches in flight, or an open one started by the clock.
+//! The append loop of one thread. It either keeps a fixed number of batches in flight (closed loop)
+//! or starts them on a schedule (open loop).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,13 +12,13 @@ use super::lane::Lane;
 use super::meter::Stop;
 use super::pace::Pace;
 
-/// How long to wait at most before looking whether the section has ended.
+/// The longest wait between two checks of the stop flag.
 const PATIENCE: Duration = Duration::from_millis(20);
 
-/// What one thread appends.
+/// The append workload of one thread.
 pub(crate) struct Appender<'a> {
     pub(crate) partitions: &'a [Partition],
-    /// Where to begin in them, and how far the next batch's partition is.
+    /// The index of the first partition. Each following batch goes `step` partitions further.
     pub(crate) first: usize,
     pub(crate) step: usize,
     pub(crate) batch: &'a RecordBatch,
@@ -27,7 +28,7 @@ pub(crate) struct Appender<'a> {
     pub(crate) pace: Option<Pace>,
 }
 
-/// A batch that met a limit.
+/// A batch that hit backpressure and will be retried.
 struct Again {
     partition: usize,
     started: Duration,
@@ -41,8 +42,8 @@ struct Answer {
 }
 
 impl Appender<'_> {
-    /// Runs until `stop`, then waits for what is in flight. Latency counts from the (intended) start to the
-    /// acknowledgement, tries again included.
+    /// Appends until `stop` is set, then waits for the batches in flight. Latency runs from the
+    /// scheduled start to the acknowledgement, including retries.
     pub(crate) fn run(&self, lane: &Lane, stop: &Stop) {
         let clock = Stopwatch::start();
         let mut calls = Calls::new();
@@ -101,7 +102,8 @@ impl Appender<'_> {
         }
     }
 
-    /// What was accepted is waited for and counted; what met a limit is given up.
+    /// Waits for the batches in flight and counts them. Batches that hit backpressure are not
+    /// retried.
     fn drain<F>(&self, mut calls: Calls<F>, clock: &Stopwatch, lane: &Lane)
     where
         F: Future<Output = Answer>,

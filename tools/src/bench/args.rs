@@ -1,4 +1,4 @@
-//! The flags of `palisade bench`, named after fio's where there is one. Decides nothing.
+//! The arguments of `palisade bench`. Flags are named after fio's where fio has an equivalent.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,84 +11,86 @@ use crate::input::{parse_bytes, parse_count, parse_seconds};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BenchCommand {
-    /// Append batches and time their acknowledgements.
+    /// Measure append throughput and acknowledgement latency.
     Append(AppendArgs),
-    /// Scan what lies on disk and in no memory.
+    /// Measure sequential reads of data that is on disk and not cached.
     Read(ReadArgs),
-    /// Read what was just appended, out of memory, again and again.
+    /// Measure repeated reads of recently appended data, which is served from memory.
     Tail(TailArgs),
-    /// The load of `append` over many partitions, in alternation with one.
+    /// Compare appends spread over many partitions with appends to one partition.
     Partitions(PartitionsArgs),
 }
 
-/// What every bench takes.
+/// The flags that every benchmark accepts.
 #[derive(Debug, Args)]
 pub(crate) struct CommonArgs {
-    /// Where to put a scratch directory, which is removed at the end.
+    /// A directory on the disk to measure. The benchmark creates a temporary directory in it and
+    /// removes that at the end.
     #[arg(long, value_name = "D", default_value = ".")]
     pub(crate) data_dir: PathBuf,
-    /// How long to measure, all rounds of one side together.
+    /// How long to measure. In a comparison, each side gets this much time over all rounds.
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = parse_seconds)]
     pub(crate) runtime: Duration,
-    /// How long to run before measuring, each round.
+    /// How long to warm up before each round.
     #[arg(long, value_name = "TIME", default_value = "250ms", value_parser = parse_seconds)]
     pub(crate) ramp: Duration,
-    /// Calls in flight: batches being appended, or reads.
+    /// The number of appends or reads in flight.
     #[arg(long, value_name = "N", default_value_t = 16,
         value_parser = clap::value_parser!(u32).range(1..=16_384))]
     pub(crate) depth: u32,
-    /// Bytes of one record; k, m and g are powers of 1024.
+    /// The size of a record. The suffixes k, m and g are powers of 1024.
     #[arg(long, value_name = "BYTES", default_value = "1k", value_parser = parse_bytes)]
     pub(crate) size: u64,
-    /// Threads the calls are spread over.
+    /// The number of client threads.
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) threads: u16,
-    /// Shards of the engine.
+    /// The number of shards (engine threads).
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) shards: u16,
-    /// Memory of each shard.
+    /// The I/O buffer memory of each shard.
     #[arg(long, value_name = "BYTES", default_value = "64m", value_parser = parse_bytes)]
     pub(crate) arena: u64,
-    /// How to do I/O.
+    /// The I/O backend.
     #[arg(long, value_enum, default_value = "auto")]
     pub(crate) io: Io,
-    /// Write a page with plots of throughput and latency over time.
+    /// Write an HTML page with plots of throughput and latency over time.
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
-    /// No line each second.
+    /// Do not print a progress line every second.
     #[arg(long)]
     pub(crate) quiet: bool,
 }
 
-/// How often the sides of a comparison take turns.
+/// The flags that control a comparison.
 #[derive(Debug, Args)]
 pub(crate) struct RawArgs {
-    /// Run the same bytes on a raw ring in alternation, and add the ratio of the medians.
+    /// Also run the same I/O on a bare io_uring loop, in alternating rounds, and report the ratio
+    /// of the medians.
     #[arg(long)]
     pub(crate) raw: bool,
-    /// Turns of each side when there are several.
+    /// The number of rounds for each side of a comparison.
     #[arg(long, value_name = "N", default_value_t = 5,
         value_parser = clap::value_parser!(u16).range(1..=100))]
     pub(crate) rounds: u16,
 }
 
-/// What is appended.
+/// The flags that describe the append workload.
 #[derive(Debug, Args)]
 pub(crate) struct WriteArgs {
-    /// Records a batch.
+    /// The number of records in a batch.
     #[arg(long, value_name = "N", default_value = "1", value_parser = parse_count)]
     pub(crate) batch: u64,
-    /// What an acknowledgement waits for.
+    /// When an append is acknowledged.
     #[arg(long, value_enum, default_value = "committed")]
     pub(crate) durability: Promise,
-    /// Records a second, started by the clock whether or not earlier ones are done; latency counts from the
-    /// intended start. By default as many as `--depth` gives.
+    /// Append this many records per second on a fixed schedule (open loop). Latency is measured
+    /// from the scheduled start. By default, appends run as fast as --depth allows.
     #[arg(long, value_name = "N", conflicts_with = "raw",
         value_parser = parse_count)]
     pub(crate) rate: Option<u64>,
-    /// Log kept on disk while it runs, about; older records are trimmed.
+    /// Roughly how much data to keep on disk during the run. Older records are trimmed.
     #[arg(long, value_name = "BYTES", default_value = "512m", value_parser = parse_bytes)]
     pub(crate) keep: u64,
 }
@@ -101,7 +103,7 @@ pub(crate) struct AppendArgs {
     pub(crate) write: WriteArgs,
     #[command(flatten)]
     pub(crate) raw: RawArgs,
-    /// Partitions the batches go round.
+    /// The number of partitions. Batches go to them round-robin.
     #[arg(long, value_name = "N", default_value = "1", value_parser = parse_count)]
     pub(crate) partitions: u64,
 }
@@ -114,7 +116,7 @@ pub(crate) struct PartitionsArgs {
     pub(crate) write: WriteArgs,
     #[command(flatten)]
     pub(crate) raw: RawArgs,
-    /// Partitions the batches go round.
+    /// The number of partitions. Batches go to them round-robin.
     #[arg(long, value_name = "N", default_value = "1k", value_parser = parse_count)]
     pub(crate) partitions: u64,
 }
@@ -125,13 +127,13 @@ pub(crate) struct ReadArgs {
     pub(crate) common: CommonArgs,
     #[command(flatten)]
     pub(crate) raw: RawArgs,
-    /// Records a batch.
+    /// The number of records in a batch.
     #[arg(long, value_name = "N", default_value = "60", value_parser = parse_count)]
     pub(crate) batch: u64,
-    /// Bytes of one read.
+    /// The size of each read.
     #[arg(long, value_name = "BYTES", default_value = "1m", value_parser = parse_bytes)]
     pub(crate) read_size: u64,
-    /// Bytes of the log that is scanned.
+    /// The size of the log to read.
     #[arg(long, value_name = "BYTES", default_value = "256m", value_parser = parse_bytes)]
     pub(crate) data: u64,
 }
@@ -140,22 +142,22 @@ pub(crate) struct ReadArgs {
 pub(crate) struct TailArgs {
     #[command(flatten)]
     pub(crate) common: CommonArgs,
-    /// Records a batch.
+    /// The number of records in a batch.
     #[arg(long, value_name = "N", default_value = "60", value_parser = parse_count)]
     pub(crate) batch: u64,
-    /// Bytes of one read.
+    /// The size of each read.
     #[arg(long, value_name = "BYTES", default_value = "1m", value_parser = parse_bytes)]
     pub(crate) read_size: u64,
 }
 
-/// What an acknowledgement says.
+/// The values of `--durability`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Promise {
-    /// In memory.
+    /// When the batch is in memory.
     Accepted,
-    /// Synced on this machine.
+    /// When the batch is synced on this machine.
     Local,
-    /// Synced on the ack quorum; with one replica the same as local.
+    /// When the batch is synced on the ack quorum. With one replica, this is the same as `local`.
     Committed,
 }
 

@@ -1,4 +1,4 @@
-//! Calls in flight on one thread: starts them, waits for any of them or for a time, without a runtime.
+//! Drives a set of futures on one thread, without an async runtime.
 
 use std::future::Future;
 use std::pin::pin;
@@ -21,14 +21,14 @@ impl Wake for Unpark {
     }
 }
 
-/// The calls of this thread; it parks while it waits for them.
+/// The calls that this thread has in flight. The thread parks while it waits for them.
 pub(crate) struct Calls<F> {
     in_flight: FuturesUnordered<F>,
     waker: Waker,
 }
 
 impl<F: Future> Calls<F> {
-    /// For the calling thread alone.
+    /// Creates an empty set that wakes the calling thread. Use it only on that thread.
     pub(crate) fn new() -> Calls<F> {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
         Calls { in_flight: FuturesUnordered::new(), waker }
@@ -42,7 +42,7 @@ impl<F: Future> Calls<F> {
         self.in_flight.push(call);
     }
 
-    /// Returns a call's result if one is there.
+    /// Returns the result of a completed call, if there is one.
     pub(crate) fn poll(&mut self) -> Option<F::Output> {
         let mut context = Context::from_waker(&self.waker);
         match pin!(&mut self.in_flight).poll_next(&mut context) {
@@ -51,7 +51,8 @@ impl<F: Future> Calls<F> {
         }
     }
 
-    /// Waits for a call's result, at most `length`. `None` also when nothing is in flight or the thread was woken early.
+    /// Waits up to `length` for a result. Also returns `None` if nothing is in flight or the thread
+    /// was woken early.
     pub(crate) fn wait(&mut self, length: Duration) -> Option<F::Output> {
         let ready = self.poll();
         if ready.is_some() || length.is_zero() {

@@ -1,4 +1,4 @@
-//! What is refused before anything runs, and what makes a run fail after it.
+//! Validates the arguments before a benchmark, and the results after it.
 
 use anyhow::{anyhow, bail};
 
@@ -13,39 +13,40 @@ const ARENA_BYTES_MIN: u64 = 8 << 20;
 pub(crate) fn common(common: &CommonArgs) -> anyhow::Result<()> {
     let runtime_s = common.runtime.as_secs_f64();
     if runtime_s <= 0.0 || common.runtime.as_secs() > RUNTIME_MAX_S {
-        bail!(UsageError(format!("--runtime is above 0 and at most {RUNTIME_MAX_S} s")));
+        bail!(UsageError(format!("--runtime must be above 0 and at most {RUNTIME_MAX_S} s")));
     }
     if common.ramp.as_secs() > RUNTIME_MAX_S {
-        bail!(UsageError(format!("--ramp is at most {RUNTIME_MAX_S} s")));
+        bail!(UsageError(format!("--ramp must be at most {RUNTIME_MAX_S} s")));
     }
     if u32::from(common.threads) > common.depth {
         bail!(UsageError(format!(
-            "--threads {} have nothing to do at --depth {}",
+            "--threads {} must not exceed --depth {}",
             common.threads, common.depth
         )));
     }
     if common.size == 0 {
-        bail!(UsageError("--size 0: records without bytes have no throughput".into()));
+        bail!(UsageError("--size must be above 0".into()));
     }
     if common.arena < ARENA_BYTES_MIN {
-        bail!(UsageError(format!("--arena is at least {} MiB", ARENA_BYTES_MIN >> 20)));
+        bail!(UsageError(format!("--arena must be at least {} MiB", ARENA_BYTES_MIN >> 20)));
     }
     Ok(())
 }
 
 pub(crate) fn partitions(count: u64) -> anyhow::Result<()> {
     if !(1..=PARTITIONS_MAX).contains(&count) {
-        bail!(UsageError(format!("--partitions is from 1 to {PARTITIONS_MAX}")));
+        bail!(UsageError(format!("--partitions must be from 1 to {PARTITIONS_MAX}")));
     }
     Ok(())
 }
 
-/// Refuses more partitions than the process can keep files open for. The engine would refuse, too,
-/// but only after all of them have been created.
+/// Refuses more partitions than the open-file limit allows. The engine would refuse too, but only
+/// after all of them have been created.
 pub(crate) fn open_files(partitions: u64) -> anyhow::Result<()> {
     match rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum {
         Some(limit) if partitions >= limit => bail!(Refusal(format!(
-            "{partitions} partitions need more open files than the limit of {limit}; raise it (ulimit -n), or use fewer --partitions"
+            "{partitions} partitions need more open files than the limit of {limit}; raise it \
+             (ulimit -n), or use fewer --partitions"
         ))),
         _ => Ok(()),
     }
@@ -53,20 +54,20 @@ pub(crate) fn open_files(partitions: u64) -> anyhow::Result<()> {
 
 pub(crate) fn rate(rate: Option<u64>) -> anyhow::Result<()> {
     if rate == Some(0) {
-        bail!(UsageError("--rate is above 0".into()));
+        bail!(UsageError("--rate must be above 0".into()));
     }
     Ok(())
 }
 
-/// Takes a turn whose every call succeeded: no rate is ever told over calls that failed.
+/// Accepts a round only if every call succeeded, so that no reported rate includes failed calls.
 pub(crate) fn measured(measured: Measured) -> anyhow::Result<Measured> {
     let sample = &measured.sample;
     if sample.errors > 0 {
         let first = sample.first_error.clone().unwrap_or_default();
-        return Err(anyhow!("{} calls of the load failed; the first: {first}", sample.errors));
+        return Err(anyhow!("{} calls failed; the first error was: {first}", sample.errors));
     }
     if sample.records == 0 {
-        bail!("no call was done within the time; a longer --runtime is needed");
+        bail!("no call completed in time; use a longer --runtime");
     }
     Ok(measured)
 }

@@ -1,4 +1,4 @@
-//! One self-contained page: the figures in words, and plots of throughput and latency over time.
+//! Writes the report as a self-contained HTML page, with plots of throughput and latency over time.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -15,10 +15,10 @@ use super::report::Report;
 
 const SIZE: (u32, u32) = (960, 360);
 
-/// One line of a plot: its name, and (seconds, value).
+/// One line of a plot: its name and its (seconds, value) points.
 type Line = (String, Vec<(f64, f64)>);
 
-/// What is plotted of a point, and what its lines are called besides the side's name.
+/// A value to plot: the suffix for its line names, and the function that reads it from a point.
 type Value<'a> = (&'a str, fn(&Point) -> f64);
 
 /// Writes the page.
@@ -32,9 +32,9 @@ fn page(report: &Report, points: &[Point]) -> anyhow::Result<String> {
     let records = lines(points, &[("", |point| point.records_per_s / 1e3)]);
     let latency = lines(points, &[(" p50", |point| point.p50_us), (" p99", |point| point.p99_us)]);
     let mut page = String::from(
-        "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"/><title>palisade bench</title>\n\
-         <style>body{font:15px sans-serif;max-width:60em;margin:2em auto}svg{max-width:100%;height:auto}</style></head>\n\
-         <body><h1>palisade bench</h1>\n",
+        "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"/><title>palisade \
+         bench</title>\n<style>body{font:15px sans-serif;max-width:60em;margin:2em \
+         auto}svg{max-width:100%;height:auto}</style></head>\n<body><h1>palisade bench</h1>\n",
     );
     for line in report.lines() {
         writeln!(page, "<p>{}</p>", escaped(&line))?;
@@ -48,11 +48,11 @@ fn page(report: &Report, points: &[Point]) -> anyhow::Result<String> {
         writeln!(page, "<h2>{title}</h2>\n{svg}")?;
     }
     let json = serde_json::to_string_pretty(report)?;
-    writeln!(page, "<h2>Figures</h2>\n<pre>{}</pre>\n</body></html>", escaped(&json))?;
+    writeln!(page, "<h2>Results</h2>\n<pre>{}</pre>\n</body></html>", escaped(&json))?;
     Ok(page)
 }
 
-/// Makes a line of each side and value; sides in the order in which they came first.
+/// Builds one line for each side and value. Sides keep the order of their first points.
 fn lines(points: &[Point], values: &[Value]) -> Vec<Line> {
     let mut sides: Vec<&str> = Vec::new();
     for point in points {

@@ -1,21 +1,21 @@
-//! What one thread of a load has done since somebody last looked: a histogram, counts, and its first error.
+//! Collects the latencies, counts and first error of one load thread.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-/// The longest latency a histogram tells apart.
+/// The largest latency that a histogram can represent.
 const LATENCY_MAX_NS: u64 = 600_000_000_000;
 
-/// What was done within some time. Latencies are of calls that succeeded.
+/// The results of one time interval. The latencies cover only calls that succeeded.
 #[derive(Clone, Debug)]
 pub(crate) struct Sample {
     pub(crate) latency_ns: Histogram<u64>,
     pub(crate) records: u64,
-    /// Bytes of the records themselves.
+    /// The payload bytes, without framing.
     pub(crate) record_bytes: u64,
-    /// Calls that met a limit and were tried again.
+    /// Calls that hit backpressure and were retried.
     pub(crate) busy: u64,
     /// Calls that failed.
     pub(crate) errors: u64,
@@ -26,7 +26,7 @@ impl Sample {
     pub(crate) fn new() -> Sample {
         Sample {
             latency_ns: Histogram::new_with_bounds(1, LATENCY_MAX_NS, 3)
-                .expect("bounds and digits within the histogram's own limits"),
+                .expect("the bounds and precision are valid"),
             records: 0,
             record_bytes: 0,
             busy: 0,
@@ -35,9 +35,9 @@ impl Sample {
         }
     }
 
-    /// Adds what `other` saw.
+    /// Adds the results of `other`.
     pub(crate) fn merge(&mut self, other: &Sample) {
-        self.latency_ns.add(&other.latency_ns).expect("all histograms here have one shape");
+        self.latency_ns.add(&other.latency_ns).expect("all histograms have the same bounds");
         self.records += other.records;
         self.record_bytes += other.record_bytes;
         self.busy += other.busy;
@@ -61,7 +61,8 @@ impl Sample {
     }
 }
 
-/// A [`Sample`] that its thread fills and another takes. The lock is contended only at a look.
+/// A [`Sample`] that a load thread fills and the meter drains. The lock is contended only while the
+/// meter drains it.
 #[derive(Debug)]
 pub(crate) struct Lane(Mutex<Sample>);
 
@@ -85,7 +86,7 @@ impl Lane {
         });
     }
 
-    /// Adds what was noted since the last call to `total`.
+    /// Adds the results since the last call to `total`, and clears them.
     pub(crate) fn move_into(&self, total: &mut Sample) {
         self.with(|sample| {
             total.merge(sample);

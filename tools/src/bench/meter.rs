@@ -1,4 +1,5 @@
-//! Runs one section of a load: starts its threads, looks at their lanes, prints the live line, keeps points to plot.
+//! Runs one round of a benchmark: starts the load threads, collects their results, prints the
+//! progress line and keeps the points to plot.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,13 +9,13 @@ use palisade_raw_ring::stopwatch::{Stopwatch, pause};
 use super::lane::{Lane, Sample};
 use super::usage::Usage;
 
-/// How often lanes are looked at; also how late a section may end.
+/// How often the results are collected. A round can end up to this much late.
 const LOOK: Duration = Duration::from_millis(50);
 const LIVE_LINE: Duration = Duration::from_secs(1);
-/// Points of a whole run, about: more would not be seen in a plot.
+/// The approximate number of points in a run. More would not be visible in a plot.
 const POINTS: u32 = 60;
 
-/// Tells the threads of a section to start no more.
+/// Tells the load threads to start no new calls.
 #[derive(Debug, Default)]
 pub(crate) struct Stop(AtomicBool);
 
@@ -28,7 +29,7 @@ impl Stop {
     }
 }
 
-/// One side's turn.
+/// One round of one side of a comparison.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Section {
     pub(crate) side: &'static str,
@@ -36,7 +37,7 @@ pub(crate) struct Section {
     pub(crate) length: Duration,
 }
 
-/// What a section measured, its ramp left out.
+/// The results of a round, excluding its warm-up.
 #[derive(Clone, Debug)]
 pub(crate) struct Measured {
     pub(crate) sample: Sample,
@@ -50,11 +51,11 @@ impl Measured {
     }
 }
 
-/// Some time of one side, to be plotted.
+/// One point of a plot, which covers a short interval of one side.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Point {
     pub(crate) side: &'static str,
-    /// Seconds since the start of the run, at its end.
+    /// The end of the interval, in seconds since the start of the run.
     pub(crate) at_s: f64,
     pub(crate) records_per_s: f64,
     pub(crate) mb_per_s: f64,
@@ -62,7 +63,7 @@ pub(crate) struct Point {
     pub(crate) p99_us: f64,
 }
 
-/// The clock of a run, and what it saw.
+/// Times a run and keeps its plot points.
 #[derive(Debug)]
 pub(crate) struct Meter {
     clock: Stopwatch,
@@ -77,7 +78,8 @@ impl Meter {
         Meter { clock: Stopwatch::start(), point_length, is_quiet, points: Vec::new() }
     }
 
-    /// Runs `work` on one thread a lane, and `tend` on this one at every look. Ends early after an error.
+    /// Runs `work` on one thread per recorder, and calls `housekeeping` on this thread at every
+    /// collection. Ends early after an error.
     pub(crate) fn run(
         &mut self,
         section: Section,
@@ -102,11 +104,11 @@ impl Meter {
                 all.merge(&look);
                 self.show(section.side, &look, &mut live, &mut plotted);
             }
-            // Beside the raw ring the sides take turns of less than a second.
+            // In a comparison, a round can be shorter than the interval of the progress line.
             if section.length < LIVE_LINE && !self.is_quiet {
                 eprintln!("{}", live.line(section.side, self.clock.elapsed()));
             }
-            // Read before the threads end and take their counters with them.
+            // Read the usage before the threads exit, because their counters disappear with them.
             let usage = Usage::now().since(usage);
             stop.set();
             (all, clock, usage)
@@ -142,7 +144,7 @@ impl Meter {
         }
     }
 
-    /// Keeps a point of `length` that ends now.
+    /// Adds a point for the interval of `length` that ends now.
     pub(crate) fn push_point(&mut self, side: &'static str, sample: &Sample, length: Duration) {
         self.points.push(Point {
             side,
@@ -160,7 +162,7 @@ trait Finish {
 }
 
 impl Finish for (Sample, Stopwatch, Usage) {
-    /// Adds what was in flight at the end: its time counts, and so does its work.
+    /// Adds the calls that were in flight at the end. Both their time and their records count.
     fn finish(self, lanes: &[Lane]) -> Measured {
         let (mut sample, clock, usage) = self;
         let elapsed = clock.elapsed();
@@ -169,7 +171,7 @@ impl Finish for (Sample, Stopwatch, Usage) {
     }
 }
 
-/// What was seen since the last line or point.
+/// The results since the last progress line or plot point.
 struct Window {
     sample: Sample,
     clock: Stopwatch,
@@ -185,8 +187,8 @@ impl Window {
         let length = self.clock.elapsed();
         let usage = Usage::now().since(self.usage);
         format!(
-            "{:5.1}s {side}: {:.0} records/s, {:.1} MB/s, p50 {:.0} us, p99 {:.0} us, {:.2} cores, {:.0} switches/s, \
-             {} busy, {} errors",
+            "{:5.1}s {side}: {:.0} records/s, {:.1} MB/s, p50 {:.0} us, p99 {:.0} us, {:.2} cores, \
+             {:.0} switches/s, {} busy, {} errors",
             at.as_secs_f64(),
             per_second(self.sample.records, length),
             per_second(self.sample.record_bytes, length) / 1e6,
@@ -200,12 +202,12 @@ impl Window {
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+#[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
 pub(crate) fn per_second(count: u64, length: Duration) -> f64 {
     count as f64 / length.as_secs_f64().max(f64::MIN_POSITIVE)
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a latency for people")]
+#[expect(clippy::cast_precision_loss, reason = "the latency is only displayed")]
 pub(crate) fn quantile_us(sample: &Sample, quantile: f64) -> f64 {
     sample.latency_ns.value_at_quantile(quantile) as f64 / 1e3
 }

@@ -1,8 +1,11 @@
-//! `palisade bench`: loads on an engine in a scratch directory, measured the way fio does. One file a concern.
+//! `palisade bench`: runs a workload on an engine in a scratch directory, and measures it the way
+//! fio does.
 //!
-//! `args` says what can be asked and `check` refuses; `append`, `read` and `tail` put a bench together out of a `site`,
-//! threads that are `appending` or `reading` into `lane`s, the `meter` that runs them, and the `raw` side;
-//! `report` and `html` say what came of it.
+//! - `args` defines the flags, and `check` validates them.
+//! - `append`, `read` and `tail` are the benchmarks. `scratch` sets up their directory and engine.
+//! - `appender` and `scanner` are the load threads. Each writes its results to a `recorder`.
+//! - `meter` runs the threads, and `raw` runs the raw ring for comparison.
+//! - `report` and `html` print the results.
 
 mod append;
 mod appending;
@@ -39,7 +42,7 @@ pub(crate) fn run(command: &BenchCommand, json: bool) -> anyhow::Result<Outcome>
         BenchCommand::Tail(args) => &args.common,
         BenchCommand::Partitions(args) => &args.common,
     };
-    // Before anything is measured: figures that cannot be written are measured in vain.
+    // Check that the page can be written before spending time on the measurement.
     if let Some(path) = &common.html {
         let made = File::options().create(true).append(true).open(path);
         drop(made.with_context(|| format!("writing {}", path.display()))?);
@@ -52,17 +55,18 @@ pub(crate) fn run(command: &BenchCommand, json: bool) -> anyhow::Result<Outcome>
     }
 }
 
-/// Makes the batch that is appended over and over: noise, which no layer can compress.
+/// Builds the batch that is appended repeatedly. It holds random bytes, so no layer can compress
+/// it.
 fn make_batch(records: u64, record_bytes: u64) -> anyhow::Result<RecordBatch> {
     let too_large = |error: &dyn std::fmt::Display| {
         UsageError(format!("--batch {records} records of --size {record_bytes}: {error}"))
     };
     if records == 0 {
-        return Err(too_large(&"a batch holds at least one record").into());
+        return Err(too_large(&"a batch needs at least one record").into());
     }
-    // Refused before memory is asked for: no batch is longer.
+    // Check the size before allocating the record.
     if record_bytes > palisade_engine::format::BATCH_BYTES_MAX as u64 {
-        return Err(too_large(&"longer than the longest batch").into());
+        return Err(too_large(&"larger than the maximum batch size").into());
     }
     let mut record = vec![0; usize::try_from(record_bytes)?];
     let mut builder = RecordBatch::builder();

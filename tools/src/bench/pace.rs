@@ -1,8 +1,8 @@
-//! When a batch of an open loop is meant to start. Pure.
+//! Computes the scheduled start times of an open-loop workload.
 
 use std::time::Duration;
 
-/// The starts of one thread: every `threads`-th batch of the whole load.
+/// The schedule of one thread, which gets every `threads`-th batch of the workload.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
     batches_per_s: f64,
@@ -15,7 +15,7 @@ impl Pace {
         Pace { batches_per_s, thread, threads }
     }
 
-    /// When this thread's batch `index` is to start, from the start of the load.
+    /// Returns when this thread's batch `index` is due, relative to the start of the workload.
     #[expect(clippy::cast_precision_loss, reason = "a load has fewer than 2^52 batches")]
     pub(crate) fn start_of(&self, index: u64) -> Duration {
         let batch = index * self.threads + self.thread;

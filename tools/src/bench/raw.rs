@@ -1,4 +1,5 @@
-//! The raw side: the same bytes on a bare ring, one operation for each of the engine's calls.
+//! The raw side of a comparison: the same bytes on a bare io_uring, with one operation for each
+//! engine call.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,26 +12,26 @@ use super::args::Promise;
 use super::lane::Sample;
 use super::meter::{Meter, Section, per_second};
 
-/// Registered memory of the ring at most; less depth rather than more of it.
+/// The limit on the ring's registered memory. The queue depth is reduced to stay within it.
 const RING_BYTES_MAX: usize = 64 << 20;
 const WRITE_FILE_BYTES: u64 = 256 << 20;
 /// The side's name in plots.
 pub(crate) const SIDE: &str = "raw ring";
 
-/// A ring, its files, and what one operation stands for.
+/// A raw ring, its files, and the conversion from its operations to records.
 #[derive(Debug)]
 pub(crate) struct RawSide {
     ring: RawRing,
     files: Vec<RawFile>,
     next: usize,
     work: RawWork,
-    /// Of the engine's records: an operation moves them and their framing.
+    /// The number of engine records, including their framing, that one operation corresponds to.
     records_each: f64,
     record_bytes: u64,
     operations_per_s: f64,
 }
 
-/// One turn.
+/// The results of one round.
 #[derive(Clone, Debug)]
 pub(crate) struct RawTurn {
     pub(crate) records_per_s: f64,
@@ -38,7 +39,8 @@ pub(crate) struct RawTurn {
 }
 
 impl RawSide {
-    /// Writes of whole blocks that hold one batch each, into a pre-written file; synced unless acknowledgements are not.
+    /// Sets up block-aligned writes of one batch each to a pre-written file. The writes are synced
+    /// unless the durability is `accepted`.
     pub(crate) fn writing(
         directory: &Path,
         batch_bytes: usize,
@@ -61,7 +63,7 @@ impl RawSide {
         RawSide::new(vec![file], work, records_each, record_bytes)
     }
 
-    /// Reads of `bytes` from `files`, which hold `records_per_byte`.
+    /// Sets up reads of `bytes` each from `files`, which hold `records_per_byte` records per byte.
     pub(crate) fn reading(
         files: &[PathBuf],
         bytes: usize,
@@ -93,30 +95,31 @@ impl RawSide {
         record_bytes: u64,
     ) -> anyhow::Result<RawSide> {
         if files.is_empty() {
-            bail!("no file is as long as one operation of the raw ring");
+            bail!("every file is smaller than one operation of the raw ring");
         }
-        let ring = RawRing::new(work.bytes, work.depth)
-            .context("--raw needs io_uring, and memlock for its buffers")?;
+        let ring = RawRing::new(work.bytes, work.depth).context(
+            "--raw needs io_uring, and enough locked memory (ulimit -l) for its buffers",
+        )?;
         let operations_per_s = 0.0;
         let mut side =
             RawSide { ring, files, next: 0, work, records_each, record_bytes, operations_per_s };
-        // How many operations fill a turn is known only after some.
+        // Calibrate, to learn how many operations fill a round.
         side.turn_of(u64::from(4 * side.work.depth))?;
         side.turn_of(side.count_in(Duration::from_millis(100)))?;
         Ok(side)
     }
 
-    /// Operations in flight.
+    /// Returns the number of operations in flight.
     pub(crate) fn depth(&self) -> u32 {
         self.work.depth
     }
 
-    /// Bytes of one operation.
+    /// Returns the size of one operation.
     pub(crate) fn operation_bytes(&self) -> usize {
         self.work.bytes
     }
 
-    /// Runs for about as long as the engine's side does.
+    /// Runs one round that lasts about as long as the engine's.
     pub(crate) fn turn(&mut self, section: Section, meter: &mut Meter) -> anyhow::Result<RawTurn> {
         let (sample, elapsed) = self.turn_of(self.count_in(section.length))?;
         meter.push_point(SIDE, &sample, elapsed);
@@ -132,7 +135,7 @@ impl RawSide {
         ((self.operations_per_s * length.as_secs_f64()) as u64).max(u64::from(self.work.depth))
     }
 
-    /// Runs `count` operations over the files in turn, each file up to its end.
+    /// Runs `count` operations, going through the files one after another.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,

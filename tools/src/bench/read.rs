@@ -1,4 +1,5 @@
-//! `palisade bench read`: scans of a log that lies on disk and in no memory, beside raw reads of the same files.
+//! `palisade bench read`: measures scans of an uncached log, optionally compared with raw reads of
+//! the same files.
 
 use std::path::{Path, PathBuf};
 
@@ -42,9 +43,9 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
     drop(filled);
     close(engine)?;
 
-    // Opened again, nothing of it is in memory.
+    // Reopen the engine so that none of the log is cached.
     let engine = site.open("log", common)?;
-    let partition = engine.find(&name).context("the partition that was filled")?;
+    let partition = engine.find(&name).context("reopening the filled partition")?;
     let marks = partition.watermarks();
     let whole = Span { from: marks.log_start, end: marks.committed };
     let mut ring = match args.raw.raw {
@@ -76,7 +77,7 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
     finish(&report, &meter, common, json)
 }
 
-/// What one of `threads` threads reads: every so-manieth span.
+/// Builds the scanner of one thread, which gets every `threads`-th span.
 pub(crate) fn scanner<'a>(
     partition: &'a Partition,
     spans: &[Span],
@@ -96,7 +97,7 @@ pub(crate) fn scanner<'a>(
 pub(crate) fn fill(partition: &Partition, batch: &RecordBatch, count: u64) -> anyhow::Result<()> {
     let append = async || loop {
         match partition.append(batch.clone(), AppendOptions::default()).await {
-            // Nothing else is in flight here but our own, which end.
+            // Only these appends are in flight and they will complete, so retry at once.
             Err(AppendError::Busy { .. }) => {}
             Ok(_) => return Ok(()),
             Err(error) => return Err(error),
@@ -107,7 +108,7 @@ pub(crate) fn fill(partition: &Partition, batch: &RecordBatch, count: u64) -> an
     filled.map(drop).context("filling the log")
 }
 
-/// Reads of this engine that went to the disk so far.
+/// Returns how many reads of this engine have gone to the disk.
 pub(crate) fn cold_reads(engine: &Engine) -> u64 {
     engine.metrics().shards.iter().map(|shard| shard.cold_reads).sum()
 }
@@ -116,7 +117,7 @@ fn rounds(raw: &RawArgs) -> u32 {
     if raw.raw { u32::from(raw.rounds) } else { 1 }
 }
 
-/// The longest segments, as many as hold the log; what one read of them stands for follows from their bytes.
+/// Sets up raw reads of the longest segments, taking as many as are needed to cover the log.
 fn raw_side(site: &Site, args: &ReadArgs, batches: u64) -> anyhow::Result<RawSide> {
     let mut files = segment_files(&site.join("log")).context("listing the segments")?;
     files.sort_by_key(|(_, length)| std::cmp::Reverse(*length));

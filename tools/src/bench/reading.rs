@@ -1,4 +1,5 @@
-//! One thread that reads: so many readers, each going round its own part of the log.
+//! The read loop of one thread. It runs several readers, each of which loops over its own part of
+//! the log.
 
 use std::time::Duration;
 
@@ -12,14 +13,14 @@ use super::meter::Stop;
 
 const PATIENCE: Duration = Duration::from_millis(20);
 
-/// Offsets that one reader goes round.
+/// The range of offsets that one reader loops over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) from: Offset,
     pub(crate) end: Offset,
 }
 
-/// Cuts `whole` into `parts` spans that begin at batches of `batch_records`. There may be fewer, never an empty one.
+/// Splits `whole` into at most `parts` non-empty spans that start on batch boundaries.
 pub(crate) fn split(whole: Span, batch_records: u64, parts: u64) -> Vec<Span> {
     let batches = (whole.end.0 - whole.from.0) / batch_records;
     let parts = parts.clamp(1, batches.max(1));
@@ -32,7 +33,7 @@ pub(crate) fn split(whole: Span, batch_records: u64, parts: u64) -> Vec<Span> {
         .collect()
 }
 
-/// What one thread reads.
+/// The read workload of one thread.
 pub(crate) struct Scanner<'a> {
     pub(crate) partition: &'a Partition,
     pub(crate) spans: Vec<Span>,
@@ -47,11 +48,12 @@ struct Answer {
 }
 
 impl Scanner<'_> {
-    /// Runs until `stop`, then waits for what is in flight.
+    /// Reads until `stop` is set, then waits for the reads in flight.
     pub(crate) fn run(&self, lane: &Lane, stop: &Stop) {
         let clock = Stopwatch::start();
         let mut calls = Calls::new();
-        // Reads that met a limit: tried again when another read has ended, or after a while.
+        // Reads that hit backpressure. They are retried when another read completes, or after a
+        // timeout.
         let mut again: Vec<(usize, Offset)> = Vec::new();
         for (reader, span) in self.spans.iter().enumerate() {
             calls.push(self.read(reader, span.from, &clock));

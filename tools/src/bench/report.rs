@@ -1,4 +1,4 @@
-//! What a bench says at its end: the JSON that scripts rely on, or the same in words.
+//! The final report of a benchmark, as text or as JSON with stable keys.
 
 use palisade_raw_ring::Host;
 use serde::Serialize;
@@ -24,7 +24,7 @@ impl Quantiles {
     }
 }
 
-/// The raw ring's side.
+/// The results of the raw ring.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct RawReport {
     mb_per_s: f64,
@@ -34,8 +34,8 @@ pub(crate) struct RawReport {
     depth: u32,
 }
 
-/// One bench's figures. With several rounds rates are medians of them, latencies are of all rounds together.
-/// Bytes are those of the records themselves, on every side.
+/// The results of a benchmark. Rates are the median of the rounds, and latencies cover all rounds.
+/// Byte counts are payload bytes on every side.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Report {
     outcome: &'static str,
@@ -67,7 +67,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Sums up the turns of the engine's own side.
+    /// Summarises the engine's rounds.
     pub(crate) fn of(
         bench: &'static str,
         common: &CommonArgs,
@@ -103,7 +103,7 @@ impl Report {
         }
     }
 
-    /// Adds the raw ring's turns, if there were any.
+    /// Adds the raw ring's rounds, if there were any.
     pub(crate) fn beside_raw(mut self, side: Option<&RawSide>, turns: &[RawTurn]) -> Report {
         let Some(side) = side else { return self };
         let mut sample = Sample::new();
@@ -121,7 +121,7 @@ impl Report {
         self
     }
 
-    /// Adds the turns with one partition.
+    /// Adds the rounds with a single partition.
     pub(crate) fn beside_one(mut self, turns: &[Measured]) -> Report {
         let rates: Vec<f64> = turns.iter().map(Measured::records_per_s).collect();
         let one = median(&rates);
@@ -130,7 +130,7 @@ impl Report {
         self
     }
 
-    /// Adds how many reads had to go to the disk.
+    /// Adds the number of reads that went to the disk.
     pub(crate) fn with_cold_reads(mut self, cold_reads: u64) -> Report {
         self.cold_reads = Some(cold_reads);
         self
@@ -147,14 +147,15 @@ impl Report {
         Ok(())
     }
 
-    /// The same in words.
+    /// Formats the report as text.
     pub(crate) fn lines(&self) -> Vec<String> {
         let host = &self.host;
         let mut lines = vec![
             format!("device: {}; file system: {}", host.device, host.file_system),
             format!("kernel: {}; {}, {} cores", host.kernel, host.cpu, host.cores),
             format!(
-                "{}: {:.0} records/s, {:.1} MB/s; {}; {:.2} CPU s/GB, {} context switches, {} records in {:.1} s",
+                "{}: {:.0} records/s, {:.1} MB/s; {}; {:.2} CPU s/GB, {} context switches, {} \
+                 records in {:.1} s",
                 self.bench,
                 self.records_per_s,
                 self.mb_per_s,
@@ -192,7 +193,7 @@ impl Quantiles {
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+#[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
 fn megabytes(records: f64, bytes: u64) -> f64 {
     records * bytes as f64 / 1e6
 }

@@ -1,4 +1,5 @@
-//! Where a bench runs: a scratch directory, an engine in it, its partitions, and what keeps the disk from filling.
+//! Sets up a benchmark's scratch directory, engine and partitions, and keeps the disk from filling
+//! up.
 
 use std::path::{Path, PathBuf};
 
@@ -15,20 +16,20 @@ use super::args::CommonArgs;
 use super::make_batch;
 use crate::outcome::Refusal;
 
-/// Partitions created at once: well below every limit of a shard.
+/// How many partitions are created concurrently. This is well below the limits of a shard.
 const CREATED_AT_ONCE: u64 = 64;
 const SEGMENT_BYTES_LEAST: u64 = 64 << 10;
 const SEGMENT_BYTES_MOST: u64 = 64 << 20;
 const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
 
-/// A directory that goes away, with all a bench wrote.
+/// A temporary directory that is removed with its contents when dropped.
 #[derive(Debug)]
 pub(crate) struct Site {
     directory: tempfile::TempDir,
 }
 
 impl Site {
-    /// Makes a directory within `--data-dir`, if the disk has room for `bytes` and a quarter more.
+    /// Creates a directory in `--data-dir`, if the disk has free space for `bytes` plus a quarter.
     pub(crate) fn new(common: &CommonArgs, bytes: u64) -> anyhow::Result<Site> {
         let parent = &common.data_dir;
         std::fs::create_dir_all(parent).with_context(|| parent.display().to_string())?;
@@ -37,7 +38,8 @@ impl Site {
         let needed = bytes.saturating_add(bytes / 4);
         if available < needed {
             return Err(anyhow!(Refusal(format!(
-                "{}: this bench needs {} MiB and {} are free; use --data-dir, or less of --keep, --data or --partitions",
+                "{}: this benchmark needs {} MiB, but only {} MiB are free; use another \
+                 --data-dir, or lower --keep, --data or --partitions",
                 parent.display(),
                 needed >> 20,
                 available >> 20,
@@ -46,7 +48,7 @@ impl Site {
         let directory = tempfile::Builder::new()
             .prefix("palisade-bench-")
             .tempdir_in(parent)
-            .with_context(|| format!("a scratch directory in {}", parent.display()))?;
+            .with_context(|| format!("creating a scratch directory in {}", parent.display()))?;
         Ok(Site { directory })
     }
 
@@ -74,9 +76,9 @@ impl Site {
     }
 }
 
-/// Returns the settings of each of `partitions` that may hold `keep_bytes` together.
+/// Returns the settings for `partitions` partitions that hold `keep_bytes` in total.
 ///
-/// Segments are small where partitions are many: they are written full of zeros before use.
+/// Many partitions get small segments, because segments are filled with zeros before use.
 pub(crate) fn settings_of(partitions: u64, keep_bytes: u64) -> PartitionSettings {
     let each = keep_bytes / partitions.max(1);
     let segment_bytes = (each / 4).clamp(SEGMENT_BYTES_LEAST, SEGMENT_BYTES_MOST);
@@ -87,7 +89,8 @@ pub(crate) fn settings_of(partitions: u64, keep_bytes: u64) -> PartitionSettings
     }
 }
 
-/// Returns how much of the disk `partitions` may take at once: what is kept, and the segments in use and made ahead.
+/// Returns the peak disk usage of `partitions`: the retained data plus the active and preallocated
+/// segments.
 pub(crate) fn disk_bytes(partitions: u64, keep_bytes: u64) -> u64 {
     let segment = settings_of(partitions, keep_bytes).segment_bytes;
     keep_bytes.saturating_add(partitions.saturating_mul(3 * segment))
@@ -126,8 +129,8 @@ async fn create_one(
     created.with_context(|| format!("creating {name}"))
 }
 
-/// Appends a record to each partition. The first one makes its segment, of which a load of seconds on thousands of partitions would measure
-/// little else.
+/// Appends one record to each partition. The first append allocates a segment, which would
+/// otherwise dominate a short run over thousands of partitions.
 pub(crate) fn begin(partitions: &[Partition]) -> anyhow::Result<()> {
     let record = make_batch(1, 1)?;
     for some in partitions.chunks(usize::try_from(CREATED_AT_ONCE)?) {
@@ -139,7 +142,7 @@ pub(crate) fn begin(partitions: &[Partition]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Trims partitions that hold more than their share, while a load runs.
+/// Trims partitions that exceed their share of `--keep` during a run.
 #[derive(Debug)]
 pub(crate) struct Trimmer {
     records_max: u64,
@@ -151,7 +154,8 @@ impl Trimmer {
         Trimmer { records_max: records.max(1) }
     }
 
-    /// Drops the older half of what is too much. A refused trim is tried again at the next look.
+    /// Trims each oversized partition to half of its share. A refused trim is retried by the next
+    /// call.
     pub(crate) fn trim(&self, partitions: &[Partition]) {
         let trims: Vec<_> = partitions
             .iter()
@@ -162,12 +166,12 @@ impl Trimmer {
                 (held > self.records_max).then(|| partition.trim(to))
             })
             .collect();
-        // What stops a partition stops its appends, too, and is reported there.
+        // An error that stops a partition also fails its appends, and is reported there.
         drop(block_on(join_all(trims)));
     }
 }
 
-/// Closes the engine in order.
+/// Closes the engine cleanly.
 pub(crate) fn close(engine: Engine) -> anyhow::Result<()> {
     block_on(engine.close()).map(|_| ()).context("closing the engine")
 }

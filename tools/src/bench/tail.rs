@@ -1,4 +1,4 @@
-//! `palisade bench tail`: what readers at the tail are handed out of memory, in bytes.
+//! `palisade bench tail`: measures the throughput of reads that are served from the tail cache.
 
 use anyhow::Context as _;
 use futures_executor::block_on;
@@ -15,7 +15,7 @@ use super::site::{Site, close, create, settings_of};
 use super::{check, finish, make_batch};
 use crate::outcome::Outcome;
 
-/// Well below what a shard keeps in memory for tail readers.
+/// This is well below the size of a shard's tail cache.
 const TAIL_BYTES: u64 = 8 << 20;
 const KEEP_BYTES: u64 = 64 << 20;
 
@@ -29,7 +29,7 @@ pub(crate) fn run(args: &TailArgs, json: bool) -> anyhow::Result<Outcome> {
     let engine = site.open("log", common)?;
     let partitions = create(&engine, "bench", 1, settings_of(1, KEEP_BYTES))?;
     let partition = &partitions[0];
-    // Who reads at the tail is what a shard keeps more of it for than a little.
+    // A shard caches only a little of a partition's tail until the partition has a tail reader.
     fill(partition, &batch, 1)?;
     let first = Read::from(partition.watermarks().log_start);
     block_on(partition.read(first)).context("reading the tail")?;

@@ -1,4 +1,4 @@
-//! What this process has used of the machine: processor time and context switches of all its threads.
+//! Reads the CPU time and context switches of all threads of this process.
 
 use std::fs;
 use std::time::Duration;
@@ -20,7 +20,8 @@ impl Usage {
         Usage { cpu: Duration::new(seconds, nanos), switches: switches() }
     }
 
-    /// What was used since `earlier`. Switches of threads that have ended meanwhile are lost.
+    /// Returns the usage since `earlier`. Context switches of threads that have exited are not
+    /// counted.
     pub(crate) fn since(self, earlier: Usage) -> Usage {
         Usage {
             cpu: self.cpu.saturating_sub(earlier.cpu),
@@ -29,7 +30,8 @@ impl Usage {
     }
 }
 
-/// Adds up both kinds of switches over the threads there are now. Source: proc_pid_status(5).
+/// Sums the voluntary and involuntary context switches of the live threads. Source:
+/// proc_pid_status(5).
 fn switches() -> u64 {
     let Ok(tasks) = fs::read_dir("/proc/self/task") else { return 0 };
     let of_task = |status: String| -> u64 {

@@ -1,4 +1,4 @@
-//! `palisade produce` and `palisade consume`.
+//! The arguments of `palisade produce` and `palisade consume`.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use clap::Args;
 use super::{parse_address, parse_duration};
 use crate::client::Start;
 
-/// How a client finds the cluster.
+/// The flags that tell a client how to reach the cluster.
 #[derive(Debug, Args)]
 pub(crate) struct ClientArgs {
-    /// Data addresses of some nodes; the others are learned.
+    /// Data addresses of one or more nodes. The client discovers the other nodes from these.
     #[arg(
         long,
         env = "PALISADE_NODES",
@@ -20,41 +20,43 @@ pub(crate) struct ClientArgs {
         required_unless_present = "admin"
     )]
     pub(crate) nodes: Vec<String>,
-    /// Admin addresses to ask for the nodes: at the start unless --nodes is given, and whenever the
-    /// nodes have moved.
+    /// Admin API addresses for discovering the nodes. They are used at startup if --nodes is not
+    /// given, and later if the nodes change their addresses.
     #[arg(long, env = "PALISADE_ADMIN", value_delimiter = ',', value_name = "URL")]
     pub(crate) admin: Vec<String>,
-    /// How long to go on trying for one batch or read.
+    /// How long to keep retrying one batch or one read.
     #[arg(long, default_value = "10s", value_parser = parse_duration, value_name = "TIME")]
     pub(crate) deadline: Duration,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ProduceArgs {
-    /// The stream.
+    /// The name of the stream.
     pub(crate) stream: String,
-    /// Append everything to the partition of this key. Without it, batches go to the partitions in turn.
+    /// Send all records to the partition that this key hashes to. By default, batches go to the
+    /// partitions round-robin.
     #[arg(long, conflicts_with = "partition")]
     pub(crate) key: Option<String>,
-    /// Append everything to this partition.
+    /// Send all records to this partition.
     #[arg(long, value_name = "N")]
     pub(crate) partition: Option<u32>,
-    /// Act as if the stream had only its first N partitions. After `stream grow`, the former number
-    /// keeps a --key on its partition and lets a --producer repeat its input safely.
+    /// Use only the first N partitions of the stream. After `stream grow`, pass the previous count
+    /// so that a --key stays on its partition and a --producer can safely resend its input.
     #[arg(long, value_name = "N", conflicts_with = "partition",
         value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(crate) partitions: Option<u32>,
-    /// Send as this producer: the same input sent again as the same producer, with the same --batch, is appended
-    /// once. Other input needs another ID, or a higher RUN.
-    #[arg(long, value_name = "ID[:RUN]")]
+    /// Append idempotently under this producer ID. If the same input is sent again with the same ID
+    /// and --batch, it is stored only once. For different input, use another ID or a higher EPOCH.
+    #[arg(long, value_name = "ID[:EPOCH]")]
     pub(crate) producer: Option<ProducerName>,
-    /// Nothing was ever sent as this producer and run. Needed where a partition has forgotten others, and so cannot tell.
+    /// Declare that this producer ID and epoch have never been used. This is required if a
+    /// partition has evicted older producers from its table and can no longer check.
     #[arg(long, requires = "producer")]
     pub(crate) first: bool,
-    /// The most records of one batch.
+    /// The maximum number of records in a batch.
     #[arg(long, default_value_t = 1000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(crate) batch: u32,
-    /// Records are framed by a little-endian u32 length each, not by line ends.
+    /// Read length-prefixed records (little-endian u32) instead of lines.
     #[arg(long)]
     pub(crate) framed: bool,
     #[command(flatten)]
@@ -63,31 +65,31 @@ pub(crate) struct ProduceArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ConsumeArgs {
-    /// The stream.
+    /// The name of the stream.
     pub(crate) stream: String,
-    /// Where to begin: an offset, `start`, `end`, or a time: `1h30m` ago, `2026-01-31T10:00:00Z`,
-    /// or `@` and seconds since 1970.
+    /// Where to start: an offset, `start`, `end`, or a time. A time is an age (`1h30m`), a
+    /// timestamp (`2026-01-31T10:00:00Z`), or `@` followed by Unix seconds.
     #[arg(long, default_value = "start", value_name = "OFFSET|start|end|TIME")]
     pub(crate) from: Start,
-    /// Go on when the end is reached, and wait for more.
+    /// Wait for new records at the end of the stream, like `tail -f`.
     #[arg(long)]
     pub(crate) follow: bool,
     /// Read only this partition.
     #[arg(long, value_name = "N")]
     pub(crate) partition: Option<u32>,
-    /// Write a little-endian u32 length before each record, and no line end behind it.
+    /// Write length-prefixed records (little-endian u32) instead of lines.
     #[arg(long, conflicts_with = "json")]
     pub(crate) framed: bool,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
 }
 
-/// A producer that says who it is.
+/// The value of `--producer`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProducerName {
-    /// Which; not 0.
+    /// The producer ID, which is never 0.
     pub(crate) id: u64,
-    /// Which run of it; a later one fences those before.
+    /// The producer epoch. A higher epoch fences the lower ones.
     pub(crate) run: u32,
 }
 
@@ -98,10 +100,8 @@ impl std::str::FromStr for ProducerName {
         let (id, run) = text.split_once(':').unwrap_or((text, "0"));
         match (id.parse::<u64>(), run.parse::<u32>()) {
             (Ok(id), Ok(run)) if id > 0 => Ok(ProducerName { id, run }),
-            _ => {
-                Err("ID is a number from 1 that you choose, RUN one from 0: `7` or `7:2`"
-                    .to_owned())
-            }
+            _ => Err("expected ID or ID:EPOCH, such as `7` or `7:2`; the ID must be at least 1"
+                .to_owned()),
         }
     }
 }

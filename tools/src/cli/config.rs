@@ -1,4 +1,4 @@
-//! `palisade config ...`.
+//! The arguments of `palisade config`.
 
 use clap::{Args, Subcommand};
 
@@ -6,15 +6,15 @@ use super::{AdminArgs, ChangeArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Show all settings of the cluster, or one.
+    /// Show all cluster settings, or the value of one.
     Get(ConfigGetArgs),
-    /// Change one.
+    /// Change a cluster setting.
     Set(ConfigSetArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ConfigGetArgs {
-    /// The setting, for example `canary.interval`; all by default.
+    /// The setting to show, for example `canary.interval`. By default, all settings are shown.
     pub(crate) key: Option<String>,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
@@ -22,11 +22,11 @@ pub(crate) struct ConfigGetArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ConfigSetArgs {
-    /// The setting, for example `canary.interval`.
+    /// The setting to change, for example `canary.interval`.
     pub(crate) key: String,
-    /// Its new value.
+    /// The new value.
     pub(crate) value: String,
-    /// Refuse unless this is still its version, as `config get` told it.
+    /// Refuse the change unless the setting still has this version (see `config get`).
     #[arg(long, value_name = "N")]
     pub(crate) expected_version: Option<u64>,
     #[command(flatten)]

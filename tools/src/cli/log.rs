@@ -1,4 +1,4 @@
-//! `palisade log ...`: on a data directory, with no cluster running on it.
+//! The arguments of `palisade log`, which works directly on a data directory.
 
 use std::path::PathBuf;
 
@@ -10,36 +10,41 @@ use crate::input::parse_count;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LogCommand {
-    /// Append standard input to a partition, one record a line, synced before this command ends.
+    /// Append standard input to a partition, one record per line. All records are synced before the
+    /// command exits.
     Append(LogAppendArgs),
-    /// Print the records of a partition, one a line.
+    /// Print the records of a partition, one per line.
     Read(LogReadArgs),
-    /// Show what a data directory holds.
+    /// List the partitions in a data directory.
     Show(LogDirectoryArgs),
-    /// Read every byte and name the file and position of each fault.
+    /// Check all data, and report the file and position of any corruption.
     Verify(LogDirectoryArgs),
-    /// Do what recovery would do: cut torn tails, quarantine damaged ranges. Nothing else.
-    Repair(LogRepairArgs),
-    /// List or print the records that replicas kept aside after `partition recover`.
+    /// Run crash recovery: truncate torn writes and quarantine corrupt ranges.
     ///
-    /// They may have been acknowledged. The node may be running.
+    /// This does the same as a normal startup, and nothing more.
+    Repair(LogRepairArgs),
+    /// List or print the records that `partition recover` removed from the log.
+    ///
+    /// A replica that returns after `partition recover` saves the records that it has to truncate.
+    /// Those records may have been acknowledged. This command is safe to use while the node is
+    /// running.
     Kept {
-        /// A data directory, to list its files of kept records; or one of them, to print it.
+        /// A data directory, to list its files of saved records, or one such file, to print it.
         path: PathBuf,
     },
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct LogAppendArgs {
-    /// The data directory; made if missing.
+    /// The data directory. It is created if it does not exist.
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
-    /// The partition, for example `orders/3`; made if missing.
+    /// The partition, for example `orders/3`. It is created if it does not exist.
     pub(crate) partition: String,
-    /// Records a batch, at most.
+    /// The maximum number of records in a batch.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1_048_576))]
     pub(crate) batch: u32,
-    /// How to do I/O.
+    /// The I/O backend.
     #[arg(long, value_enum, default_value = "auto")]
     pub(crate) io: Io,
 }
@@ -51,18 +56,18 @@ pub(crate) struct LogReadArgs {
     pub(crate) directory: PathBuf,
     /// The partition, for example `orders/3`.
     pub(crate) partition: String,
-    /// Where to begin: an offset, `start`, or a time: `1h30m` ago, `2026-01-31T10:00:00Z`, or `@`
-    /// and seconds since 1970.
+    /// Where to start: an offset, `start`, or a time. A time is an age (`1h30m`), a timestamp
+    /// (`2026-01-31T10:00:00Z`), or `@` followed by Unix seconds.
     #[arg(long, default_value = "start", value_name = "OFFSET|start|TIME")]
     pub(crate) from: Start,
-    /// How many records to print, at most.
+    /// The maximum number of records to print.
     #[arg(long, value_name = "N", value_parser = parse_count)]
     pub(crate) limit: Option<u64>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct LogRepairArgs {
-    /// The data directory: all of it.
+    /// The data directory. Recovery always covers all of its partitions.
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
 }
@@ -72,6 +77,6 @@ pub(crate) struct LogDirectoryArgs {
     /// The data directory.
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
-    /// One partition only, for example `orders/3`.
+    /// Look at this partition only, for example `orders/3`.
     pub(crate) partition: Option<String>,
 }

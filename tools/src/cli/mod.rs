@@ -1,4 +1,5 @@
-//! The command line: what can be asked, with every flag that scripts rely on. Decides nothing.
+//! The definition of the command line. The doc comments in this module are the `--help` texts, and
+//! the field names are flags that scripts rely on.
 
 mod client;
 mod config;
@@ -38,13 +39,16 @@ pub(crate) use voter::{
     CanStopArgs, DrillCommand, ExplainArgs, VoterChangeArgs, VoterCommand, VoterReplaceArgs,
 };
 
-/// Fenced partition logs, and the metadata role that says who may write them.
+/// Run and manage Palisade, a replicated partition log.
 ///
-/// Exit codes: 0 done, 1 failed, 2 usage, 3 refused, 4 outcome unknown.
+/// A cluster consists of nodes, which store the partitions, and voters, which keep the cluster
+/// metadata in Raft. Run `palisade quickstart` to see a whole cluster on this machine.
+///
+/// Exit codes: 0 done, 1 failed, 2 usage error, 3 refused (nothing changed), 4 outcome unknown.
 #[derive(Debug, Parser)]
 #[command(name = "palisade", version, max_term_width = 100)]
 pub(crate) struct Cli {
-    /// Answer with JSON on standard output.
+    /// Print the result as JSON on standard output.
     #[arg(long, global = true)]
     pub(crate) json: bool,
 
@@ -53,7 +57,7 @@ pub(crate) struct Cli {
 }
 
 impl Cli {
-    /// Parses the arguments and the environment of this process, or ends it with a usage error.
+    /// Parses the process's arguments and environment. Exits on a usage error.
     pub(crate) fn from_arguments() -> Cli {
         let matches = expand_path_arguments(Cli::command()).get_matches();
         Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
@@ -62,94 +66,97 @@ impl Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a whole cluster on this machine: append, read back, lose owners and the majority, get everything back.
+    /// Run a demo cluster on this machine, inject failures, and verify that no record is lost.
     Quickstart(QuickstartArgs),
-    /// Measure what the log does on this machine, beside a raw ring.
+    /// Measure throughput and latency on this machine.
     #[command(subcommand)]
     Bench(crate::bench::args::BenchCommand),
-    /// Work on a data directory with no cluster running on it.
+    /// Read, write, verify or repair a data directory that is not in use.
     #[command(subcommand)]
     Log(LogCommand),
-    /// Run a voter of the metadata role.
+    /// Run a voter, a member of the Raft group that keeps the cluster metadata.
     #[command(subcommand)]
     Sidecar(SidecarCommand),
-    /// Run a node that serves records; list, drain and retire nodes.
+    /// Run a data node, or list, admit, drain and retire nodes.
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Show the majority, what continues and what stops.
+    /// Show whether the voters have a majority, and what is and is not being served.
     Status(StatusArgs),
     /// Create, show, change and delete streams.
     #[command(subcommand)]
     Stream(StreamCommand),
-    /// Show partitions and their elections; change owners and replicas.
+    /// Show partitions and their election history, or change their owners and replicas.
     #[command(subcommand)]
     Partition(PartitionCommand),
     /// Spread replicas and owners evenly over the nodes, a few partitions at a time.
     Rebalance(RebalanceArgs),
-    /// Show and change the configuration of the cluster.
+    /// Show and change the cluster settings.
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Show and change who votes on the metadata.
+    /// List, add, remove and replace voters.
     #[command(subcommand)]
     Voter(VoterCommand),
-    /// Tell whether a voter or node can stop for a while without anything else stopping.
+    /// Check whether a voter or node can be stopped without causing an outage.
     CanStop(CanStopArgs),
-    /// Tell what would go on and what would stop without some voters and nodes.
+    /// Show what would keep working and what would stop if some voters or nodes were lost.
     Explain(ExplainArgs),
-    /// Look for what will hurt one day: even voter sets, shared failure domains, slow disks.
+    /// Check the cluster for faults and risks. Exits with 1 if it finds any.
+    ///
+    /// Examples are an even number of voters, a shared failure domain and a slow disk.
     Doctor(AdminArgs),
-    /// Go on from one voter after a majority of them was lost for good.
+    /// Rebuild the metadata from one surviving voter after a majority is permanently lost.
     #[command(subcommand)]
     Recover(RecoverCommand),
-    /// Save the metadata, look at what was saved, and begin anew from it.
+    /// Back up, inspect and restore the cluster metadata.
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Rehearse an outage.
+    /// Simulate an outage on a running cluster.
     #[command(subcommand)]
     Drill(DrillCommand),
-    /// Append standard input to a stream, a record a line.
+    /// Append standard input to a stream, one record per line.
     Produce(ProduceArgs),
     /// Write the records of a stream to standard output.
     Consume(ConsumeArgs),
-    /// Show what became of a change.
+    /// Look up the outcome of an admin change by its operation ID.
     #[command(subcommand)]
     Op(OpCommand),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct QuickstartArgs {
-    /// Where voters and nodes keep their files; a scratch directory by default, removed at the end.
+    /// An empty directory for the files of the voters and nodes. By default, a temporary directory
+    /// is used and removed at the end.
     #[arg(long, value_name = "D")]
     pub(crate) data_dir: Option<PathBuf>,
 
-    /// Records to append, one a line; `-` is standard input. By default the text files of this
-    /// directory, repeated to a million records.
+    /// A file with one record per line, or `-` for standard input. By default, the text files in
+    /// the current directory are repeated to make a million records.
     #[arg(long, value_name = "FILE")]
     pub(crate) input: Option<PathBuf>,
 
-    /// Keep the cluster running at the end, until interrupted.
+    /// Keep the cluster running after the demo, until Ctrl-C.
     #[arg(long)]
     pub(crate) hold: bool,
 
-    /// How the nodes do their I/O.
+    /// The I/O backend of the nodes.
     #[arg(long, value_enum, default_value = "auto")]
     pub(crate) io: Io,
 }
 
-/// The engine's ways of doing I/O.
+/// The engine's I/O backends.
 #[derive(Clone, Copy, Debug, clap::ValueEnum, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Io {
-    /// io_uring, or an error that names what is missing.
+    /// Use io_uring. Fail with the reason if it is unavailable.
     Uring,
-    /// Blocking system calls on a pool of threads.
+    /// Use blocking system calls on a thread pool.
     Blocking,
-    /// io_uring, else one loud line and blocking.
+    /// Use io_uring if it is available. Otherwise, print a warning and use blocking I/O.
     Auto,
 }
 
 impl Io {
-    /// How it is written on a command line.
+    /// Returns the value as it is written on the command line.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Io::Uring => "uring",
@@ -161,7 +168,7 @@ impl Io {
 
 #[derive(Debug, Args)]
 pub(crate) struct AdminArgs {
-    /// Admin addresses of voters or nodes, tried in turn.
+    /// Admin API addresses of voters or nodes, separated by commas. They are tried in order.
     #[arg(
         long,
         env = "PALISADE_ADMIN",
@@ -170,30 +177,31 @@ pub(crate) struct AdminArgs {
         required = true
     )]
     pub(crate) admin: Vec<String>,
-    /// When to give up waiting.
+    /// How long to wait for a response.
     #[arg(long, default_value = "2s", value_parser = parse_duration, value_name = "TIME")]
     pub(crate) deadline: Duration,
 }
 
-/// What every change of the metadata can be asked with.
+/// The flags that every metadata change accepts.
 #[derive(Debug, Args)]
 pub(crate) struct ChangeArgs {
-    /// Say what would be answered, and change nothing.
+    /// Check whether the change would be admitted, without making it.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Ask under this id: repeating a change under its id returns the first answer.
+    /// An ID that makes the change safe to retry. Repeating the change with the same ID returns the
+    /// original result.
     #[arg(long, value_name = "UUID")]
     pub(crate) operation_id: Option<uuid::Uuid>,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
 }
 
-/// Checks `HOST:PORT`. The host is looked up when somebody connects.
+/// Checks the syntax of `HOST:PORT`. The host is resolved later, when a connection is made.
 pub(crate) fn parse_address(text: &str) -> Result<String, String> {
     let is_host = |host: &str| !host.is_empty() && (!host.contains(':') || host.ends_with(']'));
     match text.rsplit_once(':') {
         Some((host, port)) if is_host(host) && port.parse::<u16>().is_ok() => Ok(text.to_owned()),
-        _ => Err("an address is written HOST:PORT, for example 127.0.0.1:7410".to_owned()),
+        _ => Err("expected HOST:PORT, for example 127.0.0.1:7410".to_owned()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `palisade node ...`.
+//! The arguments of `palisade node`.
 
 use clap::{Args, Subcommand};
 
@@ -7,30 +7,30 @@ use super::{AdminArgs, ChangeArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
-    /// Run one node until SIGTERM or SIGINT.
+    /// Run a data node until SIGTERM or SIGINT.
     Run(Box<NodeRunArgs>),
     #[command(flatten)]
     Ask(NodeQuestion),
 }
 
-/// What is asked of a running cluster.
+/// The `node` subcommands that call the admin API of a running cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeQuestion {
     /// List the nodes.
     List(AdminArgs),
     /// Show one node.
     Show(NodeShowArgs),
-    /// Let a drained node serve again.
+    /// Put a new or drained node into service.
     Admit(NodeDutyArgs),
-    /// Hand what a node owns to other replicas, and give it nothing new.
+    /// Hand the partitions that a node owns over to other replicas, and assign it no new ones.
     Drain(NodeDrainArgs),
-    /// Take a drained node without replicas out of the cluster, for good.
+    /// Permanently remove a node from the cluster. It must be drained and have no replicas.
     Retire(NodeDutyArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct NodeShowArgs {
-    /// The node's name.
+    /// The name of the node.
     pub(crate) name: String,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
@@ -38,7 +38,8 @@ pub(crate) struct NodeShowArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct NodeDrainArgs {
-    /// Move its replicas to other nodes as well, so that it can be retired. `node show` tells how many are left.
+    /// Also move the node's replicas to other nodes, so that it can be retired. `node show` reports
+    /// how many are left.
     #[arg(long)]
     pub(crate) replicas: bool,
     #[command(flatten)]
@@ -47,9 +48,9 @@ pub(crate) struct NodeDrainArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct NodeDutyArgs {
-    /// The node's name.
+    /// The name of the node.
     pub(crate) name: String,
-    /// Refuse unless this is still its version, as `node show` told it.
+    /// Refuse the change unless the node still has this version (see `node show`).
     #[arg(long, value_name = "N")]
     pub(crate) expected_version: Option<u64>,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `palisade op ...`.
+//! The arguments of `palisade op`.
 
 use clap::{Args, Subcommand};
 
@@ -6,13 +6,13 @@ use super::AdminArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum OpCommand {
-    /// Show what became of a change, by the id it was asked under.
+    /// Show the outcome and progress of a change.
     Show(OpShowArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct OpShowArgs {
-    /// The operation id that the change was answered with.
+    /// The operation ID that was printed for the change or passed as --operation-id.
     pub(crate) id: uuid::Uuid,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,

@@ -1,4 +1,4 @@
-//! `palisade partition ...`. A partition is written `STREAM/NUMBER`.
+//! The arguments of `palisade partition`. A partition is written as `STREAM/NUMBER`.
 
 use clap::{Args, Subcommand};
 
@@ -10,19 +10,22 @@ pub(crate) enum PartitionCommand {
     List(PartitionListArgs),
     /// Show one partition.
     Show(PartitionShowArgs),
-    /// Show why each owner of a partition was elected.
+    /// Show the past owners of a partition, and why each was elected.
     History(PartitionShowArgs),
-    /// Hand a partition over to another of its replicas.
+    /// Make another replica the owner (leader) of a partition.
     Move(PartitionMoveArgs),
-    /// Give a partition other replicas, one change at a time.
+    /// Reassign a partition to a different set of nodes.
     Replicas(PartitionReplicasArgs),
-    /// Go on from one replica and give up what only the others have. Records may be lost.
+    /// Force an unclean election from one replica. Acknowledged records may be lost.
+    ///
+    /// The partition continues from the log of the chosen replica. Records that only the other
+    /// replicas have are dropped.
     Recover(PartitionRecoverArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct PartitionListArgs {
-    /// Only those of this stream.
+    /// List only the partitions of this stream.
     pub(crate) stream: Option<String>,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
@@ -30,7 +33,7 @@ pub(crate) struct PartitionListArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct PartitionShowArgs {
-    /// For example orders/3.
+    /// The partition, for example `orders/3`.
     #[arg(value_name = "STREAM/NUMBER", value_parser = parse_partition)]
     pub(crate) partition: String,
     #[command(flatten)]
@@ -39,13 +42,13 @@ pub(crate) struct PartitionShowArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct PartitionMoveArgs {
-    /// For example orders/3.
+    /// The partition, for example `orders/3`.
     #[arg(value_name = "STREAM/NUMBER", value_parser = parse_partition)]
     pub(crate) partition: String,
-    /// The node that is to own it; it has a replica already.
+    /// The new owner. The node must already have a replica of the partition.
     #[arg(long, value_name = "NODE")]
     pub(crate) to: String,
-    /// Refuse unless this is still its epoch, as `partition show` told it.
+    /// Refuse the change unless the partition still has this epoch (see `partition show`).
     #[arg(long, value_name = "EPOCH")]
     pub(crate) expected_epoch: Option<String>,
     #[command(flatten)]
@@ -54,13 +57,13 @@ pub(crate) struct PartitionMoveArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct PartitionReplicasArgs {
-    /// For example orders/3.
+    /// The partition, for example `orders/3`.
     #[arg(value_name = "STREAM/NUMBER", value_parser = parse_partition)]
     pub(crate) partition: String,
-    /// All nodes that are to have it, the preferred owner first.
+    /// The complete new replica set, separated by commas, with the preferred owner first.
     #[arg(long, value_name = "NODES", value_delimiter = ',', required = true)]
     pub(crate) nodes: Vec<String>,
-    /// Refuse unless this is still its epoch, as `partition show` told it.
+    /// Refuse the change unless the partition still has this epoch (see `partition show`).
     #[arg(long, value_name = "EPOCH")]
     pub(crate) expected_epoch: Option<String>,
     #[command(flatten)]
@@ -69,27 +72,29 @@ pub(crate) struct PartitionReplicasArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct PartitionRecoverArgs {
-    /// For example orders/3.
+    /// The partition, for example `orders/3`.
     #[arg(value_name = "STREAM/NUMBER", value_parser = parse_partition)]
     pub(crate) partition: String,
-    /// The node whose copy is kept.
+    /// The node whose replica the partition continues from.
     #[arg(long, value_name = "NODE")]
     pub(crate) from: String,
-    /// The epoch that `partition show` told.
+    /// The current epoch of the partition (see `partition show`).
     #[arg(long, value_name = "EPOCH")]
     pub(crate) expected_epoch: String,
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
 }
 
-/// Checks that a partition is written as all commands write it.
+/// Checks the syntax of `STREAM/NUMBER`.
 fn parse_partition(text: &str) -> Result<String, String> {
     match text.rsplit_once('/') {
         Some((stream, number)) if !stream.is_empty() && number.parse::<u32>().is_ok() => {
             Ok(text.to_owned())
         }
-        _ => Err("a partition is written STREAM/NUMBER, for example orders/0; \
-                  `palisade partition list STREAM` tells which there are"
-            .to_owned()),
+        _ => Err(
+            "expected STREAM/NUMBER, for example orders/0; `palisade partition list STREAM` lists \
+             the partitions"
+                .to_owned(),
+        ),
     }
 }

@@ -1,5 +1,8 @@
-//! `palisade sidecar run` and `palisade node run`. Every setting can be a flag, a `PALISADE_*` variable or a key of the
-//! configuration file, under one name; the flag wins over the variable, the variable over the file.
+//! The arguments of `palisade sidecar run` and `palisade node run`.
+//!
+//! Each setting has one name and can be given as a flag, as a `PALISADE_*` environment variable or
+//! as a key in the configuration file. A flag overrides a variable, and a variable overrides the
+//! file.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -15,54 +18,57 @@ use crate::processes::{Advertised, TimingChanges};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SidecarCommand {
-    /// Run one voter until SIGTERM or SIGINT.
+    /// Run a voter until SIGTERM or SIGINT.
     Run(SidecarRunArgs),
 }
 
 #[derive(Debug, Default, Args, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct SidecarRunArgs {
-    /// A TOML file with any of these settings, each under the name of its flag.
+    /// A TOML file with any of these settings. Each key has the name of its flag. Flags and
+    /// environment variables override the file.
     #[arg(long, env = "PALISADE_CONFIG", value_name = "FILE")]
     #[serde(skip)]
     pub(crate) config: Option<PathBuf>,
-    /// This voter's name; one of --peers.
+    /// The name of this voter. It must appear in --peers, unless --join is given.
     #[arg(long, env = "PALISADE_NAME")]
     pub(crate) name: Option<String>,
-    /// Where it keeps its log, vote and snapshots.
+    /// The directory for the voter's Raft log, vote and snapshots.
     #[arg(long, env = "PALISADE_DATA_DIR", value_name = "D")]
     #[serde(deserialize_with = "path")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Where it listens for voters and nodes; its address among --peers by default.
+    /// The address to listen on for voters and nodes [default: this voter's entry in --peers].
     #[arg(long, env = "PALISADE_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
     pub(crate) listen: Option<SocketAddr>,
-    /// The name or address at which voters and nodes reach it; the other voters try it when the
-    /// address that they know fails.
+    /// The host name or address that voters and nodes use to reach this voter. The other voters try
+    /// it when the address that they have on record fails.
     #[arg(long, env = "PALISADE_ADVERTISE", value_name = "HOST[:PORT]")]
     pub(crate) advertise: Option<Advertised>,
-    /// Where the admin API answers [default: 127.0.0.1:7401].
+    /// The address of the admin API [default: 127.0.0.1:7401].
     #[arg(long, env = "PALISADE_ADMIN_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
     pub(crate) admin_listen: Option<SocketAddr>,
-    /// The name or address at which others reach its admin API [default: as --admin-listen; for
-    /// 0.0.0.0, the host of --advertise].
+    /// The host name or address that others use to reach the admin API [default: the same as
+    /// --admin-listen, or the host of --advertise when listening on 0.0.0.0].
     #[arg(long, env = "PALISADE_ADVERTISE_ADMIN", value_name = "HOST[:PORT]")]
     pub(crate) advertise_admin: Option<Advertised>,
-    /// The first voters, this one included: `v1=HOST:PORT,v2=HOST:PORT,v3=HOST:PORT`.
+    /// The initial voters of the cluster, including this one:
+    /// `v1=HOST:PORT,v2=HOST:PORT,v3=HOST:PORT`.
     #[arg(long, env = "PALISADE_PEERS", value_delimiter = ',', value_name = "NAME=HOST:PORT")]
     pub(crate) peers: Vec<Peer>,
-    /// Instead of --peers: wait on an empty directory for `palisade voter add`. May stay set for good.
+    /// Join an existing cluster, instead of forming one with --peers. On an empty directory, the
+    /// voter waits for `palisade voter add`. The flag can stay set afterwards.
     #[arg(long, env = "PALISADE_JOIN")]
     pub(crate) join: bool,
-    /// What this voter fails together with: a rack, a zone, a host.
+    /// The rack, zone or host that this voter runs in.
     #[arg(long, env = "PALISADE_FAILURE_DOMAIN", value_name = "F")]
     pub(crate) failure_domain: Option<String>,
-    /// The clock values to start from; the same on all voters and nodes.
+    /// The preset for timeouts and intervals. Use the same one on all voters and nodes.
     #[arg(long, env = "PALISADE_PROFILE", value_enum)]
     pub(crate) profile: Option<Profile>,
-    /// Single clock values instead of the profile's: `lease=4s,renew=500ms`.
+    /// Override individual timings of the profile, for example `lease=4s,renew=500ms`.
     #[arg(long, env = "PALISADE_TIMINGS", value_name = "NAME=TIME")]
     pub(crate) timings: Option<TimingChanges>,
-    /// How long an orderly stop may take [default: 20s].
+    /// The time limit for a graceful shutdown [default: 20s].
     #[arg(long, env = "PALISADE_STOP_WITHIN", value_parser = parse_duration, value_name = "TIME")]
     #[serde(deserialize_with = "duration")]
     pub(crate) stop_within: Option<Duration>,
@@ -71,87 +77,96 @@ pub(crate) struct SidecarRunArgs {
 #[derive(Debug, Default, Args, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct NodeRunArgs {
-    /// A TOML file with any of these settings, each under the name of its flag.
+    /// A TOML file with any of these settings. Each key has the name of its flag. Flags and
+    /// environment variables override the file.
     #[arg(long, env = "PALISADE_CONFIG", value_name = "FILE")]
     #[serde(skip)]
     pub(crate) config: Option<PathBuf>,
-    /// This node's name.
+    /// The name of this node.
     #[arg(long, env = "PALISADE_NAME")]
     pub(crate) name: Option<String>,
-    /// Where it keeps its partitions.
+    /// The directory for the node's partitions.
     #[arg(long, env = "PALISADE_DATA_DIR", value_name = "D")]
     #[serde(deserialize_with = "path")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Where it listens for clients and other nodes; 0.0.0.0 needs --advertise [default:
+    /// The address to listen on for clients and other nodes. 0.0.0.0 requires --advertise [default:
     /// 127.0.0.1:7410].
     #[arg(long, env = "PALISADE_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
     pub(crate) listen: Option<SocketAddr>,
-    /// The name or address at which clients and other nodes reach it [default: as --listen].
+    /// The host name or address that clients and other nodes use to reach this node [default: the
+    /// same as --listen].
     #[arg(long, env = "PALISADE_ADVERTISE", value_name = "HOST[:PORT]")]
     pub(crate) advertise: Option<Advertised>,
-    /// Where its admin API answers [default: 127.0.0.1:7411].
+    /// The address of the admin API [default: 127.0.0.1:7411].
     #[arg(long, env = "PALISADE_ADMIN_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
     pub(crate) admin_listen: Option<SocketAddr>,
-    /// The name or address at which others reach its admin API [default: as --admin-listen; for
-    /// 0.0.0.0, the host of --advertise].
+    /// The host name or address that others use to reach the admin API [default: the same as
+    /// --admin-listen, or the host of --advertise when listening on 0.0.0.0].
     #[arg(long, env = "PALISADE_ADVERTISE_ADMIN", value_name = "HOST[:PORT]")]
     pub(crate) advertise_admin: Option<Advertised>,
-    /// The voters; names are resolved anew at each attempt.
+    /// The addresses of the voters, separated by commas. Host names are resolved again for each
+    /// connection attempt.
     #[arg(long, env = "PALISADE_SIDECARS", value_delimiter = ',', value_parser = parse_address, value_name = "HOST:PORT")]
     pub(crate) sidecars: Vec<String>,
-    /// In place of --sidecars: the nodes that have a vote as well, an odd few of them, the same list on each node. A node
-    /// that is in it runs its voter at that address.
+    /// Run the voters inside the nodes, instead of using --sidecars. List an odd number of nodes,
+    /// and pass the same list to every node. Each listed node also runs a voter at the given
+    /// address.
     #[arg(long, env = "PALISADE_VOTERS", value_delimiter = ',', value_name = "NODE=HOST:PORT")]
     pub(crate) voters: Vec<Peer>,
-    /// Where this node's voter listens, if --voters names a host and not an address.
+    /// The address that this node's voter listens on. Required if its entry in --voters is a host
+    /// name.
     #[arg(long, env = "PALISADE_VOTER_LISTEN", value_name = "IP:PORT")]
     pub(crate) voter_listen: Option<SocketAddr>,
-    /// Where the admin API of this node's voter answers [default: 127.0.0.1:7401].
+    /// The address of the admin API of this node's voter [default: 127.0.0.1:7401].
     #[arg(long, env = "PALISADE_VOTER_ADMIN_LISTEN", value_name = "IP:PORT")]
     pub(crate) voter_admin_listen: Option<SocketAddr>,
-    /// The name or address at which others reach the admin API of this node's voter [default: as
-    /// --voter-admin-listen; for 0.0.0.0, its host in --voters].
+    /// The host name or address that others use to reach the admin API of this node's voter
+    /// [default: the same as --voter-admin-listen, or its host in --voters when listening on
+    /// 0.0.0.0].
     #[arg(long, env = "PALISADE_VOTER_ADVERTISE_ADMIN", value_name = "HOST[:PORT]")]
     pub(crate) voter_advertise_admin: Option<Advertised>,
-    /// This node's voter waits on an empty directory for `palisade voter add`. May stay set for good.
+    /// Make this node's voter join an existing cluster. On an empty directory, it waits for
+    /// `palisade voter add`. The flag can stay set afterwards.
     #[arg(long, env = "PALISADE_VOTER_JOIN")]
     pub(crate) voter_join: bool,
-    /// What this node fails together with.
+    /// The rack or other failure domain of this node. The replicas of a partition are spread over
+    /// racks.
     #[arg(long, env = "PALISADE_RACK", value_name = "R")]
     pub(crate) rack: Option<String>,
-    /// Shards; one a core by default.
+    /// The number of shards (engine threads) [default: one per core].
     #[arg(long, env = "PALISADE_SHARDS", value_name = "N")]
     pub(crate) shards: Option<usize>,
-    /// Let the system place the shards: for nodes that share a machine, which would all keep to the same cores.
+    /// Do not pin shards to cores. Use this when several nodes share a machine, because they would
+    /// all pin to the same cores.
     #[arg(long, env = "PALISADE_UNPINNED")]
     pub(crate) unpinned: bool,
-    /// Bytes a second that each shard reads of closed segments, once a day, to find damage; 0: none
-    /// [default: 8M].
+    /// The read rate of each shard during the daily scrub, which checks closed segments for
+    /// corruption. 0 turns scrubbing off [default: 8M].
     #[arg(long, env = "PALISADE_SCRUB_BYTES_PER_SECOND", value_parser = parse_memory_size,
         value_name = "SIZE")]
     #[serde(deserialize_with = "size")]
     pub(crate) scrub_bytes_per_second: Option<usize>,
-    /// How to do I/O [default: auto].
+    /// The I/O backend [default: auto].
     #[arg(long, env = "PALISADE_IO", value_enum)]
     pub(crate) io: Option<Io>,
-    /// The clock values to start from; the same on all voters and nodes.
+    /// The preset for timeouts and intervals. Use the same one on all voters and nodes.
     #[arg(long, env = "PALISADE_PROFILE", value_enum)]
     pub(crate) profile: Option<Profile>,
-    /// Single clock values instead of the profile's: `lease=4s,renew=500ms`.
+    /// Override individual timings of the profile, for example `lease=4s,renew=500ms`.
     #[arg(long, env = "PALISADE_TIMINGS", value_name = "NAME=TIME")]
     pub(crate) timings: Option<TimingChanges>,
-    /// How long an orderly stop may take [default: 20s].
+    /// The time limit for a graceful shutdown [default: 20s].
     #[arg(long, env = "PALISADE_STOP_WITHIN", value_parser = parse_duration, value_name = "TIME")]
     #[serde(deserialize_with = "duration")]
     pub(crate) stop_within: Option<Duration>,
-    /// End when the process that started this one ends.
+    /// Exit when the parent process exits.
     #[arg(long, hide = true)]
     #[serde(skip)]
     pub(crate) ends_with_parent: bool,
 }
 
 impl SidecarRunArgs {
-    /// What is set here, and from `file` what is not.
+    /// Fills in the settings that are not set here from `file`.
     pub(crate) fn over(self, file: SidecarRunArgs) -> SidecarRunArgs {
         SidecarRunArgs {
             config: self.config,
@@ -172,7 +187,7 @@ impl SidecarRunArgs {
 }
 
 impl NodeRunArgs {
-    /// What is set here, and from `file` what is not.
+    /// Fills in the settings that are not set here from `file`.
     pub(crate) fn over(self, file: NodeRunArgs) -> NodeRunArgs {
         NodeRunArgs {
             config: self.config,
@@ -201,23 +216,23 @@ impl NodeRunArgs {
     }
 }
 
-/// Sets of clock values.
+/// The presets for timeouts and intervals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Profile {
-    /// For machines that others use too: a lease of 4 s.
+    /// For machines that are shared with other work. The lease is 4 s.
     #[default]
     Default,
-    /// For quiet machines: a lease of 1 s.
+    /// For quiet machines. The lease is 1 s.
     Fast,
 }
 
-/// A voter by name and address.
+/// The name and address of a voter.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Peer {
     pub(crate) name: String,
-    /// `host:port`; the host is resolved anew for each connection.
+    /// `host:port`. The host is resolved again for each connection.
     pub(crate) address: String,
 }
 
@@ -225,7 +240,7 @@ impl FromStr for Peer {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Peer, String> {
-        let (name, address) = text.split_once('=').ok_or("a peer is written NAME=HOST:PORT")?;
+        let (name, address) = text.split_once('=').ok_or("expected NAME=HOST:PORT")?;
         Ok(Peer { name: name.to_owned(), address: parse_address(address)? })
     }
 }
@@ -238,7 +253,7 @@ impl TryFrom<String> for Peer {
     }
 }
 
-/// Parses an address to bind, and says where a host name belongs.
+/// Parses a listen address. The error explains which flag takes a host name.
 fn parse_listen(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(|error| {
         format!(
@@ -251,7 +266,7 @@ fn parse_memory_size(text: &str) -> Result<usize, String> {
     usize::try_from(parse_bytes(text)?).map_err(|error| format!("{text:?}: {error}"))
 }
 
-/// Reads a size from a file, where it may be a number or text.
+/// Deserializes a size from the configuration file, where it may be a number or a string.
 fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<usize>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "a size such as 4096 or \"8M\"")]

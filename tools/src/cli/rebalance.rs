@@ -1,4 +1,4 @@
-//! `palisade rebalance`.
+//! The arguments of `palisade rebalance`.
 
 use std::time::Duration;
 
@@ -8,18 +8,18 @@ use super::{AdminArgs, parse_duration};
 
 #[derive(Debug, Args)]
 pub(crate) struct RebalanceArgs {
-    /// Show the plan, and change nothing.
+    /// Print the plan without moving anything.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// How many partitions are moved at a time.
+    /// How many partitions to move at a time.
     #[arg(long, default_value_t = 4, value_name = "N",
         value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) parallel: u16,
-    /// How long to pause after a partition has moved, before the next one takes its turn.
+    /// How long to pause after each move before starting the next one.
     #[arg(long, default_value = "0s", value_parser = parse_duration, value_name = "TIME")]
     pub(crate) pause: Duration,
-    /// How long one partition may take, the copying of its records included. After that no further
-    /// move is started.
+    /// The time limit for moving one partition, including copying its records. If a move takes
+    /// longer, no further moves are started.
     #[arg(long, default_value = "1h", value_parser = parse_duration, value_name = "TIME")]
     pub(crate) move_within: Duration,
     #[command(flatten)]

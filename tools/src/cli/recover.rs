@@ -1,4 +1,4 @@
-//! `palisade recover ...` and `palisade snapshot ...`: when voters are lost for good.
+//! The arguments of `palisade recover` and `palisade snapshot`, the disaster recovery commands.
 
 use std::path::PathBuf;
 
@@ -8,24 +8,25 @@ use super::AdminArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RecoverCommand {
-    /// Look at what stopped voters still have; the first of the list is the one to go on with.
+    /// Inspect the directories of stopped voters, and list the best one to recover from first.
     Probe {
-        /// Their directories.
+        /// The data directories of the stopped voters, separated by commas.
         #[arg(long, value_delimiter = ',', required = true, value_name = "D")]
         data_dir: Vec<PathBuf>,
     },
-    /// Tell what going on with one stopped voter would do and cost.
+    /// Show what recovering from a stopped voter would do, and what would be lost.
     Plan {
-        /// Its directory.
+        /// The data directory of the stopped voter.
         #[arg(long, value_name = "D")]
         data_dir: PathBuf,
     },
-    /// Make a stopped voter the only one of a new lineage. The others are refused for good.
+    /// Make a stopped voter the only voter of a new lineage (generation of the metadata). The other
+    /// voters are permanently locked out.
     Apply {
-        /// Its directory.
+        /// The data directory of the stopped voter.
         #[arg(long, value_name = "D")]
         data_dir: PathBuf,
-        /// The id that `recover plan` printed: what it says is accepted.
+        /// The plan ID that `recover plan` printed. Passing it accepts the losses in that plan.
         #[arg(long, value_name = "ID")]
         plan: String,
     },
@@ -33,39 +34,41 @@ pub(crate) enum RecoverCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Save the metadata of a running voter to a file.
+    /// Save the metadata of a running cluster to a file.
     Save {
-        /// The file; it must not exist.
+        /// The file to create. It must not exist yet.
         file: PathBuf,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Check a snapshot and tell what is in it.
+    /// Verify a snapshot and summarize its contents.
     Inspect {
-        /// The file.
+        /// The snapshot file.
         file: PathBuf,
-        /// Another snapshot, to tell what differs.
+        /// A second snapshot to compare with.
         #[arg(long, value_name = "FILE")]
         against: Option<PathBuf>,
     },
-    /// Begin a new lineage from a snapshot, on an empty directory.
+    /// Restore a snapshot into an empty directory, as the only voter of a new lineage (generation
+    /// of the metadata).
     Restore(SnapshotRestoreArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SnapshotRestoreArgs {
-    /// The file.
+    /// The snapshot file.
     pub(crate) file: PathBuf,
-    /// The directory of the voter to be; empty or missing.
+    /// The data directory of the new voter. It must be empty or not exist.
     #[arg(long, value_name = "D")]
     pub(crate) data_dir: PathBuf,
-    /// The voter's name.
+    /// The name of the new voter.
     #[arg(long)]
     pub(crate) name: String,
-    /// Its --listen address, as the other voters will reach it.
+    /// The address at which other voters will reach the new voter.
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) listen: String,
-    /// The highest lineage the cluster has had, if it was recovered since the snapshot.
+    /// The highest lineage that the cluster has had. Set this if the cluster was recovered after
+    /// the snapshot was taken.
     #[arg(long, default_value_t = 0, value_name = "N")]
     pub(crate) lineage_before: u64,
 }

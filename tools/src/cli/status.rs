@@ -1,4 +1,4 @@
-//! `palisade status`.
+//! The arguments of `palisade status`.
 
 use clap::Args;
 
@@ -6,7 +6,7 @@ use super::AdminArgs;
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
-    /// Show it again every second, until interrupted.
+    /// Refresh the status every second, until Ctrl-C.
     #[arg(long)]
     pub(crate) watch: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `palisade stream ...`.
+//! The arguments of `palisade stream`.
 
 use clap::{Args, Subcommand};
 
@@ -7,15 +7,15 @@ use crate::input::{parse_bytes, parse_millis};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StreamCommand {
-    /// Create a stream.
+    /// Create a stream, a named set of partitions like a Kafka topic.
     Create(StreamCreateArgs),
     /// List the streams.
     List(AdminArgs),
-    /// Show one stream, and who owns its partitions.
+    /// Show the settings of a stream and the owners of its partitions.
     Show(StreamShowArgs),
-    /// Change the policy, the sizes or the retention of a stream.
+    /// Change the policy, segment size or retention of a stream.
     Set(StreamSetArgs),
-    /// Give a stream more partitions; they are never taken away. Most keys then go to another
+    /// Add partitions to a stream. This cannot be undone, and most keys will hash to a different
     /// partition.
     Grow(StreamGrowArgs),
     /// Delete a stream.
@@ -24,31 +24,38 @@ pub(crate) enum StreamCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct StreamCreateArgs {
-    /// The stream's name.
+    /// The name of the stream.
     pub(crate) name: String,
-    /// Its partitions: the parallelism ceiling.
+    /// The number of partitions, which limits how parallel the stream can be.
     #[arg(long, default_value_t = 1)]
     pub(crate) partitions: u32,
-    /// Copies of each partition.
+    /// The number of replicas of each partition.
     #[arg(long, default_value_t = 1)]
     pub(crate) replicas: u8,
-    /// Copies that must be synced before an acknowledgement; a majority of them by default.
+    /// How many replicas must sync a batch before it is acknowledged [default: a majority].
     #[arg(long)]
     pub(crate) ack_quorum: Option<u8>,
-    /// What happens when the metadata majority is lost: `fail-closed`, `serve-settled` or `self-elect`.
+    /// What the stream does while the voters have no majority.
+    ///
+    /// `fail-closed`: each owner stops serving when its lease expires.
+    ///
+    /// `serve-settled`: the current owners keep serving, but a failed owner is not replaced.
+    ///
+    /// `self-elect`: the current owners keep serving, and the replicas elect a successor if an
+    /// owner fails.
     #[arg(long, default_value = "serve-settled")]
     pub(crate) policy: String,
-    /// `log` or `queue`.
+    /// The kind of stream. Only `log` is supported; `queue` is reserved.
     #[arg(long, default_value = "log")]
     pub(crate) kind: String,
-    /// Bytes each partition keeps, such as `10G`; everything by default.
+    /// How much data each partition keeps, for example `10G` [default: no limit].
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(crate) retention_bytes: Option<u64>,
-    /// How long each record is kept at least after its append: `7d`, or milliseconds; for ever by
-    /// default.
+    /// How long to keep a record after it is appended, for example `7d`. A number without a unit is
+    /// in milliseconds [default: no limit].
     #[arg(long, value_name = "TIME", value_parser = parse_millis)]
     pub(crate) retention_ms: Option<u64>,
-    /// The largest segment; the engine's default if left out.
+    /// The maximum size of a segment file [default: the engine's default].
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(crate) segment_bytes: Option<u64>,
     #[command(flatten)]
@@ -57,7 +64,7 @@ pub(crate) struct StreamCreateArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct StreamShowArgs {
-    /// The stream's name.
+    /// The name of the stream.
     pub(crate) name: String,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
@@ -66,21 +73,23 @@ pub(crate) struct StreamShowArgs {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("settings").required(true).multiple(true))]
 pub(crate) struct StreamSetArgs {
-    /// The stream's name.
+    /// The name of the stream.
     pub(crate) name: String,
-    /// What happens when the metadata majority is lost.
+    /// What the stream does while the voters have no majority: `fail-closed`, `serve-settled` or
+    /// `self-elect` (see `stream create --help`).
     #[arg(long, group = "settings")]
     pub(crate) policy: Option<String>,
-    /// Bytes each partition keeps; 0 keeps everything.
+    /// How much data each partition keeps, for example `10G`. 0 means no limit.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, group = "settings")]
     pub(crate) retention_bytes: Option<u64>,
-    /// How long each record is kept: `7d`, or milliseconds; 0 keeps it for ever.
+    /// How long to keep a record, for example `7d`. A number without a unit is in milliseconds, and
+    /// 0 means no limit.
     #[arg(long, value_name = "TIME", value_parser = parse_millis, group = "settings")]
     pub(crate) retention_ms: Option<u64>,
-    /// The largest segment from here on; 0 is the engine's default.
+    /// The maximum size of new segment files. 0 selects the engine's default.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, group = "settings")]
     pub(crate) segment_bytes: Option<u64>,
-    /// Refuse unless this is still its version, as `stream show` told it.
+    /// Refuse the change unless the stream still has this version (see `stream show`).
     #[arg(long, value_name = "N")]
     pub(crate) expected_version: Option<u64>,
     #[command(flatten)]
@@ -89,12 +98,12 @@ pub(crate) struct StreamSetArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct StreamGrowArgs {
-    /// The stream's name.
+    /// The name of the stream.
     pub(crate) name: String,
-    /// How many partitions it is to have.
+    /// The new total number of partitions.
     #[arg(long)]
     pub(crate) partitions: u32,
-    /// Refuse unless this is still its version, as `stream show` told it.
+    /// Refuse the change unless the stream still has this version (see `stream show`).
     #[arg(long, value_name = "N")]
     pub(crate) expected_version: Option<u64>,
     #[command(flatten)]
@@ -103,9 +112,9 @@ pub(crate) struct StreamGrowArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct StreamDeleteArgs {
-    /// The stream's name.
+    /// The name of the stream.
     pub(crate) name: String,
-    /// Refuse unless this is still its version, as `stream show` told it.
+    /// Refuse the change unless the stream still has this version (see `stream show`).
     #[arg(long, value_name = "N")]
     pub(crate) expected_version: Option<u64>,
     #[command(flatten)]

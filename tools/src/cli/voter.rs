@@ -1,4 +1,4 @@
-//! `palisade voter ...`, and what is asked about voters and nodes before one touches them.
+//! The arguments of `palisade voter`, `can-stop`, `explain` and `drill`.
 
 use std::time::Duration;
 
@@ -8,39 +8,41 @@ use super::{AdminArgs, ChangeArgs, parse_duration};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VoterCommand {
-    /// List the voters, and who is still learning.
+    /// List the voters, including learners that are still catching up.
     List(AdminArgs),
-    /// Take in a voter that was started with --join; it votes once it has caught up.
+    /// Add a voter that was started with --join. It starts to vote once it has caught up.
     Add(VoterAddArgs),
-    /// Remove a voter for good.
+    /// Remove a voter permanently.
     Remove(VoterRemoveArgs),
-    /// Put a new voter, started with --join, in the place of another one.
+    /// Replace a voter with a new one that was started with --join.
     Replace(VoterReplaceArgs),
-    /// Record the address at which a voter runs now, on its own directory.
+    /// Record the new address of a voter that has moved with its data directory.
     SetAddress(VoterAddArgs),
-    /// Make a voter the leader.
+    /// Transfer the Raft leadership to a voter.
     Transfer(VoterNameArgs),
-    /// Say that a voter is about to stop for a while, if the rest can go on without it.
+    /// Announce that a voter is about to stop for a while. This is refused if the other voters
+    /// cannot keep a majority without it.
     Maintenance(VoterMaintenanceArgs),
 }
 
-/// A change of the voters may have to wait for an election or for a learner.
+/// The flags of a membership change, which may have to wait for an election or a learner.
 #[derive(Debug, Args)]
 pub(crate) struct VoterChangeArgs {
-    /// Say what would be answered, and change nothing.
+    /// Check whether the change would be admitted, without making it.
     #[arg(long)]
     dry_run: bool,
-    /// Ask under this id: repeating a change under its id returns the first answer.
+    /// An ID that makes the change safe to retry. Repeating the change with the same ID returns the
+    /// original result.
     #[arg(long, value_name = "UUID")]
     operation_id: Option<uuid::Uuid>,
     #[command(flatten)]
     admin: VoterAdminArgs,
 }
 
-/// Whom to ask, with the patience that takes.
+/// Like `AdminArgs`, but with a longer default deadline.
 #[derive(Debug, Args)]
 pub(crate) struct VoterAdminArgs {
-    /// Admin addresses of voters or nodes, tried in turn.
+    /// Admin API addresses of voters or nodes, separated by commas. They are tried in order.
     #[arg(
         long,
         env = "PALISADE_ADMIN",
@@ -49,7 +51,7 @@ pub(crate) struct VoterAdminArgs {
         required = true
     )]
     admin: Vec<String>,
-    /// When to give up waiting.
+    /// How long to wait for a response.
     #[arg(long, default_value = "30s", value_parser = parse_duration, value_name = "TIME")]
     deadline: Duration,
 }
@@ -69,9 +71,9 @@ impl VoterAdminArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct VoterAddArgs {
-    /// The name it was started with.
+    /// The --name that the voter was started with.
     pub(crate) name: String,
-    /// Its --listen address, as the other voters reach it.
+    /// The address at which the other voters reach it.
     #[arg(value_name = "HOST:PORT")]
     pub(crate) address: String,
     #[command(flatten)]
@@ -80,9 +82,10 @@ pub(crate) struct VoterAddArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct VoterRemoveArgs {
-    /// Its name.
+    /// The name of the voter.
     pub(crate) name: String,
-    /// Accept that the others survive no further failure. The majority itself is never given up.
+    /// Remove the voter even if the rest could then not survive another failure. A removal that
+    /// would lose the majority is always refused.
     #[arg(long)]
     pub(crate) force: bool,
     #[command(flatten)]
@@ -91,14 +94,14 @@ pub(crate) struct VoterRemoveArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct VoterReplaceArgs {
-    /// Who goes.
+    /// The name of the voter to remove.
     pub(crate) old: String,
-    /// Who comes; may have the same name, if the old one is down.
+    /// The name of the new voter. It may be the same as the old name if the old voter is down.
     pub(crate) new: String,
-    /// The new one's --listen address, as the other voters reach it.
+    /// The address at which the other voters reach the new voter.
     #[arg(value_name = "HOST:PORT")]
     pub(crate) address: String,
-    /// Say what would be answered, and change nothing.
+    /// Check whether the change would be admitted, without making it.
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -107,7 +110,7 @@ pub(crate) struct VoterReplaceArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct VoterNameArgs {
-    /// Its name.
+    /// The name of the voter.
     pub(crate) name: String,
     #[command(flatten)]
     pub(crate) change: VoterChangeArgs,
@@ -115,9 +118,9 @@ pub(crate) struct VoterNameArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct VoterMaintenanceArgs {
-    /// Its name.
+    /// The name of the voter.
     pub(crate) name: String,
-    /// It is back.
+    /// End the maintenance, once the voter is running again.
     #[arg(long)]
     pub(crate) end: bool,
     #[command(flatten)]
@@ -126,7 +129,7 @@ pub(crate) struct VoterMaintenanceArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CanStopArgs {
-    /// A voter or node.
+    /// The name of a voter or node.
     pub(crate) name: String,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
@@ -134,7 +137,8 @@ pub(crate) struct CanStopArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ExplainArgs {
-    /// Voters and nodes to do without; none: as it is now.
+    /// The voters and nodes to assume lost, separated by commas. By default, the current state is
+    /// explained.
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     pub(crate) if_lost: Vec<String>,
     #[command(flatten)]
@@ -143,9 +147,10 @@ pub(crate) struct ExplainArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DrillCommand {
-    /// Make every voter behave for a while as if the majority were lost: no change is admitted, no lease renewed.
+    /// Make all voters act as if the majority were lost. They refuse changes and renew no leases,
+    /// so `fail-closed` streams really stop.
     LoseMajority {
-        /// For how long, at most 10m; `0s` ends it.
+        /// How long the drill lasts, at most 10m. `0s` ends a running drill.
         #[arg(long = "for", default_value = "60s", value_parser = parse_duration, value_name = "TIME")]
         lasts: Duration,
         #[command(flatten)]

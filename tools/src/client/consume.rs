@@ -1,4 +1,5 @@
-//! `palisade consume`: the records of a stream to standard output, each partition in its order.
+//! `palisade consume`: writes the records of a stream to standard output. Order is kept within each
+//! partition.
 
 use std::collections::BTreeSet;
 use std::io::{BufWriter, Write};
@@ -17,19 +18,19 @@ use crate::cli::ConsumeArgs;
 use crate::outcome::{Outcome, Refusal};
 use crate::output::{counted, record_to_json};
 
-/// What one read asks for.
+/// The maximum size of one read.
 const READ_BYTES: usize = 1 << 20;
 
-/// How long one read waits at the end of a partition that is followed.
+/// How long one read waits for new records with `--follow`.
 const FOLLOW_WAIT: Duration = Duration::from_secs(5);
 
-/// How long to wait before a partition that is too short is looked at again.
+/// How often to poll a partition that has not reached the start offset yet.
 const SHORT_PAUSE: Duration = Duration::from_millis(500);
 
-/// Reads that wait to be printed.
+/// The maximum number of read results that wait to be printed.
 const READS_WAITING_MAX: usize = 4;
 
-/// Records of one partition, or why there are no more.
+/// A partition, the offset that was requested, and the result of the read.
 type Answer = (u32, u64, Result<ReadOutcome, ClientError>);
 
 pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -44,7 +45,7 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
         is_followed: args.follow,
         patience: args.client.deadline,
     };
-    // Without voters only those are known that somebody serves now.
+    // Without a voter, only the partitions that a node currently serves are known.
     let known = client.partitions(&args.stream).await.map_err(super::explained)?;
     let is_whole = args.partition.is_some() || known.is_some_and(|all| all as usize == read.len());
     args.from.warn_if_ahead();
@@ -79,8 +80,8 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     Ok(if is_whole { Outcome::Done } else { Outcome::Unknown })
 }
 
-/// Refuses an offset that lies beyond the end of every partition: it is probably a mistyped time.
-/// One that only some partitions have not reached is named on standard error.
+/// Refuses an offset beyond the end of every partition, because it is probably a mistyped time.
+/// Prints a warning if it is beyond the end of only some.
 async fn check_offset(
     client: &DataClient,
     stream: &str,
@@ -89,7 +90,7 @@ async fn check_offset(
     is_whole: bool,
 ) -> anyhow::Result<()> {
     let asking = partitions.iter().map(|partition| client.watermarks(stream, *partition));
-    // A partition that does not answer is reported when it is read.
+    // A partition that does not respond is reported when it is read.
     let ends = join_all(asking).await.into_iter().flatten().map(|marks| marks.log_end);
     let short: Vec<u64> = ends.filter(|end| *end < offset).collect();
     let Some(end) = short.iter().max() else { return Ok(()) };
@@ -104,12 +105,13 @@ async fn check_offset(
     Ok(())
 }
 
-/// Reads, like `later`, partitions that are not `read` yet when they become known. Once a voter has told how many there are, more
-/// are new, and read from their first record on.
+/// Starts a scan, based on `later`, for each partition that is discovered and is not in `read` yet.
+/// Once a voter has reported the partition count, any further partition is new and is read from its
+/// first record.
 async fn follow_growth(mut later: Scan, mut read: BTreeSet<u32>, answers: Sender<Answer>) {
     while !answers.is_closed() {
         sleep(GROWTH_PAUSE).await;
-        // Who cannot be asked now is asked again.
+        // A failed lookup is retried in the next iteration.
         let Ok(known) = later.client.owners(&later.stream).await else { continue };
         let served = known.owners.iter().map(|owner| owner.index);
         for partition in served.chain(0..known.partitions).filter(|index| read.insert(*index)) {
@@ -129,14 +131,14 @@ struct Scan {
     partition: u32,
     from: Start,
     is_followed: bool,
-    /// How long records that were there may be missing.
+    /// How long to retry when a new owner does not yet have records that are known to exist.
     patience: Duration,
 }
 
 impl Scan {
     async fn run(self, answers: Sender<Answer>) {
         if let Err(error) = self.read_on(&answers).await {
-            // Nobody listens any more: whoever printed has said why.
+            // If the receiver is gone, it has already reported its own error.
             drop(answers.send((self.partition, 0, Err(error))).await);
         }
     }
@@ -156,7 +158,8 @@ impl Scan {
             false => client.watermarks(stream, partition).await?.committed,
         };
         let wait = if self.is_followed { FOLLOW_WAIT } else { Duration::ZERO };
-        // What a node has named is there, whatever the next owner says before it is ready.
+        // An offset that a node has reported exists, even if a new owner denies it before it is
+        // ready.
         let mut is_known = !matches!(self.from, Start::Offset(_)) || !self.is_followed;
         let mut missing_since = None;
         let mut is_told = false;
@@ -172,11 +175,12 @@ impl Scan {
                 }
                 Err(ClientError::Data(DataError::BelowLogStart { log_start })) => {
                     eprintln!(
-                        "{stream}/{partition}: offset {next} has been trimmed; going on at {log_start}"
+                        "{stream}/{partition}: offset {next} has been trimmed; continuing at \
+                         {log_start}"
                     );
                     next = log_start;
                 }
-                // Another partition may be longer; this one may come to be.
+                // Another partition may be longer, and this one may still reach the offset.
                 Err(ClientError::Data(DataError::BeyondEnd { committed })) if !is_known => {
                     if !is_told {
                         eprintln!("{stream}/{partition} ends at {committed}; waiting for {next}");
@@ -189,10 +193,10 @@ impl Scan {
                 {
                     sleep(UNREACHABLE_PAUSE).await;
                 }
-                // An owner that is gone comes back, or another takes over.
+                // The owner will come back, or another replica will take over.
                 Err(error) if self.is_followed && may_pass(&error) => {
                     if !is_told {
-                        eprintln!("{stream}/{partition} is not served; still trying: {error}");
+                        eprintln!("{stream}/{partition} is unavailable; retrying: {error}");
                     }
                     is_told = true;
                     sleep(UNREACHABLE_PAUSE).await;

@@ -1,15 +1,15 @@
-//! Records on standard input and output: a line each, or a length before each.
+//! Reads and writes records on standard input and output, as lines or with a length prefix.
 
 use std::io::{self, BufRead, Write};
 
 use crate::input::{RECORD_BYTES_MAX, read_line};
 
-/// How records are told apart.
+/// How records are delimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Framing {
-    /// By line ends, which are no part of them.
+    /// Each record ends with a newline, which is not part of it.
     Lines,
-    /// By their length in front, a little-endian `u32`.
+    /// Each record follows its length, a little-endian `u32`.
     Lengths,
 }
 
@@ -18,7 +18,7 @@ impl Framing {
         if is_framed { Framing::Lengths } else { Framing::Lines }
     }
 
-    /// Reads the next record; `false` at the end of the input.
+    /// Reads the next record. Returns `false` at the end of the input.
     pub(super) fn read(self, input: &mut impl BufRead, record: &mut Vec<u8>) -> io::Result<bool> {
         record.clear();
         if self == Framing::Lines {
@@ -31,7 +31,9 @@ impl Framing {
         input.read_exact(&mut length)?;
         let length = usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX);
         if length > RECORD_BYTES_MAX {
-            let text = format!("a record of {length} bytes; is the input framed?");
+            let text = format!(
+                "a record of {length} bytes is too large; is the input really length-prefixed?"
+            );
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
         record.resize(length, 0);

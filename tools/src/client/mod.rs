@@ -23,15 +23,15 @@ use crate::cli::{ClientArgs, ProduceArgs};
 use crate::outcome::Refusal;
 use crate::output::counted;
 
-/// How long to pause before nodes that could not be reached are tried again.
+/// The pause before unreachable nodes are tried again.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(100);
-/// How long one round over the admin addresses may take, so that a silent one does not use up the
-/// deadline.
+/// The time limit for one pass over the admin addresses, so that an unresponsive one does not use
+/// up the deadline.
 const LISTED_WITHIN: Duration = Duration::from_secs(5);
-/// How often a running command looks whether its stream has grown.
+/// How often a running command checks whether its stream has new partitions.
 const GROWTH_PAUSE: Duration = Duration::from_secs(2);
 
-/// Makes a client, and waits until a node has answered about `stream`.
+/// Creates a client, and waits until a node has responded to a lookup of `stream`.
 async fn connect(args: &ClientArgs, stream: &str) -> anyhow::Result<DataClient> {
     let admin = AdminClient::new(args.admin.clone());
     let nodes = match args.nodes.is_empty() {
@@ -49,16 +49,17 @@ async fn connect(args: &ClientArgs, stream: &str) -> anyhow::Result<DataClient> 
         Err(error @ ClientError::Unreachable { .. }) => return Err(explained(error).context(asked)),
         Err(error) => return Err(explained(error)),
     }
-    // Beside --nodes, PALISADE_ADMIN may name another cluster. From here on that is harmless: the
-    // client knows the stream by its uuid and uses no other one of that name.
+    // When --nodes is given, PALISADE_ADMIN may point to a different cluster. That is harmless from
+    // here on, because the client now knows the stream's UUID and ignores other streams of the same
+    // name.
     if !args.admin.is_empty() {
         client.find_nodes_through(admin);
     }
     Ok(client)
 }
 
-/// Asks the admin API for the data addresses of the nodes. Waits for voters and nodes that are
-/// starting.
+/// Gets the data addresses of the nodes from the admin API. Waits for voters and nodes that are
+/// still starting.
 async fn listed_nodes(admin: &AdminClient, deadline: Duration) -> anyhow::Result<Vec<String>> {
     let give_up_at = Instant::now() + deadline;
     loop {
@@ -66,7 +67,7 @@ async fn listed_nodes(admin: &AdminClient, deadline: Duration) -> anyhow::Result
         let may_wait = Instant::now() + UNREACHABLE_PAUSE < give_up_at;
         match listed {
             Ok(nodes) if !nodes.is_empty() => {
-                // If all are gone, any may be back before the deadline.
+                // If all nodes are gone, any of them may return before the deadline.
                 let are_all_gone = nodes.iter().all(|node| node.gone);
                 let wanted = nodes.into_iter().filter(|node| are_all_gone || !node.gone);
                 return Ok(wanted.map(|node| node.data_address).collect());
@@ -82,7 +83,7 @@ async fn listed_nodes(admin: &AdminClient, deadline: Duration) -> anyhow::Result
     }
 }
 
-/// The partitions of a stream that a command works on: the chosen one, or all.
+/// Returns the partitions that a command works on: the chosen one, or all.
 async fn partitions(
     client: &DataClient,
     args: &ClientArgs,
@@ -92,14 +93,15 @@ async fn partitions(
     match (count(client, args, stream).await.map_err(explained)?, chosen) {
         (Some(count), Some(chosen)) if chosen >= count => {
             let count = counted(count, "partition");
-            let text = format!("stream {stream:?} has {count}; there is no {chosen}");
+            let text = format!("stream {stream:?} has {count}; there is no partition {chosen}");
             Err(Refusal(text).into())
         }
         (_, Some(chosen)) => Ok(vec![chosen]),
         (Some(count), None) => Ok((0..count).collect()),
         (None, None) => {
             eprintln!(
-                "no voter answers: only those partitions of {stream} are known that a node serves now"
+                "no voter is reachable: using only the partitions of {stream} that a node \
+                 currently serves"
             );
             let owners = client.owners(stream).await.map_err(explained)?.owners;
             Ok(owners.into_iter().map(|owner| owner.index).collect())
@@ -107,7 +109,7 @@ async fn partitions(
     }
 }
 
-/// The partitions that `produce` starts with.
+/// Returns the partitions that `produce` starts with.
 async fn partitions_to_produce_to(
     client: &DataClient,
     args: &ProduceArgs,
@@ -126,8 +128,9 @@ async fn partitions_to_produce_to(
         }
         (Some(used), _) | (None, Some(used)) => used,
         (None, None) => bail!(Refusal(format!(
-            "no voter answers how many partitions {stream:?} has, and the key's depends on that; \
-             name one with --partition, or their number with --partitions"
+            "cannot hash the key, because no voter is reachable to report how many partitions \
+             {stream:?} has; choose a partition with --partition, or give the count with \
+             --partitions"
         ))),
     };
     Ok(match &args.key {
@@ -136,7 +139,8 @@ async fn partitions_to_produce_to(
     })
 }
 
-/// How many partitions a stream has; `None`: no voter can be asked. Waits for nodes that are just starting, or electing themselves.
+/// Returns the stream's partition count, or `None` if no voter is reachable. Waits for nodes that
+/// are starting or electing an owner.
 async fn count(
     client: &DataClient,
     args: &ClientArgs,
@@ -153,7 +157,7 @@ async fn count(
     }
 }
 
-/// Whether a question that was answered like this may be served later, without anybody changing it.
+/// Returns whether the same request may succeed later.
 fn may_pass(error: &ClientError) -> bool {
     match error {
         ClientError::NotServed { .. }
@@ -174,7 +178,7 @@ fn may_pass(error: &ClientError) -> bool {
     }
 }
 
-/// Gives an error of the client the exit code it stands for: what was refused changed nothing.
+/// Wraps a client error in the error type that selects its exit code.
 fn explained(error: ClientError) -> anyhow::Error {
     match &error {
         ClientError::Wire(_)
@@ -182,7 +186,7 @@ fn explained(error: ClientError) -> anyhow::Error {
             anyhow::Error::new(error)
         }
         ClientError::Data(DataError::ProducerForgotten { .. }) => {
-            let what = "if nothing was ever sent as this producer, say --first";
+            let what = "if this producer has never sent anything, pass --first";
             Refusal(format!("{error}; {what}")).into()
         }
         _ => Refusal(error.to_string()).into(),

@@ -1,6 +1,8 @@
-//! `palisade produce`: standard input to a stream, each batch acknowledged when it is committed.
+//! `palisade produce`: appends standard input to a stream. A batch is acknowledged when it is
+//! committed.
 //!
-//! Every partition has a lane of its own, which sends one batch at a time and repeats it safely by its number.
+//! Each partition has a writer task that sends one batch at a time. Sequence numbers make its
+//! retries idempotent.
 
 use std::collections::BTreeSet;
 use std::io::{BufReader, Read};
@@ -23,40 +25,40 @@ use crate::outcome::{Outcome, Refusal};
 use crate::output::counted;
 use crate::signals::StopSignals;
 
-/// Batches that wait in one lane while another is under way.
+/// The maximum number of batches queued for one writer, in addition to the one in flight.
 const BATCHES_WAITING_MAX: usize = 4;
 
-/// A batch is sent when it holds this many bytes, even if it has room for more records.
+/// A batch is sent once it reaches this size, even if it has fewer than `--batch` records.
 const BATCH_BYTES_TARGET: usize = 256 << 10;
 
-/// How long an owner may take to show that it is up, after a batch got no answer.
+/// How long to wait when checking whether an owner is up after a batch got no response.
 const OWNER_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
 
-/// What one partition got.
+/// The totals of one partition.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sent {
     partition: u32,
     records: u64,
-    /// Records that had been appended before, by an earlier attempt of the same producer.
+    /// Records that an earlier attempt by the same producer had already appended.
     repeated: u64,
     next_offset: Option<u64>,
-    /// The last batch got no answer.
+    /// The last batch got no response.
     is_unanswered: bool,
 }
 
-/// The counts of one lane. They stand whatever becomes of the lane.
+/// The totals of one writer. They are shared so that they survive if the task fails or is aborted.
 type Counts = Arc<Mutex<Sent>>;
 
 pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = super::connect(&args.client, &args.stream).await?;
     let used = super::partitions_to_produce_to(&client, args).await?;
     if used.is_empty() {
-        bail!(Refusal(format!("no partition of {} is served now", args.stream)));
+        bail!(Refusal(format!("no partition of {} is currently available", args.stream)));
     }
     let interrupted = StopSignals::listen()?.first();
     let (mut lanes, entrances) = Lanes::new(&client, args);
     for partition in &used {
-        // What lies below was there before this run.
+        // Records below this offset were in the log before this command started.
         let begins_at = match args.producer {
             Some(ProducerName { run, .. }) => {
                 let watermarks = client.watermarks(&args.stream, *partition).await;
@@ -67,8 +69,8 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
         lanes.open(*partition, begins_at);
     }
     let (found, grown) = channel(1);
-    // A key stays in order only on one partition, and a named producer can repeat its input only if
-    // each batch goes where it went before.
+    // A key keeps its order only within one partition, and a named producer can resend its input
+    // only if each batch goes to the same partition as before.
     let is_bound = args.key.is_some() || args.producer.is_some();
     if !is_bound && args.partition.is_none() && args.partitions.is_none() {
         tokio::spawn(follow_growth(client.clone(), args.stream.clone(), used, found));
@@ -83,14 +85,14 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     let failure = lanes.finish(interrupted, grown).await?;
     let sent: Vec<Sent> = lanes.counts.iter().map(|sent| *lock(sent)).collect();
     let Some(failure) = failure else {
-        if let Err(error) = reading.await.context("reading standard input was cut short")? {
+        if let Err(error) = reading.await.context("the task that reads standard input failed")? {
             report(args, &sent, json, "failed", Some(&format!("{error:#}")));
             return Ok(Outcome::Failed);
         }
         report(args, &sent, json, "done", None);
         return Ok(Outcome::Done);
     };
-    // Standard input may never end: nobody waits for it.
+    // Standard input may never end, so do not wait for the reader thread.
     let is_any_sent = sent.iter().any(|sent| sent.records + sent.repeated > 0);
     let Failure { error, is_in_doubt } = failure;
     let why = match &error {
@@ -109,20 +111,20 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     Ok(outcome)
 }
 
-/// Why not everything was appended.
+/// The reason why some of the input was not appended.
 struct Failure {
-    /// The first error; `None`: a signal came.
+    /// The first error, or `None` if a signal interrupted the command.
     error: Option<ClientError>,
-    /// A batch of some lane may be in the log or not.
+    /// At least one batch has an unknown outcome.
     is_in_doubt: bool,
 }
 
-/// Sends the number of each partition that gets an owner and is not among the `used` ones yet.
+/// Sends the index of each partition that gets an owner and is not in `used` yet.
 async fn follow_growth(client: DataClient, stream: String, used: Vec<u32>, found: Sender<u32>) {
     let mut used: BTreeSet<u32> = used.into_iter().collect();
     loop {
         sleep(GROWTH_PAUSE).await;
-        // The lanes report a cluster that stays out of reach.
+        // The writers report the error if the cluster stays unreachable.
         let Ok(known) = client.owners(&stream).await else { continue };
         for owner in known.owners.iter().filter(|owner| used.insert(owner.index)) {
             if found.send(owner.index).await.is_err() {
@@ -132,17 +134,16 @@ async fn follow_growth(client: DataClient, stream: String, used: Vec<u32>, found
     }
 }
 
-/// Where the batches of one lane are put.
+/// The queue that feeds one writer.
 type Entrance = Sender<RecordBatch>;
 
-/// The lanes of all partitions in use.
+/// The writer tasks of all partitions in use.
 struct Lanes<'a> {
     client: &'a DataClient,
     args: &'a ProduceArgs,
     tasks: JoinSet<Result<(), ClientError>>,
     counts: Vec<Counts>,
-    /// Tells the thread that reads the input of each new lane. There is one for each partition at
-    /// most.
+    /// Passes the queue of each new writer to the input thread. There is at most one per partition.
     opened: std::sync::mpsc::Sender<Entrance>,
     stop: watch::Sender<bool>,
 }
@@ -157,7 +158,7 @@ impl<'a> Lanes<'a> {
         (Lanes { client, args, tasks, counts, opened, stop }, entrances)
     }
 
-    /// Starts the lane of a partition, unless the input has ended.
+    /// Starts the writer of a partition, unless the input has ended.
     fn open(&mut self, partition: u32, begins_at: (u32, u64)) {
         let (entrance, batches) = channel(BATCHES_WAITING_MAX);
         if self.opened.send(entrance).is_err() {
@@ -175,8 +176,8 @@ impl<'a> Lanes<'a> {
         self.counts.push(sent);
     }
 
-    /// Waits for all lanes, and opens one for each partition that is `grown` meanwhile. After the
-    /// first error or a signal each lane finishes the batch it is at, within the deadline.
+    /// Waits for all writers, and starts one for each partition that arrives on `grown`. After the
+    /// first error or a signal, each writer has until the deadline to finish its current batch.
     async fn finish(
         &mut self,
         mut interrupted: oneshot::Receiver<()>,
@@ -203,14 +204,14 @@ impl<'a> Lanes<'a> {
                 Some(until) => match timeout_at(until, self.tasks.join_next()).await {
                     Ok(next) => next,
                     Err(_elapsed) => {
-                        // What is still under way is left alone.
+                        // Abandon the batches that are still in flight.
                         self.tasks.abort_all();
                         return Ok(failure.map(|failure| Failure { is_in_doubt: true, ..failure }));
                     }
                 },
             };
             let Some(lane) = next else { return Ok(failure) };
-            let Err(error) = lane.context("a lane was cut short")? else { continue };
+            let Err(error) = lane.context("a writer task failed")? else { continue };
             let is_unknown = matches!(
                 error,
                 ClientError::Unknown { .. } | ClientError::Data(DataError::Unknown)
@@ -224,8 +225,8 @@ impl<'a> Lanes<'a> {
     }
 }
 
-/// Says so if the owner that gave no answer is up and holds records that its replicas have not
-/// confirmed.
+/// Returns an explanation if the owner that did not respond is up, but has records that its
+/// replicas have not confirmed.
 async fn waiting_owner(client: &DataClient, stream: &str, sent: &[Sent]) -> Option<String> {
     let partition = sent.iter().find(|sent| sent.is_unanswered)?.partition;
     let marks =
@@ -239,7 +240,7 @@ async fn waiting_owner(client: &DataClient, stream: &str, sent: &[Sent]) -> Opti
 }
 
 fn lock(sent: &Counts) -> MutexGuard<'_, Sent> {
-    // Counts are whole at every step.
+    // The totals are consistent after every update, so a poisoned lock is safe to use.
     sent.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -253,17 +254,17 @@ fn producer_for(client: &DataClient, args: &ProduceArgs, partition: u32) -> Prod
     }
 }
 
-/// How the input becomes batches.
+/// The rules for splitting the input into batches.
 struct Cutting {
     framing: Framing,
     records_max: u32,
-    /// The same input must give the same batches, however slowly it comes.
+    /// The same input must produce the same batches, however slowly it arrives.
     is_repeatable: bool,
 }
 
 impl Cutting {
-    /// Cuts the input into batches and hands them to the partitions in turn. Unless it has to be repeatable, a batch
-    /// does not wait for input that is not there yet.
+    /// Splits the input into batches and passes them to the writers round-robin. Unless
+    /// `is_repeatable` is set, a batch is sent as soon as no more input is buffered.
     fn read_batches(
         &self,
         input: impl Read,
@@ -271,9 +272,9 @@ impl Cutting {
     ) -> anyhow::Result<()> {
         let mut input = BufReader::new(input);
         let mut lanes: Vec<Entrance> = opened.try_iter().collect();
-        // Many short runs must not all go to the first partition.
+        // Start at a random partition, so that many short runs do not all go to the first one.
         let mut turn = if self.is_repeatable { 0 } else { fastrand::usize(..lanes.len()) };
-        // `false`: the lane has failed, and says why itself.
+        // Returns `false` if the writer has failed. The writer reports its own error.
         let mut send = |batch: &mut RecordBatchBuilder| {
             let full = std::mem::replace(batch, new_batch());
             lanes.extend(opened.try_iter());
@@ -287,7 +288,7 @@ impl Cutting {
             let is_more = match self.framing.read(&mut input, &mut record) {
                 Ok(is_more) => is_more,
                 Err(error) => {
-                    // What came before it is whole.
+                    // The records before the error are complete, so send them.
                     if batch.records() > 0 {
                         send(&mut batch);
                     }
@@ -295,7 +296,7 @@ impl Cutting {
                 }
             };
             if is_more && batch.push(&record).is_err() {
-                // It may have room in a batch of its own.
+                // The record may fit into an empty batch.
                 if batch.records() > 0 && !send(&mut batch) {
                     return Ok(());
                 }
@@ -318,7 +319,7 @@ fn new_batch() -> RecordBatchBuilder {
     RecordBatch::builder(4 << 10)
 }
 
-/// Appends batch after batch, each until it is acknowledged or its fate is sealed.
+/// Appends batches one at a time, retrying each until it is acknowledged or fails permanently.
 async fn send_all(
     mut producer: ProducerClient,
     (run, begins_at): (u32, u64),
@@ -335,7 +336,8 @@ async fn send_all(
         let Some(batch) = batch else { return Ok(()) };
         let records = u64::from(batch.records());
         match producer.append(batch, Default::default()).await {
-            // The answer of an earlier run to what it sent under this number.
+            // This is the stored response to the batch that an earlier invocation sent with this
+            // sequence number.
             Ok(Appended { base_offset, records: first, .. }) if base_offset < begins_at => {
                 if u64::from(first) != records {
                     return Err(ClientError::RunOver { run });
@@ -348,7 +350,7 @@ async fn send_all(
                 let next_offset = base_offset + records;
                 sent.next_offset = sent.next_offset.max(Some(next_offset));
             }
-            // Long ago, so that nobody knows where: this run repeats input that is in the log.
+            // The batch is a duplicate, and too old for the partition to remember its offset.
             Err(ClientError::Data(DataError::AlreadyAppended { .. })) => {
                 lock(&sent).repeated += records;
             }
@@ -382,7 +384,7 @@ fn report(args: &ProduceArgs, sent: &[Sent], json: bool, outcome: &str, error: O
     }
     eprintln!("{}: {} acknowledged", args.stream, counted(records, "record"));
     if repeated > 0 {
-        eprintln!("  {} had been appended before", counted(repeated, "record"));
+        eprintln!("  {} had already been appended", counted(repeated, "record"));
     }
     if let Some(error) = error {
         eprintln!("palisade: {error}");
@@ -390,10 +392,10 @@ fn report(args: &ProduceArgs, sent: &[Sent], json: bool, outcome: &str, error: O
     if outcome == "unknown" {
         let advice = match args.producer {
             Some(_) => {
-                "send the same input again with the same --producer: nothing is appended twice"
+                "resend the same input with the same --producer; nothing will be appended twice"
             }
-            None => "read the end of the stream to find out before you send it again",
+            None => "check the end of the stream before you resend it",
         };
-        eprintln!("a further batch may be in the log or not; {advice}");
+        eprintln!("one more batch may or may not have been appended; {advice}");
     }
 }

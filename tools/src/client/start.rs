@@ -1,4 +1,4 @@
-//! Where reading begins, as people write it, and as an offset.
+//! Parses the value of `--from` and resolves it to an offset.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use palisade_sidecar::client::{ClientError, DataClient};
 
 use crate::input::{parse_duration, parse_time_us};
 
-/// Where reading begins.
+/// Where reading starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Start {
     /// At the oldest record.
     Oldest,
-    /// Behind the newest one.
+    /// After the newest record.
     End,
     /// At an offset.
     Offset(u64),
@@ -49,7 +49,7 @@ impl FromStr for Start {
 }
 
 impl Start {
-    /// The time to begin at, in microseconds since 1970; `None` if the start is not a time.
+    /// Returns the start time in microseconds since 1970, or `None` if the start is not a time.
     pub(crate) fn time_us(self) -> Option<u64> {
         match self {
             Start::Time(time_us) => Some(time_us),
@@ -61,7 +61,7 @@ impl Start {
         }
     }
 
-    /// Says on standard error if the start is a time that has not come yet.
+    /// Prints a warning if the start is a time in the future.
     pub(crate) fn warn_if_ahead(self) {
         let ahead_us = self.time_us().unwrap_or(0).saturating_sub(SystemClock.wall().0);
         if ahead_us >= 1_000_000 {
@@ -73,7 +73,7 @@ impl Start {
         }
     }
 
-    /// The offset in one partition.
+    /// Resolves the start to an offset in one partition.
     pub(super) async fn offset_in(
         self,
         client: &DataClient,

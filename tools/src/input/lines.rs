@@ -1,4 +1,4 @@
-//! Reads lines of bounded length, so that input without line ends cannot fill the memory.
+//! Reads lines of bounded length, so that input without newlines cannot exhaust memory.
 
 use std::io::{self, BufRead, Read};
 

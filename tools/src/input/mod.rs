@@ -1,6 +1,5 @@
-//! Input as people write it: sizes, durations, times, paths and lines. Every flag, variable and key
-//! of a configuration file is read through this module, so that a spelling means the same
-//! everywhere.
+//! Parses user input: sizes, durations, times, paths and lines. Flags, environment variables and
+//! configuration keys all go through this module, so a value means the same everywhere.
 
 mod lines;
 mod paths;

@@ -1,5 +1,5 @@
-//! Expands the home directory in paths that no shell has seen: in a configuration file, a unit file
-//! or `--flag=~/path`.
+//! Expands the home directory in paths that a shell has not expanded, such as those in a
+//! configuration file, a systemd unit or `--flag=~/path`.
 
 use std::any::TypeId;
 use std::path::{Component, Path, PathBuf};
@@ -23,11 +23,11 @@ pub(crate) fn expand_path_arguments(command: Command) -> Command {
 /// variables, which would otherwise become the name of a new directory.
 pub(crate) fn expand_home(path: PathBuf) -> Result<PathBuf, String> {
     let Some(expanded) = expand(&path, std::env::home_dir().as_deref()) else { return Ok(path) };
-    // Data may already lie under the literal name. Leaving it behind would look like a lost disk.
+    // There may already be data under the literal name. Ignoring it would look like a lost disk.
     if path.exists() {
         eprintln!(
-            "palisade: {0} exists below the current directory under that very name, so it is used \
-             as it is; write ./{0} to say so",
+            "palisade: {0} exists literally in the current directory, so it is not expanded; write \
+             ./{0} to silence this warning",
             path.display()
         );
         return Ok(path);
@@ -35,7 +35,7 @@ pub(crate) fn expand_home(path: PathBuf) -> Result<PathBuf, String> {
     expanded
 }
 
-/// `None`: there is nothing to expand.
+/// Returns `None` if there is nothing to expand.
 fn expand(path: &Path, home: Option<&Path>) -> Option<Result<PathBuf, String>> {
     let mut components = path.components();
     let Component::Normal(first) = components.next()? else { return None };

@@ -1,6 +1,6 @@
-//! Parses sizes, counts, durations and points in time. Pure.
+//! Parses sizes, counts, durations and points in time.
 //!
-//! A spelling with two common meanings is refused with a message that names both.
+//! An ambiguous value is refused with a message that names both meanings.
 
 use std::time::Duration;
 
@@ -87,8 +87,8 @@ pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Parses a point in time into microseconds since 1970: RFC 3339, or `@` and seconds since 1970.
-/// `None`: the text looks like neither.
+/// Parses a point in time into microseconds since 1970. Accepts RFC 3339, or `@` followed by Unix
+/// seconds. Returns `None` if the text looks like neither.
 pub(crate) fn parse_time_us(text: &str) -> Option<Result<u64, String>> {
     let text = text.trim();
     if let Some(seconds) = text.strip_prefix('@') {

@@ -1,4 +1,5 @@
-//! `palisade log append`: standard input to a partition, in order, synced before the command ends.
+//! `palisade log append`: appends standard input to a partition in order, and syncs it before
+//! exiting.
 
 use std::collections::VecDeque;
 use std::io::{BufReader, Read, Write};
@@ -17,19 +18,19 @@ use crate::outcome::{Outcome, Refusal, UnknownOutcome};
 use crate::output::counted;
 use crate::signals::StopSignals;
 
-/// Batches under way at once: enough to keep the disk busy while lines are read.
+/// Enough batches in flight to keep the disk busy while lines are being read.
 const BATCHES_IN_FLIGHT_MAX: usize = 32;
 
-/// A batch is sent when it holds this many bytes, even if it has room for more records.
+/// A batch is sent once it reaches this size, even if it has fewer than `--batch` records.
 const BATCH_BYTES_TARGET: usize = 256 << 10;
 
-/// Batches that wait while as many as may are under way.
+/// The maximum number of batches that are queued while the pipeline is full.
 const BATCHES_WAITING_MAX: usize = 4;
 
-/// How much standard input is read at once, if it has so much.
+/// The size of the buffer for standard input.
 const INPUT_BYTES: usize = 256 << 10;
 
-/// The next batch, or why the line behind the last one cannot be appended.
+/// The next batch, or the reason why the next line cannot be appended.
 type Cut = anyhow::Result<RecordBatch>;
 
 pub(crate) async fn run(args: &LogAppendArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -45,10 +46,11 @@ pub(crate) async fn run(args: &LogAppendArgs, json: bool) -> anyhow::Result<Outc
     let interrupted = StopSignals::listen()?.first();
     let (sender, batches) = channel(BATCHES_WAITING_MAX);
     let batch_records_max = args.batch;
-    // Standard input may never end: nobody waits for this thread.
+    // Standard input may never end, so this thread is never joined.
     std::thread::spawn(move || cut_lines(std::io::stdin(), batch_records_max, &sender));
     let appended = append_all(&partition, batches, interrupted).await;
-    // Closing makes what was acknowledged safe, whatever became of the rest.
+    // Close the engine even after an error, so that the acknowledged records are left in a clean
+    // state.
     let closed = super::close_engine(engine).await;
     let (next, is_whole) = appended?;
     closed?;
@@ -68,13 +70,14 @@ pub(crate) async fn run(args: &LogAppendArgs, json: bool) -> anyhow::Result<Outc
         let line = format!("{name}: {records}, offsets {first} to {next} (exclusive)");
         super::print(|out| writeln!(out, "{line}"))?;
         if !is_whole {
-            eprintln!("palisade: interrupted; what had not been read yet is not appended");
+            eprintln!("palisade: interrupted; the unread input was not appended");
         }
     }
     Ok(if is_whole { Outcome::Done } else { Outcome::Failed })
 }
 
-/// Cuts lines into batches, until nobody takes them any more. A batch does not wait for input that is not there yet.
+/// Splits lines into batches until the receiver is dropped. A batch is sent as soon as no more
+/// input is buffered.
 fn cut_lines(input: impl Read, batch_records_max: u32, batches: &Sender<Cut>) -> Option<()> {
     let mut input = BufReader::with_capacity(INPUT_BYTES, input);
     let mut batch = RecordBatch::builder();
@@ -83,7 +86,7 @@ fn cut_lines(input: impl Read, batch_records_max: u32, batches: &Sender<Cut>) ->
         let read = read_line(&mut input, &mut line).context("reading standard input");
         let is_more = matches!(read, Ok(true));
         if is_more && batch.push(&line).is_err() {
-            // It may fit a batch of its own.
+            // The line may fit into an empty batch.
             if batch.records() > 0 {
                 batches.blocking_send(Ok(std::mem::take(&mut batch).finish())).ok()?;
             }
@@ -105,8 +108,8 @@ fn cut_lines(input: impl Read, batch_records_max: u32, batches: &Sender<Cut>) ->
     }
 }
 
-/// Appends batch after batch until the input ends or a signal comes. Returns where the log ends then, and whether that was
-/// all of the input.
+/// Appends batches until the input ends or a signal arrives. Returns the end offset of the log, and
+/// whether all input was appended.
 async fn append_all(
     partition: &Partition,
     mut batches: Receiver<Cut>,
@@ -122,7 +125,9 @@ async fn append_all(
             Some(Ok(batch)) => pipeline.push(batch).await?,
             Some(Err(error)) => {
                 let end = pipeline.drain().await?;
-                let text = format!("the line for offset {end}, behind all that was appended");
+                let text = format!(
+                    "cannot append the line for offset {end}, after appending all earlier lines"
+                );
                 return Err(error.context(text));
             }
             None => return Ok((pipeline.drain().await?, true)),
@@ -130,8 +135,8 @@ async fn append_all(
     }
 }
 
-/// Appends under way, oldest first. Each names the offset it expects, so one refused as busy makes those
-/// behind it fail too, and they are all sent again in order.
+/// The appends in flight, oldest first. Each has an expected offset, so if one is refused as busy,
+/// the later ones fail too, and all of them are resent in order.
 struct Pipeline<'a> {
     partition: &'a Partition,
     under_way: VecDeque<(RecordBatch, Offset, Append)>,
@@ -175,7 +180,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// Waits for the refusals of everything behind `batch`, then sends it all again.
+    /// Waits until every append after `batch` has been refused, then resends them all.
     async fn send_again(
         &mut self,
         batch: RecordBatch,
@@ -206,9 +211,11 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-/// What an append that was not acknowledged is to whoever asked. All before `expected` has been appended.
+/// Wraps an append error in the error type that selects its exit code. All records before
+/// `expected` have been appended.
 fn append_error(error: AppendError, expected: Offset) -> anyhow::Error {
-    let text = format!("appending at offset {expected}, behind all that was appended: {error}");
+    let text =
+        format!("appending at offset {expected}, after appending all earlier records: {error}");
     match error {
         AppendError::Unknown { .. } => {
             anyhow!(UnknownOutcome(format!(

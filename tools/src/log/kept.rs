@@ -1,4 +1,5 @@
-//! `palisade log kept`: the records that replicas kept aside after an accepted loss.
+//! `palisade log kept`: shows the records that replicas saved before truncating them after an
+//! unclean election.
 
 use std::io::Write;
 use std::path::Path;
@@ -16,7 +17,8 @@ pub(crate) fn run(path: &Path, json: bool) -> anyhow::Result<Outcome> {
         list(path, json)?;
     } else {
         let file = KeptFile::at(path).ok_or_else(|| {
-            let what = "is neither a data directory nor a `.records` file of its `set-aside`";
+            let what =
+                "is neither a data directory nor a `.records` file from its `set-aside` directory";
             anyhow!(UsageError(format!("{} {what}", path.display())))
         })?;
         print_records(&file, json)?;
@@ -36,7 +38,7 @@ fn list(directory: &Path, json: bool) -> anyhow::Result<()> {
             return writeln!(out, "{}", json!({ "kept": files }));
         }
         if files.is_empty() {
-            writeln!(out, "No records are kept aside.")?;
+            writeln!(out, "There are no saved records.")?;
         }
         files.iter().try_for_each(|KeptFile { partition, start, path, .. }| {
             writeln!(out, "{partition} from offset {start}: {}", path.display())

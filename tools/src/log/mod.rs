@@ -1,4 +1,4 @@
-//! `palisade log`: a data directory with no cluster on it. One file a command.
+//! `palisade log`: the commands that work directly on a data directory. Each has its own file.
 
 pub(crate) mod append;
 pub(crate) mod kept;
@@ -19,13 +19,13 @@ use palisade_engine::offline::OfflineError;
 use crate::cli::Io;
 use crate::outcome::{Refusal, UsageError};
 
-/// Opens a directory as a standalone engine of one shard, recovery included.
+/// Opens a directory as a standalone engine with one shard. This runs crash recovery if needed.
 fn open_standalone(directory: &Path, io: Io) -> anyhow::Result<Engine> {
     open_engine(directory, Engine::builder(directory).shards(1).io(io.into()))
 }
 
-/// Opens a directory. One that belongs to somebody else, now or for good, or takes nothing, is a refusal: the text says what
-/// to do.
+/// Opens a directory. If it is in use, belongs to another cluster or cannot be written, the error
+/// is a refusal.
 fn open_engine(directory: &Path, builder: EngineBuilder) -> anyhow::Result<Engine> {
     builder.open().map_err(|error| match is_refusal(&error) {
         true => anyhow!(Refusal(error.to_string())),
@@ -33,7 +33,7 @@ fn open_engine(directory: &Path, builder: EngineBuilder) -> anyhow::Result<Engin
     })
 }
 
-/// Tells whether the directory was refused as it is, with nothing changed, and not found to be broken.
+/// Returns whether the engine declined to open an intact directory, without changing it.
 pub(crate) fn is_refusal(error: &OpenError) -> bool {
     matches!(
         error,
@@ -47,7 +47,8 @@ pub(crate) fn is_refusal(error: &OpenError) -> bool {
     )
 }
 
-/// Prints a report. A reader who leaves early, as `head` does, changes nothing of what was found.
+/// Prints a report. A reader that closes the pipe early, as `head` does, does not change the exit
+/// code.
 fn print(report: impl FnOnce(&mut BufWriter<StdoutLock<'_>>) -> io::Result<()>) -> io::Result<()> {
     let mut out = BufWriter::new(io::stdout().lock());
     match report(&mut out).and_then(|()| out.flush()) {
@@ -60,7 +61,7 @@ async fn close_engine(engine: Engine) -> anyhow::Result<()> {
     engine.close().await.map(|_| ()).context("closing the data directory")
 }
 
-/// What an error of a look at a directory is to whoever asked.
+/// Wraps an error of an offline read in the error type that selects its exit code.
 fn offline_error(error: OfflineError) -> anyhow::Error {
     match error {
         OfflineError::Locked { .. } | OfflineError::NewerVersion { .. } => {

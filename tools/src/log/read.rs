@@ -1,4 +1,4 @@
-//! `palisade log read`: the records of a partition, one a line, as the bytes they are.
+//! `palisade log read`: prints the records of a partition as raw bytes, one per line.
 
 use std::io::{BufWriter, Write};
 use std::ops::ControlFlow;
@@ -42,7 +42,7 @@ pub(crate) fn run(args: &LogReadArgs, json: bool) -> anyhow::Result<Outcome> {
             ControlFlow::Break(())
         }
     };
-    // The printer is gone when this returns, and has said how its last write went.
+    // The printer is dropped before this returns, so it has reported the result of its final flush.
     let outcome = offline::read(&args.directory, &name, from, visit);
     if let Ok(error) = failure.try_recv() {
         return Err(error.into());
@@ -85,7 +85,7 @@ impl<W: Write> Printer<W> {
     }
 
     fn fail(&self, error: std::io::Error) {
-        // Only the first one is looked at.
+        // Only the first error is used.
         let _ = self.failed.send(error);
     }
 }

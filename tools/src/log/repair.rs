@@ -1,4 +1,4 @@
-//! `palisade log repair`: opens the directory, which recovers it, and closes it orderly. Nothing else.
+//! `palisade log repair`: opens the directory, which runs crash recovery, and closes it cleanly.
 
 use std::io::{self, Write};
 
@@ -38,23 +38,24 @@ pub(crate) async fn run(args: &LogRepairArgs, json: bool) -> anyhow::Result<Outc
 fn print(out: &mut impl Write, report: &OpenReport) -> io::Result<()> {
     for PartitionOpened { name, log_end, recovery, .. } in &report.partitions {
         let Some(recovery) = recovery else {
-            writeln!(out, "{name}: ends at offset {log_end}; it had been closed in order")?;
+            writeln!(out, "{name}: ends at offset {log_end}; it was closed cleanly")?;
             continue;
         };
         let Recovery { walked_bytes, torn_bytes, journal_bytes, mended_headers, lost, .. } =
             recovery;
         writeln!(
             out,
-            "{name}: ends at offset {log_end}; {walked_bytes} bytes walked, {journal_bytes} taken from the \
-             journal, {torn_bytes} of a torn tail dropped"
+            "{name}: ends at offset {log_end}; {walked_bytes} bytes scanned, {journal_bytes} \
+             replayed from the journal, {torn_bytes} truncated from a torn tail"
         )?;
         if *mended_headers > 0 {
-            writeln!(out, "  {mended_headers} damaged segment headers written anew")?;
+            writeln!(out, "  {mended_headers} damaged segment headers rebuilt")?;
         }
         if recovery.is_end_damaged {
             writeln!(
                 out,
-                "  LOST: the last write is damaged, and not by a power cut: records from offset {log_end} on may be lost"
+                "  LOST: the last write is damaged, and not by a power cut: records from offset \
+                 {log_end} on may be lost"
             )?;
         }
         for LostRecords { path, positions, start, end } in lost {

@@ -1,4 +1,4 @@
-//! `palisade log show`: what a data directory holds, by its checkpoints.
+//! `palisade log show`: lists the partitions of a data directory, based on their checkpoints.
 
 use std::io::Write;
 

@@ -1,4 +1,5 @@
-//! `palisade log verify`: reads every byte, names each fault with file and position, changes nothing.
+//! `palisade log verify`: reads all data and reports each fault with its file and position. It
+//! never writes.
 
 use std::io::{self, Write};
 

@@ -1,5 +1,5 @@
-//! `--advertise` and `--advertise-admin`: the addresses that a process tells others, where they
-//! differ from the addresses that it binds.
+//! `--advertise` and `--advertise-admin`: the addresses that a process publishes when they differ
+//! from the ones it binds.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
@@ -18,7 +18,7 @@ pub(crate) struct Advertised {
 }
 
 impl Advertised {
-    /// `host:port`, with the port of `listen` unless one was given.
+    /// Returns `host:port`, with the port of `listen` unless one was given.
     fn address(&self, listen: SocketAddr) -> String {
         format!("{}:{}", self.host, self.port.unwrap_or(listen.port()))
     }
@@ -40,8 +40,8 @@ impl FromStr for Advertised {
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
         match in_brackets.unwrap_or(&host).parse::<IpAddr>() {
             Ok(ip) if ip.is_unspecified() => Err(format!(
-                "other processes cannot connect to {host}; name the host that they \
-                 reach this one by"
+                "other processes cannot connect to {host}; give the host name or address that they \
+                 use for this machine"
             )),
             Ok(ip) if ip.is_ipv6() == in_brackets.is_some() => Ok(Advertised { host, port }),
             Err(_) if !host.is_empty() && host.bytes().all(is_name) => {
@@ -60,7 +60,8 @@ impl TryFrom<String> for Advertised {
     }
 }
 
-/// The `host:port` to tell others in place of `--listen`; `None` if `--listen` itself is told.
+/// Returns the `host:port` to publish instead of `--listen`, or `None` to publish `--listen`
+/// itself.
 pub(super) fn advertised(
     listen: SocketAddr,
     advertise: Option<&Advertised>,
@@ -72,8 +73,8 @@ pub(super) fn advertised(
     }
 }
 
-/// The same for `--admin-listen`. An admin API that binds every address is reached at the host of
-/// `--advertise`, unless `--advertise-admin` names another.
+/// Like [`advertised`], for `--admin-listen`. An admin API that binds all interfaces is published
+/// with the host of `--advertise`, unless `--advertise-admin` is given.
 pub(super) fn advertised_admin(
     listen: SocketAddr,
     advertise_admin: Option<&Advertised>,
@@ -89,8 +90,8 @@ pub(super) fn advertised_admin(
 
 fn unreachable(listen_flag: &str, listen: SocketAddr, advertise_flag: &str) -> UsageError {
     UsageError(format!(
-        "--{listen_flag} {listen} is told to other processes, which cannot connect to it: give \
-         --{advertise_flag} the name or address that they reach this machine by"
+        "--{listen_flag} {listen} is not an address that other processes can connect to: set \
+         --{advertise_flag} to the host name or address that they use for this machine"
     ))
 }
 

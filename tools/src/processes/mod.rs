@@ -1,4 +1,5 @@
-//! `palisade sidecar run` and `palisade node run`: one process each, until SIGTERM or SIGINT.
+//! `palisade sidecar run` and `palisade node run`: the server processes, which run until SIGTERM or
+//! SIGINT.
 
 mod advertised;
 mod node;
@@ -23,7 +24,7 @@ pub(crate) use timings::TimingChanges;
 /// The largest configuration file that is read.
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
-/// Reads a configuration file; without one nothing is set.
+/// Reads a configuration file. Without a path, all settings are unset.
 fn configuration<T: DeserializeOwned + Default>(path: Option<&Path>) -> anyhow::Result<T> {
     let Some(path) = path else { return Ok(T::default()) };
     let bad = |what: String| UsageError(format!("{}: {what}", path.display()));
@@ -33,25 +34,28 @@ fn configuration<T: DeserializeOwned + Default>(path: Option<&Path>) -> anyhow::
         File::open(path).and_then(|file| file.take(CONFIG_BYTES_MAX + 1).read_to_string(&mut text));
     if read.with_context(|| path.display().to_string())? as u64 > CONFIG_BYTES_MAX {
         return Err(
-            bad(format!("more than {CONFIG_BYTES_MAX} bytes are no configuration file")).into()
+            bad(format!("a configuration file must not exceed {CONFIG_BYTES_MAX} bytes")).into()
         );
     }
     toml::from_str(&text).map_err(|error| bad(error.to_string()).into())
 }
 
-/// The value of a setting that has no default.
+/// Returns the value of a required setting.
 fn needed<T>(value: Option<T>, flag: &str) -> Result<T, UsageError> {
     value.ok_or_else(|| {
-        UsageError(format!("--{flag} is missing, and so is `{flag}` in the configuration"))
+        UsageError(format!(
+            "--{flag} is required, as a flag or as `{flag}` in the configuration file"
+        ))
     })
 }
 
-/// Nothing here asks who is calling, so an address that others can reach is worth a loud line.
+/// Warns about an address that other machines may reach, because no port authenticates its callers.
 fn warn_if_open(what: &str, address: SocketAddr) {
     if !address.ip().is_loopback() {
         eprintln!(
-            "palisade: WARNING: the {what} listens on {address}, where other machines may reach it. \
-             There is neither encryption nor a password: whoever reaches it is served."
+            "palisade: WARNING: the {what} listens on {address}, where other machines may reach \
+             it. It has no authentication or encryption, so anyone who can connect has full \
+             access."
         );
     }
 }

@@ -1,4 +1,4 @@
-//! `palisade node run`: one node, and its voter if it has a vote.
+//! `palisade node run`: runs a node, and also a voter if the node is listed in `--voters`.
 
 use std::net::Ipv4Addr;
 
@@ -15,16 +15,16 @@ use crate::cli::{Io, NodeRunArgs, SidecarRunArgs};
 use crate::outcome::{Outcome, Refusal, UsageError};
 use crate::signals::StopSignals;
 
-/// Where a node serves records by default.
+/// The default address of the data port.
 const LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7410);
-/// Where its admin API answers by default.
+/// The default address of a node's admin API.
 const ADMIN_LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7411);
 
 pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome> {
     let mut signals = StopSignals::listen()?;
     if args.ends_with_parent {
         let dying = set_parent_process_death_signal(Some(Signal::KILL));
-        dying.context("asking for a signal when the parent ends")?;
+        dying.context("setting the parent-death signal")?;
     }
     let file = configuration(args.config.as_deref())?;
     let args = args.over(file);
@@ -40,7 +40,8 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
         Some((config, options)) => {
             let voter = sidecar::start(config, options, json).await;
             Some(voter.context(
-                "the voter of this node (--voter-listen and --voter-admin-listen choose its addresses)",
+                "the voter of this node (--voter-listen and --voter-admin-listen set its \
+                 addresses)",
             )?)
         }
         None => None,
@@ -76,7 +77,7 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
         }
     };
     let stop = async {
-        // The node first: it tells the voters what others are to own now.
+        // Stop the node first, because it needs the voters to hand over its partitions.
         let stopped = agent.stop().await.with_context(|| format!("stopping node {name}"));
         if let Some(voter) = voter {
             sidecar::stop(voter).await?;
@@ -86,7 +87,8 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
     signals.bound(stop_within, failed, stop).await
 }
 
-/// A directory that somebody else uses or owns is a refusal here as it is for `palisade log`.
+/// Turns a directory that is in use or belongs to another node into a refusal, as `palisade log`
+/// does.
 fn of_start(error: NodeError) -> anyhow::Error {
     let is_refusal = match &error {
         NodeError::Identity(error) => {
@@ -98,16 +100,18 @@ fn of_start(error: NodeError) -> anyhow::Error {
     if is_refusal { Refusal(error.to_string()).into() } else { error.into() }
 }
 
-/// Why a node does not go on as it is.
+/// The reason why a node stops running.
 enum Over {
-    /// The process is to end; with an error if nobody asked for that.
+    /// The process should exit. There is an error unless a signal asked for it.
     Ended(Option<anyhow::Error>),
-    /// The node has stopped because its directory is an old copy. Its next start deals with that.
+    /// The node stopped because its directory was rolled back to an older state. Restarting the
+    /// node handles that.
     DirectoryBehind,
 }
 
-/// Waits until the process is to end, and returns why if nobody asked for it. One half that has failed does not take the other
-/// one with it: a node serves records without its voter, and a vote counts without its node.
+/// Waits until the node has to restart or the process has to exit. If only the node or only its
+/// voter fails, the other keeps running: a node can serve without its voter, and a voter can vote
+/// without its node.
 async fn until_over(
     name: &str,
     agent: &NodeAgent,
@@ -117,7 +121,7 @@ async fn until_over(
     let of_voter = async {
         match voter {
             Some(voter) => match voter.role().ended().await {
-                Some(why) => anyhow::Error::msg(why).context(format!("voter {name} has ended")),
+                Some(why) => anyhow::Error::msg(why).context(format!("voter {name} has stopped")),
                 None => std::future::pending().await,
             },
             None => std::future::pending().await,
@@ -135,19 +139,20 @@ async fn until_over(
     };
     if voter.is_some() {
         eprintln!(
-            "palisade: {failed:#}; the other half of this process goes on until it is told to stop"
+            "palisade: {failed:#}; the rest of this process keeps running until SIGTERM or SIGINT"
         );
         signals.next().await;
     }
     Over::Ended(Some(failed))
 }
 
-/// The voter of this node, if it is among those that have a vote.
+/// Returns the configuration of this node's voter, if the node is listed in `--voters`.
 fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<(VoterConfig, VoterOptions)>> {
     let voters = &args.voters;
     if !voters.is_empty() && voters.len().is_multiple_of(2) {
         let what = format!(
-            "--voters names {} nodes: that survives no more failures than one less; name an odd number",
+            "--voters lists {} nodes, which tolerates no more failures than one node fewer; list \
+             an odd number",
             voters.len()
         );
         return Err(UsageError(what).into());
@@ -161,7 +166,7 @@ fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<(VoterConfig, VoterOpti
         data_dir: Some(data_dir.join("voter")),
         listen: Some(needed(listen, "voter-listen")?),
         admin_listen: args.voter_admin_listen,
-        // An entry of 0.0.0.0 says what to bind, and nothing that others could use.
+        // An entry of 0.0.0.0 does not parse here, which is intended: others cannot connect to it.
         advertise: own.address.parse().ok(),
         advertise_admin: args.voter_advertise_admin.clone(),
         peers: if args.voter_join { Vec::new() } else { voters.clone() },

@@ -1,4 +1,4 @@
-//! `palisade sidecar run`: one voter. A node that has a vote runs one the same way.
+//! `palisade sidecar run`: runs a voter. Nodes with an embedded voter use the same functions.
 
 use std::net::Ipv4Addr;
 
@@ -13,7 +13,7 @@ use crate::cli::SidecarRunArgs;
 use crate::outcome::{Outcome, Refusal, UsageError};
 use crate::signals::StopSignals;
 
-/// Where the admin API of a voter answers by default.
+/// The default address of a voter's admin API.
 const ADMIN_LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7401);
 
 pub(crate) async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -29,11 +29,11 @@ pub(crate) async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outc
         failure = voter.role().ended() => failure,
     };
     let failed =
-        failure.map(|why| anyhow::Error::msg(why).context(format!("voter {name} has ended")));
+        failure.map(|why| anyhow::Error::msg(why).context(format!("voter {name} has stopped")));
     signals.bound(stop_within, failed, stop(voter)).await
 }
 
-/// Starts a voter and says where it is.
+/// Starts a voter and prints its addresses.
 pub(super) async fn start(
     config: VoterConfig,
     options: VoterOptions,
@@ -65,9 +65,9 @@ pub(super) async fn start(
     Ok(voter)
 }
 
-/// Stops a voter in order.
+/// Stops a voter gracefully.
 pub(super) async fn stop(voter: Voter) -> anyhow::Result<()> {
-    // Otherwise the others wait for an election until they notice.
+    // Without a leadership transfer, the other voters would have to wait for an election timeout.
     voter.role().hand_over().await;
     voter.stop().await;
     Ok(())
@@ -77,7 +77,7 @@ pub(super) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptio
     let name = needed(args.name, "name")?;
     if args.join && !args.peers.is_empty() {
         let what =
-            "--join is for a voter that is added to a running cluster, --peers for the first ones";
+            "use either --peers, to form a new cluster, or --join, to be added to a running one";
         return Err(UsageError(what.to_owned()));
     }
     let peers: Vec<(String, String)> =
@@ -85,15 +85,16 @@ pub(super) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptio
     let own = peers.iter().find(|(peer, _)| *peer == name).map(|(_, address)| address);
     if !args.join {
         needed(peers.first(), "peers")?;
-        own.ok_or_else(|| UsageError(format!("{name:?} is not among --peers")))?;
+        own.ok_or_else(|| UsageError(format!("{name:?} is not listed in --peers")))?;
     }
-    // A host name says where others connect, not which of this machine's addresses is meant.
+    // A host name in `--peers` does not say which local address to bind.
     let own = own.and_then(|address| address.parse().ok());
     let listen = needed(args.listen.or(own), "listen")?;
     let admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
     let (advertise, advertise_admin) = (args.advertise.as_ref(), args.advertise_admin.as_ref());
     let mut options = VoterOptions::default();
-    // Without it the others know the address from `--peers` or `voter add`, whatever is bound.
+    // Without `--advertise`, the others know the address from `--peers` or `voter add`, whatever is
+    // bound.
     if advertise.is_some() {
         options.advertise = advertised(listen, advertise)?;
     }

@@ -1,4 +1,4 @@
-//! The clock values people may change, by name, and what must hold between them.
+//! The timings that `--timings` can set, and the constraints between them.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -10,10 +10,10 @@ use serde::Deserialize;
 use crate::cli::Profile;
 use crate::input::parse_duration;
 
-/// Finds one value among the timings.
+/// Selects one field of [`Timings`].
 type Place = fn(&mut Timings) -> &mut Duration;
 
-/// Every clock value that can be set.
+/// The settable timings, by name.
 const PLACES: [(&str, Place); 10] = [
     ("heartbeat", |timings| &mut timings.heartbeat),
     ("election-min", |timings| &mut timings.election_min),
@@ -27,13 +27,13 @@ const PLACES: [(&str, Place); 10] = [
     ("retry-after", |timings| &mut timings.retry_after),
 ];
 
-/// Single clock values by name.
+/// Overrides for individual timings, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "BTreeMap<String, String>")]
 pub(crate) struct TimingChanges(BTreeMap<String, Duration>);
 
 impl TimingChanges {
-    /// Both, the first where both name a value.
+    /// Merges two sets of overrides. `first` wins where both set a value.
     pub(crate) fn over(
         first: Option<TimingChanges>,
         second: Option<TimingChanges>,
@@ -49,7 +49,7 @@ impl TimingChanges {
         let time = parse_duration(time)?;
         if !PLACES.iter().any(|(known, _)| *known == name) {
             let known = PLACES.map(|(known, _)| known).join(", ");
-            return Err(format!("{name:?} is no clock value; there are {known}"));
+            return Err(format!("unknown timing {name:?}; the valid names are {known}"));
         }
         self.0.insert(name.to_owned(), time);
         Ok(())
@@ -62,7 +62,7 @@ impl FromStr for TimingChanges {
     fn from_str(text: &str) -> Result<TimingChanges, String> {
         let mut changes = TimingChanges::default();
         for change in text.split(',') {
-            let (name, time) = change.split_once('=').ok_or("a clock value is NAME=TIME")?;
+            let (name, time) = change.split_once('=').ok_or("expected NAME=TIME")?;
             changes.insert(name.trim(), time.trim())?;
         }
         Ok(changes)
@@ -79,7 +79,7 @@ impl TryFrom<BTreeMap<String, String>> for TimingChanges {
     }
 }
 
-/// The profile's clock values with the changes, if they can work together.
+/// Applies the overrides to the profile's timings, and validates the result.
 pub(crate) fn timings_of(
     profile: Option<Profile>,
     changes: Option<&TimingChanges>,
@@ -97,7 +97,7 @@ pub(crate) fn timings_of(
     Ok(timings)
 }
 
-/// What must hold so that a healthy cluster is not taken for a sick one.
+/// Checks the constraints that keep a healthy cluster from being mistaken for a failed one.
 fn check(timings: &Timings) -> Result<(), String> {
     let t = timings;
     let rules = [
@@ -108,16 +108,17 @@ fn check(timings: &Timings) -> Result<(), String> {
         (!t.renew.is_zero() && t.renew * 3 <= t.lease, "lease must be at least three times renew"),
         (t.renew * 2 <= t.node_silent, "node-silent must be at least twice renew"),
         (t.node_silent < t.lease, "node-silent must be below lease"),
-        // The slowest election, and a renewal on both sides of it (ADR-0022).
+        // A lease must outlast the slowest election plus one renewal before and after it. See
+        // docs/design/raft-and-leases.md.
         (
             t.election_max * 3 + t.heartbeat * 3 + t.renew * 2 <= t.lease,
-            "lease must be at least three times election-max and heartbeat, and twice renew: a new leader must be there \
-             before leases end",
+            "lease must be at least 3 * (election-max + heartbeat) + 2 * renew, so that a new \
+             leader is elected before leases expire",
         ),
         (!t.canary.is_zero(), "canary cannot be 0"),
     ];
     match rules.iter().find(|(holds, _)| !holds) {
-        Some((_, rule)) => Err(format!("these clock values cannot work: {rule}")),
+        Some((_, rule)) => Err(format!("invalid timings: {rule}")),
         None => Ok(()),
     }
 }
@@ -139,7 +140,7 @@ mod tests {
 
         let timings = timings_of(Some(Profile::Fast), Some(&changes));
 
-        // The profile's node-silent of 500 ms does not go with a renewal a second.
+        // The profile's node-silent of 500 ms conflicts with renewing once per second.
         assert!(timings.unwrap_err().contains("node-silent"));
         let changes = "lease=9s,renew=1s,node-silent=3s".parse().unwrap();
         let timings = timings_of(Some(Profile::Fast), Some(&changes)).unwrap();

@@ -1,4 +1,5 @@
-//! Three voters in this process and three nodes in processes of their own; all they share is loopback sockets.
+//! The demo cluster: three voters in this process, and three nodes in child processes. They
+//! communicate only over loopback sockets.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
@@ -17,15 +18,15 @@ use super::node_process::NodeProcess;
 use crate::cli::Io;
 
 const VOTERS: usize = 3;
-/// How many nodes take records.
+/// The number of data nodes.
 pub(crate) const NODES: usize = 3;
 
-/// How long a node may take to register and open its directory, and to catch up after it was away.
+/// The time limit for a node to register and open its directory, or to catch up after a failure.
 const NODE_READY: Duration = Duration::from_secs(30);
-/// How often that is looked at.
+/// How often a node's status is polled.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
-/// Every voter and node, running or stopped.
+/// All voters and nodes, running or stopped.
 pub(crate) struct Cluster {
     voters: Vec<VoterSlot>,
     nodes: Vec<NodeProcess>,
@@ -38,7 +39,7 @@ struct VoterSlot {
 }
 
 impl Cluster {
-    /// Starts everything below `directory` and waits until the nodes serve.
+    /// Starts all voters and nodes under `directory`, and waits until the nodes are serving.
     pub(crate) async fn start(directory: &Path, io: Io) -> anyhow::Result<Cluster> {
         let ports = free_addresses(2 * (VOTERS + NODES))?;
         let (of_voters, of_nodes) = ports.split_at(2 * VOTERS);
@@ -69,11 +70,11 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts the voters at these places.
+    /// Starts the voters with these indexes.
     pub(crate) async fn start_voters(&mut self, places: &[usize]) -> anyhow::Result<()> {
         for place in places {
             let slot = &mut self.voters[*place];
-            ensure!(slot.running.is_none(), "voter {} runs already", slot.config.name);
+            ensure!(slot.running.is_none(), "voter {} is already running", slot.config.name);
             let voter = Voter::start(slot.config.clone())
                 .await
                 .with_context(|| format!("starting voter {}", slot.config.name))?;
@@ -82,32 +83,33 @@ impl Cluster {
         Ok(())
     }
 
-    /// Stops the voters at these places, as if their processes ended.
+    /// Stops the voters with these indexes, as if their processes had exited.
     pub(crate) async fn stop_voters(&mut self, places: &[usize]) -> anyhow::Result<()> {
         for place in places {
             let slot = &mut self.voters[*place];
             let Some(voter) = slot.running.take() else {
-                bail!("voter {} is stopped already", slot.config.name);
+                bail!("voter {} is already stopped", slot.config.name);
             };
             voter.stop().await;
         }
         Ok(())
     }
 
-    /// The node of that name.
+    /// Finds a node by name.
     pub(crate) fn node(&mut self, name: &str) -> anyhow::Result<&mut NodeProcess> {
         let found = self.nodes.iter_mut().find(|node| node.name == name);
         found.with_context(|| format!("there is no node {name}"))
     }
 
-    /// The node that listens there.
+    /// Finds a node by its data address.
     pub(crate) fn node_at(&mut self, address: &str) -> anyhow::Result<&mut NodeProcess> {
         let mut nodes = self.nodes.iter_mut();
         let found = nodes.find(|node| node.listen.to_string() == address);
         found.with_context(|| format!("no node listens at {address}"))
     }
 
-    /// Waits until a node serves again and its copies have everything that is known to be committed, given by partition.
+    /// Waits until a node is serving and its replicas have reached the committed offsets in `ends`,
+    /// which is indexed by partition.
     pub(crate) async fn wait_for_copies(
         &self,
         name: &str,
@@ -141,15 +143,15 @@ impl Cluster {
             }
             let waited = SystemClock.now().elapsed_for_holder(started);
             let why = match answer {
-                Ok(node) => node.reason.unwrap_or_else(|| "its copies lag behind".to_owned()),
+                Ok(node) => node.reason.unwrap_or_else(|| "its replicas are lagging".to_owned()),
                 Err(error) => error.to_string(),
             };
-            ensure!(waited < NODE_READY, "node {} is not there yet: {why}", node.name);
+            ensure!(waited < NODE_READY, "node {} is not ready: {why}", node.name);
             tokio::time::sleep(LOOK_AGAIN).await;
         }
     }
 
-    /// Stops the nodes, which drain, and then the voters.
+    /// Stops the nodes gracefully, and then the voters.
     pub(crate) async fn stop(self) -> anyhow::Result<()> {
         for node in self.nodes {
             node.stop().await?;
@@ -160,27 +162,27 @@ impl Cluster {
         Ok(())
     }
 
-    /// The client that speaks to the admin addresses of all voters.
+    /// Returns an admin client for all voters.
     pub(crate) fn admin(&self) -> &AdminClient {
         &self.admin
     }
 
-    /// The admin addresses of the voters, by name.
+    /// Returns the name and admin address of each voter.
     pub(crate) fn admin_urls(&self) -> impl Iterator<Item = (&str, String)> {
         self.voters
             .iter()
             .map(|slot| (slot.config.name.as_str(), format!("http://{}", slot.config.admin_listen)))
     }
 
-    /// A client that knows all nodes' data addresses.
+    /// Creates a data client for all nodes.
     pub(crate) fn data_client(&self) -> DataClient {
         let nodes = self.nodes.iter().map(|node| node.listen.to_string()).collect();
-        // Longer than any failure of the story is felt.
+        // This is longer than any outage in the demo.
         let deadline = NODE_READY;
         DataClient::new(DataClientConfig { deadline, ..DataClientConfig::new(nodes) })
     }
 
-    /// Bytes of a group on disk, over all groups of all nodes so far.
+    /// Returns the mean on-disk size of a write group, over all nodes so far.
     pub(crate) async fn group_bytes_mean(&self) -> anyhow::Result<f64> {
         let (mut bytes, mut groups) = (0, 0);
         for node in &self.nodes {
@@ -213,8 +215,8 @@ fn voters(directory: &Path, listen: &[SocketAddr], admin_listen: &[SocketAddr]) 
     peers.iter().zip(listen.iter().zip(admin_listen)).map(slot).collect()
 }
 
-/// Chooses loopback ports that nobody listens on now, outside the range the system takes ports for outgoing
-/// connections from: a stopped voter or node must find its own port free again.
+/// Picks free loopback ports below the ephemeral range, so that an outgoing connection cannot take
+/// the port of a stopped voter or node.
 fn free_addresses(count: usize) -> anyhow::Result<Vec<SocketAddr>> {
     const FIRST: u16 = 20_000;
     const LAST: u16 = 32_000;
@@ -224,10 +226,10 @@ fn free_addresses(count: usize) -> anyhow::Result<Vec<SocketAddr>> {
         if taken.len() == count {
             break;
         }
-        // A port in use is no error; the next try is another one.
+        // If the port is in use, the next iteration tries another.
         taken.extend(TcpListener::bind((Ipv4Addr::LOCALHOST, fastrand::u16(FIRST..LAST))));
     }
-    ensure!(taken.len() == count, "no {count} free loopback ports from {FIRST} to {LAST}");
+    ensure!(taken.len() == count, "cannot find {count} free loopback ports from {FIRST} to {LAST}");
     taken
         .iter()
         .map(|listener| listener.local_addr().context("asking for a loopback port"))

@@ -1,4 +1,5 @@
-//! The second half of the story: owners fail, with and without a metadata majority, and others go on.
+//! The failure steps of the demo: an owner fails, with or without a metadata majority, and another
+//! replica takes over.
 
 use std::time::Duration;
 
@@ -14,21 +15,21 @@ use super::load::Ledger;
 /// How an owner fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// Its process is killed: the connections close.
+    /// The process is killed, so its connections close.
     Closed,
-    /// Its process stands still: the connections stay open, and nobody answers.
+    /// The process is paused, so its connections stay open but get no responses.
     Silent,
 }
 
-/// An owner that has failed, and for how long that was felt.
+/// A failed owner and the outage that it caused.
 #[derive(Debug)]
 pub(super) struct Failed {
     pub(super) node: String,
-    /// From the failure until the last of its partitions had acknowledged a new record.
+    /// The time from the failure until all of its partitions had acknowledged a new record.
     pub(super) gap: Duration,
 }
 
-/// Has the owner of partition 0 fail, and appends one record to each partition that it owned.
+/// Makes the owner of partition 0 fail, and appends one record to each partition that it owned.
 pub(super) async fn fail_owner(
     cluster: &mut Cluster,
     client: &DataClient,
@@ -37,8 +38,8 @@ pub(super) async fn fail_owner(
     input: &Input,
     ledger: &mut Ledger,
 ) -> anyhow::Result<Failed> {
-    let owners = client.owners(stream).await.context("asking who owns what")?.owners;
-    let first = owners.iter().find(|owner| owner.index == 0).context("nobody owns partition 0")?;
+    let owners = client.owners(stream).await.context("looking up the partition owners")?.owners;
+    let first = owners.iter().find(|owner| owner.index == 0).context("partition 0 has no owner")?;
     let of_it = owners.iter().filter(|owner| owner.address == first.address);
     let partitions: Vec<u32> = of_it.map(|owner| owner.index).collect();
     let node = cluster.node_at(&first.address)?;
@@ -59,8 +60,8 @@ pub(super) async fn fail_owner(
     Ok(Failed { node: name, gap })
 }
 
-/// Appends the first record of the input and returns its offset. Sent by a producer, it is there once however often it
-/// has to be sent.
+/// Appends the first record of the input and returns its offset. The producer is idempotent, so
+/// retries do not duplicate it.
 async fn append_one(
     client: &DataClient,
     stream: &str,
@@ -72,12 +73,12 @@ async fn append_one(
     let mut producer = ProducerClient::new(client.clone(), stream, partition);
     let appended = producer.append(batch.finish(), AppendOptions::default()).await;
     let appended = appended.with_context(|| {
-        format!("{stream}/{partition} takes no records after its owner has failed")
+        format!("{stream}/{partition} accepts no appends after its owner failed")
     })?;
     Ok(appended.base_offset)
 }
 
-/// Brings a node back and waits until its copies have everything again.
+/// Restarts or resumes a failed node, and waits until its replicas have caught up.
 pub(super) async fn bring_back(
     cluster: &mut Cluster,
     stream: &str,

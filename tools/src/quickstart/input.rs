@@ -1,4 +1,5 @@
-//! The records that quickstart appends: lines of a file, of standard input, or of the text files here.
+//! The records that quickstart appends: lines of a file, of standard input, or of the text files
+//! here.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader};
@@ -12,24 +13,24 @@ use crate::input::read_line;
 /// How many records the default input is repeated to.
 pub(crate) const RECORDS_DEFAULT: usize = 1_000_000;
 
-/// The most bytes taken from the directory quickstart is run in: enough for any source tree.
+/// The limit on text read from the current directory. It is enough for any source tree.
 const DIRECTORY_BYTES_MAX: usize = 64 << 20;
 
-/// How deep below the directory text files are looked for.
+/// The maximum directory depth at which text files are read.
 const DIRECTORY_DEPTH_MAX: usize = 8;
 
-/// Lines of text, and how often they are gone through.
+/// Lines of text, which may be repeated to reach the number of records.
 #[derive(Debug)]
 pub(crate) struct Input {
     text: Vec<u8>,
     lines: Vec<Range<usize>>,
     records: usize,
-    /// Where the lines came from, for people.
+    /// A description of where the lines came from.
     pub(crate) source: String,
 }
 
 impl Input {
-    /// Reads a file, or standard input for `-`; each line is one record, once.
+    /// Reads a file, or standard input for `-`. Each line becomes exactly one record.
     pub(crate) fn from_path(path: &Path) -> anyhow::Result<Input> {
         let (text, source) = if path == Path::new("-") {
             let text = read_lines(std::io::stdin().lock()).context("reading standard input")?;
@@ -43,7 +44,7 @@ impl Input {
         };
         let lines = lines_of(&text);
         if lines.is_empty() {
-            bail!("{source} holds no line to append");
+            bail!("{source} has no lines to append");
         }
         Ok(Input { records: lines.len(), text, lines, source })
     }
@@ -54,7 +55,7 @@ impl Input {
         let files = collect_text(directory, &mut text)?;
         let lines = lines_of(&text);
         if lines.is_empty() {
-            bail!("{} holds no text file; name one with --input", directory.display());
+            bail!("{} has no text files; choose a file with --input", directory.display());
         }
         let source = format!(
             "{} lines of {files} text files in {}, repeated",
@@ -64,12 +65,12 @@ impl Input {
         Ok(Input { records: RECORDS_DEFAULT.max(lines.len()), text, lines, source })
     }
 
-    /// How many records there are, repeats counted.
+    /// Returns the number of records, including repeats.
     pub(crate) fn records(&self) -> usize {
         self.records
     }
 
-    /// The bytes of record `number`; numbers go round after the last line.
+    /// Returns record `number`. Numbers wrap around after the last line.
     pub(crate) fn record(&self, number: usize) -> &[u8] {
         &self.text[self.lines[number % self.lines.len()].clone()]
     }
@@ -85,7 +86,7 @@ fn read_lines(mut input: impl BufRead) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// Splits at line ends; a last line needs none, and a file's closing line end makes no empty line.
+/// Splits at newlines. The last line needs no newline, and a trailing newline adds no empty line.
 fn lines_of(text: &[u8]) -> Vec<Range<usize>> {
     let mut lines = Vec::new();
     let mut start = 0;
@@ -99,7 +100,8 @@ fn lines_of(text: &[u8]) -> Vec<Range<usize>> {
     lines
 }
 
-/// Appends every text file below `directory` to `text`; hidden names, build output and what cannot be read are left out.
+/// Appends every text file below `directory` to `text`. Skips hidden files, build output and
+/// unreadable files.
 fn collect_text(directory: &Path, text: &mut Vec<u8>) -> anyhow::Result<usize> {
     let mut files = 0;
     let mut waiting = vec![(directory.to_owned(), 0)];
@@ -113,7 +115,7 @@ fn collect_text(directory: &Path, text: &mut Vec<u8>) -> anyhow::Result<usize> {
             if kind.is_dir() && depth < DIRECTORY_DEPTH_MAX {
                 waiting.push((path, depth + 1));
             } else if kind.is_file()
-                // Files without a length, as of /proc, may wait for ever.
+                // Reading a file that reports no length, as in /proc, may block forever.
                 && kind.len() > 0
                 && text.len() + file_bytes(&kind) <= DIRECTORY_BYTES_MAX
             {

@@ -1,4 +1,5 @@
-//! Appends records through the data client, and remembers which record was acknowledged at which offset.
+//! Appends records through the data client, and remembers which record was acknowledged at which
+//! offset.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,16 +19,16 @@ use tokio::task::JoinSet;
 use super::input::Input;
 use super::raw_device::{latencies, record};
 
-/// Records of one batch at most.
+/// The maximum number of records in a batch.
 const BATCH_RECORDS_MAX: u32 = 1000;
 
-/// Bytes of one batch at which it is sent although it has room for more records.
+/// A batch is sent at this size, even if it could hold more records.
 const BATCH_BYTES_TARGET: usize = 1 << 20;
 
-/// Batches waiting for their acknowledgement at once, over all partitions.
+/// The maximum number of unacknowledged batches, over all partitions.
 const BATCHES_IN_FLIGHT_MAX: usize = 48;
 
-/// Which record of the input each acknowledged offset holds, by partition.
+/// For each partition, the input record that was acknowledged at each offset.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     partitions: Vec<Vec<Acknowledged>>,
@@ -50,20 +51,20 @@ impl Ledger {
         self.partitions[partition as usize].push(Acknowledged { base_offset, record_numbers });
     }
 
-    /// How many records were acknowledged.
+    /// Returns the number of acknowledged records.
     pub(crate) fn records(&self) -> u64 {
         let batches = self.partitions.iter().flatten();
         batches.map(|batch| batch.record_numbers.len() as u64).sum()
     }
 
-    /// Where the acknowledged records of each partition end.
+    /// Returns the end offset of the acknowledged records of each partition.
     pub(crate) fn ends(&self) -> Vec<u64> {
         let end = |batch: &Acknowledged| batch.base_offset + batch.record_numbers.len() as u64;
         let ends = self.partitions.iter().map(|batches| batches.iter().map(end).max());
         ends.map(Option::unwrap_or_default).collect()
     }
 
-    /// The acknowledged batches of each partition, by rising offset.
+    /// Returns the acknowledged batches of each partition, sorted by offset.
     pub(crate) fn partitions(&mut self) -> &[Vec<Acknowledged>] {
         for batches in &mut self.partitions {
             batches.sort_by_key(|batch| batch.base_offset);
@@ -72,7 +73,7 @@ impl Ledger {
     }
 }
 
-/// What appending came to.
+/// The measurements of an append phase.
 #[derive(Debug)]
 pub(crate) struct AppendFigures {
     pub(crate) records: u64,
@@ -99,8 +100,8 @@ struct Done {
     latency: Duration,
 }
 
-/// Appends the numbered records of `input` to `stream`, each to the partition of its hash, and enters every
-/// acknowledgement into `ledger`. Returns once all are acknowledged.
+/// Appends the given records of `input` to `stream`, partitioned by hash, and notes each
+/// acknowledgement in `history`. Returns once all are acknowledged.
 pub(crate) async fn append(
     client: &DataClient,
     stream: &str,
@@ -139,7 +140,7 @@ pub(crate) async fn append(
     Ok(figures)
 }
 
-/// Sends batches, a bounded number at once.
+/// Sends batches, with a limit on how many are in flight.
 struct Sender<'a> {
     client: &'a DataClient,
     stream: &'a str,
@@ -181,7 +182,7 @@ impl<'a> Sender<'a> {
         progress: &ProgressBar,
     ) -> anyhow::Result<()> {
         while let Some(done) = self.under_way.try_join_next() {
-            enter(done.context("an append was cut short")??, ledger, figures, progress);
+            enter(done.context("an append task failed")??, ledger, figures, progress);
         }
         Ok(())
     }
@@ -193,7 +194,7 @@ impl<'a> Sender<'a> {
         progress: &ProgressBar,
     ) -> anyhow::Result<()> {
         while let Some(done) = self.under_way.join_next().await {
-            enter(done.context("an append was cut short")??, ledger, figures, progress);
+            enter(done.context("an append task failed")??, ledger, figures, progress);
         }
         Ok(())
     }

@@ -1,8 +1,13 @@
-//! `palisade quickstart`: a whole cluster on this machine, and the one story the project is about.
+//! `palisade quickstart`: runs a whole cluster on this machine and demonstrates how it handles
+//! failures.
 //!
-//! Three voters and three nodes share nothing but loopback sockets. Records are appended and read back; owners fail and
-//! others take over. The metadata majority is lost: records go on, a structural change is refused with the reason, and
-//! even the next owner that fails has a successor. Everything comes back, and nothing that was acknowledged is missing.
+//! The demo has three voters and three nodes, and these steps:
+//!
+//! 1. Records are appended and read back.
+//! 2. Owners fail, and other replicas take over.
+//! 3. The metadata majority is lost. Appends continue, a metadata change is refused with the
+//!    reason, and a failed owner still gets a successor.
+//! 4. Everything restarts, and every acknowledged record is verified.
 
 mod cluster;
 mod failures;
@@ -37,32 +42,34 @@ use verify::VerifyFigures;
 
 const STREAM: &str = "quickstart";
 const PARTITIONS: u32 = 6;
-/// Copies of each partition, and how many of them acknowledge.
+/// The replicas of each partition, and how many must sync a batch before it is acknowledged.
 const REPLICAS: u8 = 3;
 const ACK_QUORUM: u8 = 2;
 
 /// The stream that is refused while the majority is lost, and admitted afterwards.
 const SECOND_STREAM: &str = "created-after-the-majority-is-back";
 
-/// How many records are appended while the majority is lost, as a share of the whole: one in so many.
+/// The number of records appended without a majority is the input size divided by this.
 const LOST_SHARE: usize = 20;
 
-/// How long an admin call may take: an answer comes within it, whatever is down.
+/// The deadline of an admin call. A response arrives within it, whatever is down.
 const ADMIN_DEADLINE: Duration = Duration::from_secs(2);
 
-/// How long a cluster of one machine may take to come up, or back.
+/// The time limit for the cluster to start or to recover.
 const READY_DEADLINE: Duration = Duration::from_secs(30);
 
-/// Runs the story and prints what it came to.
+/// Runs the demo and prints the report.
 pub(crate) async fn run(args: &QuickstartArgs, json: bool) -> anyhow::Result<Outcome> {
     let input = match &args.input {
         Some(path) => Input::from_path(path)?,
-        None => Input::from_directory(&std::env::current_dir().context("where am I")?)?,
+        None => Input::from_directory(
+            &std::env::current_dir().context("getting the current directory")?,
+        )?,
     };
     let scratch = Scratch::new(args.data_dir.as_deref())?;
     let say = |text: &str| {
         if !json {
-            // Whoever read it may have seen enough; the cluster is to be stopped in order all the same.
+            // Ignore a closed pipe, because the cluster must still be stopped gracefully.
             drop(writeln!(std::io::stdout(), "{text}"));
         }
     };
@@ -90,7 +97,7 @@ pub(crate) async fn run(args: &QuickstartArgs, json: bool) -> anyhow::Result<Out
             Ok(if is_whole { Outcome::Done } else { Outcome::Failed })
         }
         Err(error) => {
-            // The story's own error says more than whatever stopping runs into.
+            // The demo's own error is more useful than any error from stopping the cluster.
             if let Err(stopping) = cluster.stop().await {
                 tracing::warn!("stopping the cluster: {stopping:#}");
             }
@@ -118,8 +125,8 @@ async fn tell(
     let all = input.records() + lost_records;
     let mut ledger = Ledger::new(PARTITIONS);
     say(&format!(
-        "Appending {} records to {PARTITIONS} partitions; a batch is acknowledged when {ACK_QUORUM} of \
-         {REPLICAS} copies are synced.",
+        "Appending {} records to {PARTITIONS} partitions; a batch is acknowledged when \
+         {ACK_QUORUM} of {REPLICAS} replicas have synced it.",
         grouped(input.records() as u64)
     ));
     let figures = append(&client, input, 0..input.records(), &mut ledger).await?;
@@ -129,7 +136,7 @@ async fn tell(
     let read_back = compare(&client, input, &mut ledger).await?;
     ensure!(
         (read_back.lost, read_back.duplicated) == (0, 0),
-        "of {} acknowledged records {} are missing; {} are there that nobody was told of",
+        "of {} acknowledged records, {} are missing; {} unacknowledged records were found",
         figures.records,
         read_back.lost,
         read_back.duplicated
@@ -140,15 +147,15 @@ async fn tell(
     say("Stopping two of the three voters.");
     let (majority_lost, lost) = lose_majority(cluster, &client, input, &mut ledger, all).await?;
     tell_loss(&majority_lost, say);
-    say("Now an owner is killed, too. Nobody can name another: a successor elects itself.");
+    say("Killing an owner as well. The voters cannot replace it, so a replica elects itself.");
     let last = fail_owner(cluster, &client, STREAM, Failure::Closed, input, &mut ledger).await?;
     say(&format!("  {} was killed; served again after {:.0} ms.", last.node, ms(last.gap)));
 
-    say("Starting everything again; the same create is asked for once more.");
+    say("Restarting everything and retrying the stream creation.");
     let majority_back = regain_majority(cluster).await?;
     bring_back(cluster, STREAM, &last, Failure::Closed, &mut ledger).await?;
 
-    say("Reading everything back once more, with what was appended meanwhile.");
+    say("Reading everything back again, including the records appended during the failures.");
     let verified = compare(&client, input, &mut ledger).await?;
     let seconds = figures.elapsed.as_secs_f64();
     Ok(Report {
@@ -172,7 +179,7 @@ async fn tell(
     })
 }
 
-/// Kills an owner, then has one stand still; each comes back.
+/// Kills one owner, then pauses one, and brings each back.
 async fn fail_over(
     cluster: &mut Cluster,
     client: &DataClient,
@@ -183,7 +190,7 @@ async fn fail_over(
     let mut gaps = [0.0; 2];
     for (gap, (failure, what)) in gaps.iter_mut().zip([
         (Failure::Closed, "killed: its connections close"),
-        (Failure::Silent, "stopped where it stands: its connections stay open, and nobody answers"),
+        (Failure::Silent, "paused: its connections stay open, but it does not respond"),
     ]) {
         let failed = fail_owner(cluster, client, STREAM, failure, input, ledger).await?;
         *gap = ms(failed.gap);
@@ -195,8 +202,8 @@ async fn fail_over(
 
 fn tell_loss(lost: &MajorityLost, say: &impl Fn(&str)) {
     say(&format!(
-        "The majority is lost. {} more records were appended. Creating a stream was refused: live {}, \
-         needed {}, missing {}.",
+        "The majority is lost. {} more records were appended. Creating a stream was refused: live \
+         {}, needed {}, missing {}.",
         grouped(lost.appended),
         lost.live,
         lost.needed,
@@ -208,7 +215,7 @@ fn tell_loss(lost: &MajorityLost, say: &impl Fn(&str)) {
     }
 }
 
-/// Reads every acknowledged record back, and compares it.
+/// Reads back every acknowledged record and compares it with the input.
 async fn compare(
     client: &DataClient,
     input: &Input,
@@ -232,7 +239,7 @@ async fn append(
     Ok(figures)
 }
 
-/// Stops two voters, appends on, and asks for a change that nobody can admit.
+/// Stops two voters, requests a change that must be refused, and keeps appending.
 async fn lose_majority(
     cluster: &mut Cluster,
     client: &DataClient,
@@ -244,13 +251,12 @@ async fn lose_majority(
     let asked = SystemClock.now();
     let answer = cluster.admin().create_stream(&request(SECOND_STREAM, 1), ADMIN_DEADLINE).await;
     let create_refused_ms = ms(SystemClock.now().elapsed_for_holder(asked));
-    let AdminAnswer::Refused { live, needed, missing, .. } =
-        answer.context("asking for a stream")?
+    let AdminAnswer::Refused { live, needed, missing, .. } = answer.context("creating a stream")?
     else {
-        anyhow::bail!("a stream was not refused although two of three voters are down");
+        anyhow::bail!("creating a stream was not refused although two of three voters are down");
     };
     let status = cluster.admin().status(ADMIN_DEADLINE).await.context("asking for the status")?;
-    ensure!(!status.majority.held, "the majority is lost and the status says it is held");
+    ensure!(!status.majority.held, "the majority is lost, but the status says it is held");
     let figures = append(client, input, input.records()..all, ledger).await?;
     let lost = MajorityLost {
         appended: figures.records,
@@ -264,7 +270,7 @@ async fn lose_majority(
     Ok((lost, figures))
 }
 
-/// Starts the voters again and repeats the refused change until it is admitted.
+/// Restarts the voters and retries the refused change until it is admitted.
 async fn regain_majority(cluster: &mut Cluster) -> anyhow::Result<MajorityBack> {
     let started = SystemClock.now();
     cluster.start_voters(&[1, 2]).await?;
@@ -273,7 +279,7 @@ async fn regain_majority(cluster: &mut Cluster) -> anyhow::Result<MajorityBack> 
     Ok(MajorityBack { create_admitted_ms, index })
 }
 
-/// Asks for a stream until it is admitted: a majority takes a moment to form.
+/// Retries creating a stream until it is admitted, because a majority takes a moment to form.
 async fn create(
     cluster: &Cluster,
     request: &CreateStreamRequest,
@@ -285,7 +291,7 @@ async fn create(
             .admin()
             .create_stream(request, ADMIN_DEADLINE)
             .await
-            .context("asking for a stream")?;
+            .context("creating a stream")?;
         let reason = match answer {
             AdminAnswer::Admitted { index, .. } => return Ok(index),
             AdminAnswer::Refused { message, .. } => message,
@@ -302,18 +308,19 @@ fn request(name: &str, partitions: u32) -> CreateStreamRequest {
     CreateStreamRequest { name: name.to_owned(), partitions, ..CreateStreamRequest::default() }
 }
 
-/// Stays up until interrupted. Says so on standard error, so that `--json` still prints one object.
+/// Keeps the cluster up until a signal arrives. Writes to standard error, so that `--json` still
+/// prints a single object.
 async fn hold(cluster: &Cluster, directory: &Path) -> anyhow::Result<()> {
     eprintln!("Holding. Directory: {}.", directory.display());
     for (name, url) in cluster.admin_urls() {
         eprintln!("  {name}: {url}");
     }
-    eprintln!("  {NODES} nodes take records; interrupt to stop.");
+    eprintln!("  {NODES} nodes are serving; press Ctrl-C to stop.");
     StopSignals::listen()?.next().await;
     Ok(())
 }
 
-/// Drawn on standard error, and only if that is a terminal.
+/// Creates a progress bar, which is drawn only if standard error is a terminal.
 fn progress(records: u64, what: &'static str) -> ProgressBar {
     let style = ProgressStyle::with_template("{msg:>9} {bar:40} {human_pos}/{human_len} {per_sec}")
         .expect("the template is well formed");
@@ -324,7 +331,7 @@ fn ms(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1000.0
 }
 
-/// The directory everything is kept in: the caller's, or one that goes at the end.
+/// The directory for all files: either the user's, or a temporary one.
 #[derive(Debug)]
 enum Scratch {
     Given(PathBuf),
@@ -334,27 +341,29 @@ enum Scratch {
 impl Scratch {
     fn new(given: Option<&Path>) -> anyhow::Result<Scratch> {
         if let Some(path) = given {
-            std::fs::create_dir_all(path).with_context(|| format!("making {}", path.display()))?;
+            std::fs::create_dir_all(path)
+                .with_context(|| format!("creating {}", path.display()))?;
             let mut entries =
                 std::fs::read_dir(path).with_context(|| format!("listing {}", path.display()))?;
             if entries.next().is_some() {
                 let text = format!(
-                    "{} is not empty: the story needs a new cluster; name another directory",
+                    "{} is not empty: quickstart needs a new cluster; choose another directory",
                     path.display()
                 );
                 anyhow::bail!(Refusal(text));
             }
             return Ok(Scratch::Given(path.to_owned()));
         }
-        // A file system in memory would flatter every figure: prefer the build's own disk.
+        // /tmp may be in memory, which would inflate the results. Use the disk of the build or of
+        // the current directory.
         let beside = ["target", "."].into_iter().map(Path::new).find(|path| path.is_dir());
-        let parent = beside.context("no directory to work in; name one with --data-dir")?;
+        let parent = beside.context("no directory to work in; choose one with --data-dir")?;
         tempfile::Builder::new()
             .prefix("quickstart-")
             .tempdir_in(parent)
             .map(Scratch::Temporary)
             .with_context(|| {
-                format!("making a directory in {}; name one with --data-dir", parent.display())
+                format!("creating a directory in {}; choose one with --data-dir", parent.display())
             })
     }
 

@@ -1,4 +1,4 @@
-//! One node of quickstart: a process of its own, so that it can be killed and stopped like a real one.
+//! A quickstart node. It runs as a child process so that it can really be killed or paused.
 
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
@@ -10,10 +10,11 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cli::Io;
 
-/// What events the nodes report, unless `PALISADE_LOG` says otherwise: that they miss each other is part of the story.
+/// The nodes' log filter, unless `PALISADE_LOG` is set. Replication errors are expected in the
+/// demo, so they are hidden.
 const EVENTS: &str = "error,palisade_engine::replica=off";
 
-/// How to start a node, and its process while it runs.
+/// The settings of a node, and its process while it runs.
 #[derive(Debug)]
 pub(crate) struct NodeProcess {
     pub(super) name: String,
@@ -26,12 +27,12 @@ pub(crate) struct NodeProcess {
 }
 
 impl NodeProcess {
-    /// Starts it. It ends with this process, however that ends.
+    /// Starts the node. It exits when this process does, even after a crash.
     pub(super) fn start(&mut self) -> anyhow::Result<()> {
-        ensure!(self.running.is_none(), "node {} runs already", self.name);
-        let program = std::env::current_exe().context("asking for the path of this program")?;
+        ensure!(self.running.is_none(), "node {} is already running", self.name);
+        let program = std::env::current_exe().context("finding the path of this program")?;
         let mut command = Command::new(program);
-        // What is set for other processes is not meant for these.
+        // Do not pass on settings that are meant for other Palisade processes.
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("PALISADE_") && name != "PALISADE_LOG" {
                 command.env_remove(name);
@@ -50,14 +51,14 @@ impl NodeProcess {
             .arg(&self.directory)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            // An interrupt at the terminal is for this process, which stops its nodes in order.
+            // Ctrl-C should reach only this process, which then stops its nodes gracefully.
             .process_group(0);
         let child = command.spawn().with_context(|| format!("starting node {}", self.name))?;
         self.running = Some(child);
         Ok(())
     }
 
-    /// Ends it at once, as a crash does. Its connections close.
+    /// Kills the node, as in a crash. Its connections close.
     pub(super) fn kill(&mut self) -> anyhow::Result<()> {
         let Some(mut child) = self.running.take() else { return Ok(()) };
         child.kill().with_context(|| format!("killing node {}", self.name))?;
@@ -65,18 +66,19 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// Stops it where it stands, or lets it go on. Its connections stay open, and nobody answers.
+    /// Pauses or resumes the node. While it is paused, its connections stay open but get no
+    /// responses.
     pub(super) fn set_paused(&self, is_paused: bool) -> anyhow::Result<()> {
         self.signal(if is_paused { Signal::STOP } else { Signal::CONT })
     }
 
-    /// Asks it to end in order, and waits until it has.
+    /// Stops the node gracefully and waits for it to exit.
     pub(super) async fn stop(mut self) -> anyhow::Result<()> {
         if self.running.is_none() {
             return Ok(());
         }
         self.signal(Signal::TERM)?;
-        // One that stands still hears of it only as it goes on.
+        // A paused process handles the signal only after it is resumed.
         self.signal(Signal::CONT)?;
         let name = self.name.clone();
         let waiting =

@@ -1,4 +1,5 @@
-//! What one raw durable write costs on this device: the yardstick beside every latency quickstart shows.
+//! Measures the latency of a raw durable write on this device, as the baseline for quickstart's
+//! latencies.
 
 use std::io::IoSlice;
 use std::path::Path;
@@ -11,12 +12,12 @@ use palisade_engine::io::clock::Clock;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::ReadWriteFlags;
 
-/// How many blocks are written: enough for a median, under a tenth of a second.
+/// Enough writes for a median, in under a tenth of a second.
 const WRITES: usize = 512;
 
-/// Writes single blocks with `O_DIRECT` and `RWF_DSYNC` into a file that was written before, one at a time.
+/// Overwrites single blocks of a pre-written file with `O_DIRECT` and `RWF_DSYNC`, one at a time.
 ///
-/// Where the file system refuses `O_DIRECT`, the page cache is in between and the figure includes it.
+/// If the file system does not support `O_DIRECT`, the result includes the page cache.
 pub(crate) fn measure(directory: &Path, clock: &dyn Clock) -> anyhow::Result<Histogram<u64>> {
     let path = directory.join("raw-device-probe");
     let mut block = vec![0_u8; 2 * BLOCK_BYTES];
@@ -43,13 +44,13 @@ pub(crate) fn measure(directory: &Path, clock: &dyn Clock) -> anyhow::Result<His
     Ok(latencies_ns)
 }
 
-/// An empty histogram of latencies in nanoseconds, up to a minute.
+/// Creates an empty histogram for latencies in nanoseconds, up to one minute.
 pub(crate) fn latencies() -> Histogram<u64> {
     const LATENCY_NS_MAX: u64 = 60_000_000_000;
     Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3).expect("the bounds are in order")
 }
 
-/// Records a duration in nanoseconds, at the top of the range if it is longer than that.
+/// Records a latency, clamped to the range of the histogram.
 pub(crate) fn record(latencies_ns: &mut Histogram<u64>, latency: Duration) {
     latencies_ns.saturating_record(u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX));
 }
@@ -63,6 +64,6 @@ fn write_block(
     let position = (at * BLOCK_BYTES) as u64;
     let written = rustix::io::pwritev2(file, &[IoSlice::new(block)], position, flags)
         .context("writing a raw block")?;
-    anyhow::ensure!(written == BLOCK_BYTES, "a raw write came to {written} bytes");
+    anyhow::ensure!(written == BLOCK_BYTES, "a raw write was short: {written} bytes");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What quickstart found out: one JSON object for scripts, one table for people.
+//! The results of quickstart, as a JSON object or a table.
 
 use std::io::Write;
 
@@ -7,7 +7,7 @@ use comfy_table::{CellAlignment, Table};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-/// Everything quickstart measured. The keys are stable: add, never rename.
+/// All measurements. The JSON keys are stable: new ones may be added, but none renamed.
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
     pub(crate) records_appended: u64,
@@ -22,15 +22,15 @@ pub(crate) struct Report {
     pub(crate) majority_lost: MajorityLost,
     pub(crate) majority_back: MajorityBack,
     pub(crate) failover_ms: FailoverMs,
-    /// From the death of an owner, while there was no majority, until its partitions were served again.
+    /// The fail-over time after an owner was killed while there was no majority.
     pub(crate) self_elect_ms: f64,
-    /// Records that were acknowledged, over the whole story.
+    /// The records acknowledged during the whole demo.
     pub(crate) acknowledged: u64,
-    /// Acknowledged records that are not where they were.
+    /// Acknowledged records that are missing or changed.
     pub(crate) lost: u64,
-    /// Records that are there twice.
+    /// Records that were stored twice.
     pub(crate) duplicated: u64,
-    /// What was appended, for people.
+    /// A description of the input.
     pub(crate) input: String,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct Latency {
     pub(crate) p999: f64,
 }
 
-/// What happened while two of three voters were down.
+/// The results while two of three voters were down.
 #[derive(Debug, Serialize)]
 pub(crate) struct MajorityLost {
     pub(crate) appended: u64,
@@ -54,19 +54,19 @@ pub(crate) struct MajorityLost {
     pub(crate) stops: Vec<String>,
 }
 
-/// What happened when they were back.
+/// The results after the voters were restarted.
 #[derive(Debug, Serialize)]
 pub(crate) struct MajorityBack {
     pub(crate) create_admitted_ms: f64,
     pub(crate) index: u64,
 }
 
-/// From the failure of an owner until its partitions were served again, in milliseconds.
+/// The time from an owner's failure until its partitions were served again, in milliseconds.
 #[derive(Debug, Serialize)]
 pub(crate) struct FailoverMs {
-    /// Its process was killed.
+    /// After the process was killed.
     pub(crate) closed: f64,
-    /// Its process stood still.
+    /// After the process was paused.
     pub(crate) silent: f64,
 }
 
@@ -93,7 +93,7 @@ impl Report {
         if let Some(column) = table.column_mut(1) {
             column.set_cell_alignment(CellAlignment::Right);
         }
-        // A reader that has gone is no failure of the story.
+        // A closed pipe does not make the demo fail.
         drop(writeln!(std::io::stdout(), "{table}\nInput: {}.", self.input));
     }
 
@@ -109,7 +109,7 @@ impl Report {
             ("append throughput", format!("{:.1} MB/s", self.mb_per_s)),
             ("read rate", format!("{:.0} records/s", self.read_records_per_s)),
             ("acknowledgement of a batch, p50 / p99 / p99.9", us(&self.ack_us)),
-            ("bytes a group, mean", format!("{:.0}", self.group_bytes_mean)),
+            ("mean bytes per write group", format!("{:.0}", self.group_bytes_mean)),
             ("one raw durable write of 4 KiB, p50 / p99 / p99.9", us(&self.raw_write_us)),
             ("appended while the majority was lost", grouped(self.majority_lost.appended)),
             (
@@ -122,11 +122,11 @@ impl Report {
                 ),
             ),
             (
-                "create admitted once they were back, after",
+                "create admitted after the voters restarted",
                 format!("{:.0} ms", self.majority_back.create_admitted_ms),
             ),
             (
-                "served again after an owner was killed / fell silent",
+                "served again after an owner was killed / paused",
                 format!("{:.0} / {:.0} ms", self.failover_ms.closed, self.failover_ms.silent),
             ),
             (
@@ -134,14 +134,14 @@ impl Report {
                 format!("{:.0} ms", self.self_elect_ms),
             ),
             (
-                "acknowledged records lost / there twice",
+                "acknowledged records lost / duplicated",
                 format!("{} / {}", grouped(self.lost), grouped(self.duplicated)),
             ),
         ]
     }
 }
 
-/// Writes a number with a space between thousands.
+/// Formats a number with spaces as thousands separators.
 pub(crate) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);

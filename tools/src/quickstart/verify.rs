@@ -12,23 +12,24 @@ use palisade_sidecar::client::DataClient;
 use super::input::Input;
 use super::load::{Acknowledged, Ledger};
 
-/// Bytes asked for in one read.
+/// The maximum size of one read.
 const READ_BYTES: usize = 1 << 20;
 
-/// What reading back came to.
+/// The results of reading back.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct VerifyFigures {
-    /// Acknowledged records that are where they were, with the very bytes that were appended.
+    /// Acknowledged records that were found at their offset with the same bytes.
     pub(crate) records: u64,
-    /// Acknowledged records that are not.
+    /// Acknowledged records that are missing or changed.
     pub(crate) lost: u64,
-    /// Records that were acknowledged to nobody. Every append of the story has its acknowledgement, so they can only be
-    /// second copies.
+    /// Records at offsets that were never acknowledged. Every append of the demo is acknowledged,
+    /// so these can only be duplicates.
     pub(crate) duplicated: u64,
     pub(crate) elapsed: Duration,
 }
 
-/// Reads each partition from its first offset to its end and compares it with what was acknowledged.
+/// Reads each partition from its first offset to its end and compares it with what was
+/// acknowledged.
 pub(crate) async fn verify(
     client: &DataClient,
     stream: &str,
@@ -87,14 +88,15 @@ async fn verify_partition(
     Ok(comparison.finish())
 }
 
-/// Goes along what was acknowledged and what is there, both by rising offset. Pure.
+/// Compares the acknowledged records with the stored ones. Both come in offset order.
 struct Comparison<E: Iterator<Item = (u64, u32)>> {
     expected: Peekable<E>,
     found: VerifyFigures,
 }
 
 impl<E: Iterator<Item = (u64, u32)>> Comparison<E> {
-    /// Takes the record at `offset`; `is_record` compares it with one of the input.
+    /// Checks the stored record at `offset`. `is_record` compares it with an input record, given by
+    /// number.
     fn take(&mut self, offset: u64, is_record: impl Fn(u32) -> bool) {
         while self.expected.next_if(|(expected, _)| *expected < offset).is_some() {
             self.found.lost += 1;
@@ -118,7 +120,7 @@ mod tests {
 
     #[test]
     fn what_is_missing_changed_or_there_twice_is_counted() {
-        // Records 10 to 14 were acknowledged at offsets 0 to 4; then one more at 6.
+        // Records 10 to 14 were acknowledged at offsets 0 to 4, and record 15 at offset 6.
         let expected = [(0, 10), (1, 11), (2, 12), (3, 13), (4, 14), (6, 15)];
         let compare = |there: &[(u64, u32)]| {
             let expected = expected.into_iter().peekable();

@@ -141,7 +141,7 @@ fn growing_warns_about_keys_and_a_running_producer_uses_the_new_partitions() {
 
     let grown = output_of(command(&cluster, "stream grow s --partitions 5 --deadline 20s"), "");
 
-    assert!(stderr_of(&grown).contains("keys go to another"), "{grown:?}");
+    assert!(stderr_of(&grown).contains("hash to a different partition"), "{grown:?}");
     assert!(stderr_of(&grown).contains("--partitions 2"), "{grown:?}");
     for partition in 2..5 {
         cluster.until("a new partition has a record", || {

@@ -1,5 +1,5 @@
-//! `palisade rebalance`: reads the cluster, has a plan made, and carries it out a few partitions at
-//! a time.
+//! `palisade rebalance`: reads the current placement, plans the moves, and executes them a few
+//! partitions at a time.
 
 mod mover;
 mod plan;
@@ -21,14 +21,14 @@ use crate::output::counted;
 use mover::{MoveError, Mover};
 use plan::{Move, Node, Partition, Plan, Share};
 
-/// What the command prints.
+/// The output of the command.
 #[derive(Debug, Serialize)]
 struct Report {
     /// `done`, or `failed` if any move is not done.
     outcome: &'static str,
     dry_run: bool,
     moves: Vec<MoveReport>,
-    /// The loads before, and after all planned moves.
+    /// The load of each node before and after the planned moves.
     nodes: Vec<Share>,
     skipped: Vec<String>,
 }
@@ -45,7 +45,7 @@ struct MoveReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum State {
-    /// Not started: this is a dry run, or an earlier move got stuck.
+    /// The move was not started, because this is a dry run or an earlier move got stuck.
     Planned,
     Done,
     Failed,
@@ -84,7 +84,8 @@ async fn make_plan(admin: &AdminClient, deadline: Duration) -> Result<Plan, Admi
     let mut partitions = Vec::new();
     for stream in admin.streams(deadline).await? {
         let mut entries = admin.partitions(Some(&stream.name), deadline).await?;
-        // The list of a very large stream ends early.
+        // The API truncates the partition list of a very large stream, so fetch the rest one by
+        // one.
         for index in (0u32..).take(stream.partitions).skip(entries.len()) {
             entries.extend(admin.partition(&stream.name, index, deadline).await?);
         }
@@ -100,7 +101,7 @@ fn partition_of(stream: &str, entry: PartitionEntry) -> Partition {
     Partition { stream, index, replicas, owner, is_changing }
 }
 
-/// Runs the moves in order, `--parallel` at a time, and notes what became of each.
+/// Runs the moves in order, `--parallel` at a time, and records the result of each.
 async fn carry_out(mover: &Mover, moves: &mut [MoveReport], args: &RebalanceArgs, json: bool) {
     let (all, started, ended) = (moves.len(), &Cell::new(0), &Cell::new(0));
     let is_stuck = &Cell::new(false);
@@ -159,8 +160,8 @@ fn text_of(report: &Report) -> String {
     });
     if let Some(first) = report.skipped.first() {
         lines.push(format!(
-            "skipped {} without an owner, with a replica that is away or with a change under way, \
-             such as {first}",
+            "skipped {} with no owner, a replica that is down or a change in progress, such as \
+             {first}",
             counted(report.skipped.len(), "partition")
         ));
     }

@@ -1,7 +1,6 @@
-//! Carries out one move of a plan with the ordinary admin changes, and waits until it has taken
-//! effect.
+//! Executes one move of a plan through ordinary admin changes, and waits until it has taken effect.
 //!
-//! It keeps no state in the cluster: an admitted change goes on by itself if the command ends.
+//! It keeps no state in the cluster. An admitted change completes by itself if the command exits.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -14,20 +13,20 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::plan::Move;
 
-/// How often the metadata is read while a move is under way.
+/// How often the metadata is polled during a move.
 const POLL_EVERY: Duration = Duration::from_millis(200);
-/// How long a fault that may pass is waited out: an election, a voter that restarts.
+/// How long to retry after a transient fault, such as an election or a voter restart.
 const FAULT_WAIT: Duration = Duration::from_secs(15);
-/// How long the new owner has to win its election before it is asked for again; doubled each time,
-/// because each attempt stops the partition for a moment.
+/// How long the new owner has to win its election before the request is repeated. The wait doubles
+/// each time, because each attempt briefly interrupts the partition.
 const HAND_OVER_WAIT: Duration = Duration::from_secs(2);
 
 /// Why a move was not completed.
 #[derive(Debug)]
 pub(super) enum MoveError {
-    /// This partition cannot be moved as planned. Others may be.
+    /// This partition cannot be moved as planned. Other moves may still succeed.
     Refused(String),
-    /// The cluster is in trouble, or the move is still under way. No further move should start.
+    /// The cluster is unhealthy, or the move is still in progress. No further move should start.
     Stuck(String),
 }
 
@@ -35,9 +34,9 @@ pub(super) enum MoveError {
 #[derive(Debug)]
 pub(super) struct Mover {
     admin: AdminClient,
-    /// How long one request may take.
+    /// The time limit for one request.
     deadline: Duration,
-    /// How long one move may take.
+    /// The time limit for one move.
     move_within: Duration,
     has_changed: Cell<bool>,
 }
@@ -47,7 +46,7 @@ impl Mover {
         Mover { admin, deadline, move_within, has_changed: Cell::new(false) }
     }
 
-    /// Whether any change was admitted, or may have been.
+    /// Returns whether any change was admitted, or may have been.
     pub(super) fn has_changed(&self) -> bool {
         self.has_changed.get()
     }
@@ -62,7 +61,7 @@ impl Mover {
         };
         timeout(self.move_within, moving).await.unwrap_or_else(|_elapsed| {
             Err(MoveError::Stuck(format!(
-                "not done within {:?}; an admitted change goes on, see \
+                "not finished within {:?}; an admitted change continues in the background, see \
                  `palisade partition show {}`",
                 self.move_within, change.partition
             )))
@@ -86,7 +85,7 @@ impl Mover {
     /// Waits until the new replicas have all records and the new set has settled.
     async fn until_copied(&self, change: &Move, operation: OperationId) -> Result<(), MoveError> {
         loop {
-            // A voter that lags does not know the operation yet.
+            // A lagging voter may not know the operation yet.
             let entry = patiently(|| self.admin.operation(operation, self.deadline)).await?;
             match entry.and_then(|entry| entry.progress).map(|progress| progress.stage) {
                 Some(Stage::Finished) => return Ok(()),
@@ -98,8 +97,8 @@ impl Mover {
                 nodes.iter().find(|node| node.gone && change.replicas.contains(&node.name))
             {
                 return Err(MoveError::Stuck(format!(
-                    "{} is gone; the move goes on when it is back, or \
-                     `palisade partition replicas {} --nodes {}` takes it back",
+                    "{} is gone; the move continues when it returns, or `palisade partition \
+                     replicas {} --nodes {}` reverts it",
                     node.name,
                     change.partition,
                     change.replicas_before.join(",")
@@ -109,7 +108,8 @@ impl Mover {
         }
     }
 
-    /// Makes the planned owner the owner, and the preferred one, so that the partition stays there.
+    /// Makes the planned node both the owner and the preferred owner, so that the partition stays
+    /// there.
     async fn hand_over(&self, change: &Move) -> Result<(), MoveError> {
         let (mut wait, mut ask_at) = (HAND_OVER_WAIT, Instant::now());
         loop {
@@ -133,7 +133,7 @@ impl Mover {
         }
     }
 
-    /// Proposes the change that `request` makes from the partition's current state, until it is
+    /// Builds a change from the partition's current state with `request`, and retries until it is
     /// admitted.
     async fn propose(
         &self,
@@ -143,8 +143,8 @@ impl Mover {
         let give_up_at = Instant::now() + FAULT_WAIT;
         let mut in_doubt = None;
         loop {
-            // A request of unknown outcome is repeated under its id, which returns the first
-            // answer.
+            // A request with an unknown outcome is repeated with the same ID, which returns the
+            // original result.
             let asked = match in_doubt.take() {
                 Some(asked) => asked,
                 None => ChangeRequest {
@@ -184,7 +184,7 @@ impl Mover {
     }
 }
 
-/// Repeats a request that got no answer, for as long as a fault is waited out.
+/// Retries a failed request for up to [`FAULT_WAIT`].
 async fn patiently<T, F: Future<Output = Result<T, AdminError>>>(
     request: impl Fn() -> F,
 ) -> Result<T, MoveError> {

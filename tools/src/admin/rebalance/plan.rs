@@ -1,35 +1,36 @@
-//! Decides which replicas and owners to move so that the nodes carry equal numbers of both. Pure.
+//! Plans which replicas and owners to move so that all nodes have equal numbers of both. Does no
+//! I/O.
 //!
-//! A move never reduces the number of racks that a partition is in. Only available nodes give or
-//! take anything, and a partition that is unhealthy or already changing stays as it is.
+//! A move never reduces the number of racks that a partition is in. Only available nodes give up or
+//! receive anything. A partition that is unhealthy or already being changed is left alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-/// A node, as far as the plan needs it.
+/// The planner's view of a node.
 #[derive(Clone, Debug)]
 pub(super) struct Node {
     pub(super) name: String,
-    /// Empty: the node is a failure domain of its own.
+    /// If this is empty, the node is its own failure domain.
     pub(super) rack: String,
     pub(super) is_live: bool,
-    /// It is not drained, retired or waiting for admission.
+    /// The node is not drained, retired or waiting for admission.
     pub(super) is_serving: bool,
 }
 
-/// A partition, as far as the plan needs it.
+/// The planner's view of a partition.
 #[derive(Clone, Debug)]
 pub(super) struct Partition {
     pub(super) stream: String,
     pub(super) index: u32,
-    /// While `is_changing`, the replicas that it is going to have.
+    /// The current replicas, or the target replicas while `is_changing` is set.
     pub(super) replicas: Vec<String>,
     pub(super) owner: Option<String>,
     pub(super) is_changing: bool,
 }
 
-/// The change of one partition.
+/// The planned change to one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Move {
     /// `STREAM/NUMBER`.
@@ -39,13 +40,13 @@ pub(super) struct Move {
     #[serde(skip)]
     pub(super) index: u32,
     pub(super) replicas_before: Vec<String>,
-    /// The new owner first, if the set changes.
+    /// The replicas after the move. If the set changes, the new owner comes first.
     pub(super) replicas: Vec<String>,
     pub(super) owner_before: String,
     pub(super) owner: String,
 }
 
-/// What one node carries before and after the moves.
+/// The load of one node before and after the moves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Share {
     pub(super) name: String,
@@ -59,19 +60,19 @@ pub(super) struct Share {
 pub(super) struct Plan {
     pub(super) moves: Vec<Move>,
     pub(super) nodes: Vec<Share>,
-    /// Partitions that stay because they have no owner, a replica that is away, or a change under
-    /// way.
+    /// Partitions that are left alone because they have no owner, a replica that is down, or a
+    /// change in progress.
     pub(super) skipped: Vec<String>,
 }
 
-/// One movable partition while it is planned. Nodes are indexes into the list of nodes.
+/// The working state of one movable partition. Nodes are indexes into the list of nodes.
 struct Placement<'p> {
     partition: &'p Partition,
     replicas: Vec<usize>,
     owner: usize,
 }
 
-/// The nodes with what they would carry after the moves chosen so far.
+/// The load that each node would have after the moves chosen so far.
 struct Loads<'n> {
     nodes: &'n [Node],
     replicas: Vec<usize>,
@@ -140,23 +141,22 @@ impl Loads<'_> {
         (0..self.nodes.len()).filter(|node| self.is_available(*node))
     }
 
-    /// The average of `loads` over the available nodes, rounded down and rounded up.
+    /// Returns the average of `loads` over the available nodes, rounded down and rounded up.
     fn even_share(&self, loads: &[usize]) -> (usize, usize) {
         let count = self.available().count().max(1);
         let total: usize = self.available().map(|node| loads[node]).sum();
         (total / count, total.div_ceil(count))
     }
 
-    /// How many replicas of a partition, other than the one on `leaving`, are in the rack of
-    /// `node`.
+    /// Counts the partition's replicas in the rack of `node`, excluding the one on `leaving`.
     fn rack_mates(&self, placement: &Placement, leaving: usize, node: usize) -> usize {
         let rack = &self.nodes[node].rack;
         let staying = placement.replicas.iter().filter(|other| **other != leaving);
         staying.filter(|other| !rack.is_empty() && self.nodes[**other].rack == *rack).count()
     }
 
-    /// Moves the replica of a partition that evens the load most among the moves that `is_wanted`
-    /// allows. Returns whether there was one.
+    /// Among the replica moves that `is_wanted` allows, makes the one that evens out the load most.
+    /// Returns whether there was one.
     fn move_replica(
         &mut self,
         placement: &mut Placement,
@@ -167,7 +167,7 @@ impl Loads<'_> {
         let allowed = pairs.filter(|(from, to)| {
             !placement.replicas.contains(to) && is_wanted(self, placement, *from, *to)
         });
-        // A follower goes rather than the owner, which would stop the partition for a moment.
+        // Prefer moving a follower, because moving the owner briefly interrupts the partition.
         let best = allowed.min_by_key(|(from, to)| {
             (self.replicas[*to], usize::MAX - self.replicas[*from], *from == placement.owner)
         });
@@ -195,8 +195,9 @@ impl Loads<'_> {
         }) {}
     }
 
-    /// Each move lowers the sum of the squared loads, so the rounds end. The first kind of round
-    /// only moves from above the even share to below it, which copies no replica needlessly.
+    /// Evens out the replica counts. Each move lowers the sum of the squared loads, so the loop
+    /// terminates. The first pass only moves from above the even share to below it, which avoids
+    /// needless copying.
     fn level_replicas(&mut self, placements: &mut [Placement]) {
         let (low, high) = self.even_share(&self.replicas);
         for (from_min, to_max) in [(high + 1, low.saturating_sub(1)), (0, usize::MAX)] {
@@ -217,8 +218,8 @@ impl Loads<'_> {
         }
     }
 
-    /// Hands partitions over until no node can pass one on to a node that owns at least two fewer,
-    /// directly or along a chain of nodes that each pass one on.
+    /// Moves ownership until no node can pass a partition to a node that owns at least two fewer,
+    /// either directly or along a chain of nodes that each pass one on.
     fn level_owners(&mut self, placements: &mut [Placement]) {
         // For each node, the partitions that it could hand to each other node.
         let mut offers: Vec<BTreeMap<usize, BTreeSet<usize>>> =
@@ -246,8 +247,9 @@ impl Loads<'_> {
         }
     }
 
-    /// Searches breadth first for the hand-overs, as (partition, new owner), that take one
-    /// partition from `start` and give one to the reachable node that owns least.
+    /// Finds the chain of handovers, as (partition, new owner), that takes one partition from
+    /// `start` and gives one to the reachable node that owns the fewest. The search is
+    /// breadth-first.
     fn chain_from(
         &self,
         start: usize,

@@ -1,8 +1,8 @@
-//! The plan of `palisade rebalance` for clusters of known shapes, and for random ones.
+//! Tests the rebalance planner on hand-written and on random clusters.
 
 use super::*;
 
-/// Nodes `n0`, `n1` and so on, one for each rack named.
+/// Creates nodes `n0`, `n1` and so on, one for each entry of `racks`.
 fn nodes(racks: &[&str]) -> Vec<Node> {
     let node = |(number, rack): (usize, &&str)| Node {
         name: format!("n{number}"),
@@ -19,7 +19,7 @@ fn partition(stream: &str, index: u32, replicas: &[usize]) -> Partition {
     Partition { stream: stream.to_owned(), index, replicas, owner, is_changing: false }
 }
 
-/// A stream with `replicas` on the first three nodes, owned by each in turn.
+/// Creates a stream on the first three nodes, with the owners assigned round-robin.
 fn stream(name: &str, partitions: u32, replicas: usize) -> Vec<Partition> {
     let set = |index: u32| (0..replicas).map(|at| (index as usize + at) % 3).collect::<Vec<_>>();
     (0..partitions).map(|index| partition(name, index, &set(index))).collect()
