@@ -39,39 +39,37 @@ fn main() -> ExitCode {
 fn run(cli: Cli) -> anyhow::Result<Outcome> {
     let json = cli.json;
     match cli.command {
-        Command::Quickstart(args) => on_threads()?.block_on(quickstart::run(&args, json)),
+        Command::Quickstart(args) => multi_threaded()?.block_on(quickstart::run(&args, json)),
         Command::Bench(command) => bench::run(&command, json),
-        Command::Log(command) => on_this_thread()?.block_on(run_log(&command, json)),
-        Command::Sidecar(SidecarCommand::Run(args)) => {
-            until_it_ends(processes::sidecar(args, json))
+        Command::Log(command) => single_threaded()?.block_on(run_log(&command, json)),
+        Command::Sidecar(SidecarCommand::Run(args)) => run_detached(processes::sidecar(args, json)),
+        Command::Node(NodeCommand::Run(args)) => run_detached(processes::node(*args, json)),
+        Command::Status(args) => single_threaded()?.block_on(admin::status(&args, json)),
+        Command::Node(NodeCommand::Admin(command)) => {
+            single_threaded()?.block_on(admin::node(&command, json))
         }
-        Command::Node(NodeCommand::Run(args)) => until_it_ends(processes::node(*args, json)),
-        Command::Status(args) => on_this_thread()?.block_on(admin::status(&args, json)),
-        Command::Node(NodeCommand::Ask(question)) => {
-            on_this_thread()?.block_on(admin::node(&question, json))
+        Command::Partition(command) => {
+            single_threaded()?.block_on(admin::partition(&command, json))
         }
-        Command::Partition(command) => on_this_thread()?.block_on(admin::partition(&command, json)),
-        Command::Rebalance(args) => on_this_thread()?.block_on(admin::rebalance(&args, json)),
-        Command::Stream(command) => on_this_thread()?.block_on(admin::stream(&command, json)),
-        Command::Config(command) => on_this_thread()?.block_on(admin::config(&command, json)),
-        Command::Voter(command) => on_this_thread()?.block_on(admin::voter(&command, json)),
-        Command::CanStop(args) => on_this_thread()?.block_on(admin::can_stop(&args, json)),
-        Command::Explain(args) => on_this_thread()?.block_on(admin::explain(&args, json)),
-        Command::Doctor(args) => on_this_thread()?.block_on(admin::doctor(&args, json)),
-        Command::Recover(command) => on_threads()?.block_on(recover::recover(&command, json)),
-        Command::Snapshot(command) => on_threads()?.block_on(recover::snapshot(&command, json)),
-        Command::Drill(command) => on_this_thread()?.block_on(admin::drill(&command, json)),
-        Command::Produce(args) => until_it_ends(async move { client::produce(&args, json).await }),
-        Command::Consume(args) => until_it_ends(async move { client::consume(&args, json).await }),
-        Command::Op(command) => on_this_thread()?.block_on(admin::op(&command, json)),
+        Command::Rebalance(args) => single_threaded()?.block_on(admin::rebalance(&args, json)),
+        Command::Stream(command) => single_threaded()?.block_on(admin::stream(&command, json)),
+        Command::Config(command) => single_threaded()?.block_on(admin::config(&command, json)),
+        Command::Voter(command) => single_threaded()?.block_on(admin::voter(&command, json)),
+        Command::CanStop(args) => single_threaded()?.block_on(admin::can_stop(&args, json)),
+        Command::Explain(args) => single_threaded()?.block_on(admin::explain(&args, json)),
+        Command::Doctor(args) => single_threaded()?.block_on(admin::doctor(&args, json)),
+        Command::Recover(command) => multi_threaded()?.block_on(recover::recover(&command, json)),
+        Command::Snapshot(command) => multi_threaded()?.block_on(recover::snapshot(&command, json)),
+        Command::Drill(command) => single_threaded()?.block_on(admin::drill(&command, json)),
+        Command::Produce(args) => run_detached(async move { client::produce(&args, json).await }),
+        Command::Consume(args) => run_detached(async move { client::consume(&args, json).await }),
+        Command::Op(command) => single_threaded()?.block_on(admin::op(&command, json)),
     }
 }
 
 /// Runs a long-lived command. Tasks that are still running when it returns are abandoned.
-fn until_it_ends(
-    process: impl Future<Output = anyhow::Result<Outcome>>,
-) -> anyhow::Result<Outcome> {
-    let runtime = on_threads()?;
+fn run_detached(process: impl Future<Output = anyhow::Result<Outcome>>) -> anyhow::Result<Outcome> {
+    let runtime = multi_threaded()?;
     let outcome = runtime.block_on(process);
     runtime.shutdown_background();
     outcome
@@ -88,11 +86,11 @@ async fn run_log(command: &LogCommand, json: bool) -> anyhow::Result<Outcome> {
     }
 }
 
-fn on_this_thread() -> anyhow::Result<tokio::runtime::Runtime> {
+fn single_threaded() -> anyhow::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting a runtime")
 }
 
-fn on_threads() -> anyhow::Result<tokio::runtime::Runtime> {
+fn multi_threaded() -> anyhow::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()

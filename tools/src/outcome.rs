@@ -100,7 +100,7 @@ impl std::error::Error for UnknownOutcome {}
 
 /// Prints the error of a command and returns the matching outcome.
 pub(crate) fn report(error: &anyhow::Error, json: bool) -> Outcome {
-    if reader_is_gone(error) {
+    if is_broken_pipe(error) {
         return Outcome::Done;
     }
     let answered = error.chain().find_map(|cause| cause.downcast_ref::<AnsweredRefusal>());
@@ -114,45 +114,49 @@ pub(crate) fn report(error: &anyhow::Error, json: bool) -> Outcome {
         Outcome::Failed
     };
     if json {
-        println!("{}", to_json(outcome, answered, &words_of(error)));
+        println!("{}", to_json(outcome, answered, &error_chain(error)));
     } else {
-        eprintln!("palisade: {}", words_of(error));
+        eprintln!("palisade: {}", error_chain(error));
     }
     outcome
 }
 
 /// Formats an error as JSON. All refusals have the same keys, wherever they come from.
-fn to_json(outcome: Outcome, answered: Option<&AnsweredRefusal>, words: &str) -> serde_json::Value {
+fn to_json(
+    outcome: Outcome,
+    answered: Option<&AnsweredRefusal>,
+    message: &str,
+) -> serde_json::Value {
     let word = match outcome {
         Outcome::Refused => {
-            let plain = AnsweredRefusal::new("refused", words);
+            let plain = AnsweredRefusal::new("refused", message);
             let mut answer = serde_json::json!(answered.unwrap_or(&plain).0);
-            answer["error"] = words.into();
+            answer["error"] = message.into();
             return answer;
         }
         Outcome::Usage => "usage",
         Outcome::Unknown => "unknown",
         _ => "failed",
     };
-    serde_json::json!({ "outcome": word, "error": words })
+    serde_json::json!({ "outcome": word, "error": message })
 }
 
 /// Joins the error and its causes. Many errors already quote their cause, so repeats are skipped.
-fn words_of(error: &anyhow::Error) -> String {
-    let mut words = String::new();
+fn error_chain(error: &anyhow::Error) -> String {
+    let mut message = String::new();
     for cause in error.chain().map(ToString::to_string) {
-        if words.is_empty() {
-            words = cause;
-        } else if !words.contains(&cause) {
-            words.push_str(": ");
-            words.push_str(&cause);
+        if message.is_empty() {
+            message = cause;
+        } else if !message.contains(&cause) {
+            message.push_str(": ");
+            message.push_str(&cause);
         }
     }
-    words
+    message
 }
 
 /// `palisade log read ... | head` closes standard output early, which is not a failure.
-fn reader_is_gone(error: &anyhow::Error) -> bool {
+fn is_broken_pipe(error: &anyhow::Error) -> bool {
     error
         .chain()
         .filter_map(|cause| cause.downcast_ref::<std::io::Error>())
@@ -164,11 +168,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cause_that_was_said_already_is_not_said_again() {
+    fn quoted_cause_is_not_repeated() {
         let inner = std::io::Error::other("no such door");
         let error = anyhow::Error::new(inner).context("opening d: no such door").context("start");
 
-        assert_eq!(words_of(&error), "start: opening d: no such door");
+        assert_eq!(error_chain(&error), "start: opening d: no such door");
     }
 
     #[test]

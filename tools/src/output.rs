@@ -33,7 +33,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_are_no_text_keep_their_bytes() {
+    fn binary_records_keep_their_bytes() {
         let text = record_to_json(1, 2, 3, b"one");
         let bytes = record_to_json(1, 2, 3, b"\xff\x00");
 

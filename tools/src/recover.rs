@@ -18,7 +18,7 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
         RecoverCommand::Probe { data_dir } => {
             let mut survivors = Vec::new();
             for directory in data_dir {
-                survivors.push(recovery::probe(directory).await.map_err(explained)?);
+                survivors.push(recovery::probe(directory).await.map_err(classify)?);
             }
             recovery::rank(&mut survivors);
             if json {
@@ -28,7 +28,7 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
             }
         }
         RecoverCommand::Plan { data_dir } => {
-            let plan = recovery::plan(data_dir).await.map_err(explained)?;
+            let plan = recovery::plan(data_dir).await.map_err(classify)?;
             if json {
                 println!("{}", serde_json::to_string(&plan)?);
                 return Ok(Outcome::Done);
@@ -48,7 +48,7 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
             );
         }
         RecoverCommand::Apply { data_dir, plan } => {
-            let plan = recovery::apply(data_dir, plan).await.map_err(explained)?;
+            let plan = recovery::apply(data_dir, plan).await.map_err(classify)?;
             if json {
                 println!("{}", serde_json::to_string(&plan)?);
             } else {
@@ -100,8 +100,8 @@ async fn save(path: &Path, admin: &AdminArgs, json: bool) -> anyhow::Result<Outc
 }
 
 fn inspect(file: &Path, against: Option<&Path>, json: bool) -> anyhow::Result<Outcome> {
-    let (summary, view) = recovery::inspect(file).map_err(explained)?;
-    let other = against.map(recovery::inspect).transpose().map_err(explained)?;
+    let (summary, view) = recovery::inspect(file).map_err(classify)?;
+    let other = against.map(recovery::inspect).transpose().map_err(classify)?;
     let differences = other.map(|(_, other)| recovery::differences(&view, &other));
     if json {
         println!("{}", serde_json::json!({ "snapshot": summary, "differences": differences }));
@@ -135,7 +135,7 @@ async fn restore(args: &SnapshotRestoreArgs, json: bool) -> anyhow::Result<Outco
         address: args.listen.clone(),
         lineage_before: args.lineage_before,
     };
-    let lineage = recovery::restore(&args.file, &target).await.map_err(explained)?;
+    let lineage = recovery::restore(&args.file, &target).await.map_err(classify)?;
     if json {
         println!("{}", serde_json::json!({ "outcome": "restored", "lineage": lineage }));
     } else {
@@ -145,7 +145,7 @@ async fn restore(args: &SnapshotRestoreArgs, json: bool) -> anyhow::Result<Outco
 }
 
 /// Treats an unreadable file as a failure, and every other recovery error as a refusal.
-fn explained(error: RecoveryError) -> anyhow::Error {
+fn classify(error: RecoveryError) -> anyhow::Error {
     match error {
         RecoveryError::Unreadable { .. } => anyhow::Error::new(error),
         refusal => anyhow::Error::new(Refusal(refusal.to_string())),

@@ -15,7 +15,7 @@ use crate::outcome::Outcome;
 const STOP_WITHIN: Duration = Duration::from_secs(20);
 /// Signals that arrive within this interval count as one. Tools such as `timeout` signal both the
 /// process and its group, so one request can arrive twice.
-const ONE_SIGNAL: Duration = Duration::from_millis(500);
+const DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// Listens for both signals. Create it before starting the work, so that no signal is missed.
 pub(crate) struct StopSignals {
@@ -50,7 +50,7 @@ impl StopSignals {
     /// Waits for the graceful shutdown `stop`. If `within` passes or a second signal arrives first,
     /// this exits the process directly, because whatever blocks the shutdown would also block a
     /// normal return. `failed` is the error that caused the shutdown, if no signal did.
-    pub(crate) async fn bound<T>(
+    pub(crate) async fn shut_down<T>(
         &mut self,
         within: Option<Duration>,
         failed: Option<anyhow::Error>,
@@ -77,21 +77,21 @@ impl StopSignals {
     /// Returns a channel that fires on the first signal, for commands that wind down by themselves.
     /// A second signal exits the process.
     pub(crate) fn first(mut self) -> oneshot::Receiver<()> {
-        let (tell, told) = oneshot::channel();
+        let (notify, signalled) = oneshot::channel();
         tokio::spawn(async move {
             self.next().await;
             // The receiver is gone if the command is already finishing.
-            let _ = tell.send(());
+            let _ = notify.send(());
             self.next().await;
             eprintln!("palisade: received a second signal: exiting immediately");
             std::process::exit(1);
         });
-        told
+        signalled
     }
 }
 
 fn is_another(last: Option<Instant>, now: Instant) -> bool {
-    last.is_none_or(|last| now.duration_since(last) > ONE_SIGNAL)
+    last.is_none_or(|last| now.duration_since(last) > DEBOUNCE)
 }
 
 #[cfg(test)]
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn signals_within_a_moment_are_one() {
+    fn signals_in_quick_succession_count_as_one() {
         let first = Instant::now();
 
         assert!(is_another(None, first));

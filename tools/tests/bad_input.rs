@@ -1,4 +1,5 @@
-//! Everything wrong at once, thrown at a running cluster: each answer is a typed refusal, and the role is unharmed.
+//! Sends invalid requests and malformed bytes to a running cluster. Each gets a typed refusal, and
+//! the metadata is unchanged.
 
 use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, TcpListener, TcpStream, UdpSocket};
@@ -12,10 +13,11 @@ use palisade_sidecar::wire::frame::{HELLO_BYTES_MAX, receive, send};
 use palisade_sidecar::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane};
 use serde_json::{Value, json};
 
-/// A port that gets nonsense says goodbye or waits for more; the test waits no longer than this for its word.
-const WORD_WITHIN: Duration = Duration::from_millis(50);
+/// A port that receives garbage either closes or waits for more. The test waits this long for its
+/// response.
+const RESPONSE_WITHIN: Duration = Duration::from_millis(50);
 
-/// What the metadata holds: equal before and after.
+/// Returns the metadata that must be the same before and after.
 fn state_of(cluster: &Cluster) -> Value {
     json!([
         cluster.status("v1")["membership"],
@@ -52,9 +54,9 @@ fn refuse_bad_changes(cluster: &Cluster) {
             assert!((400..500).contains(&answer.status), "{asked}: {answer:?}");
         }
     }
-    // More copies than there are nodes.
-    let copies = json!({"name": "s", "replicas": 3, "ack_quorum": 2});
-    let answer = cluster.post("v1", "/v1/streams?deadline_ms=10000", &copies);
+    // Ask for more replicas than there are nodes.
+    let replicas = json!({"name": "s", "replicas": 3, "ack_quorum": 2});
+    let answer = cluster.post("v1", "/v1/streams?deadline_ms=10000", &replicas);
     assert_eq!(answer.json["outcome"], "refused", "{answer:?}");
     for (change, reason) in [
         (json!({"set_config": {"key": "no.such", "value": "1"}}), "bad_config"),
@@ -77,8 +79,8 @@ fn refuse_bad_changes(cluster: &Cluster) {
     }
 }
 
-/// Bytes that are no message, or only the beginning of one, or far too much.
-fn nonsense() -> Vec<Vec<u8>> {
+/// Returns inputs that are not a message, are a truncated message, or are far too long.
+fn garbage() -> Vec<Vec<u8>> {
     let mut random = fastrand::Rng::with_seed(7);
     let mut noise = |bytes: usize| (0..bytes).map(|_| random.u8(..)).collect::<Vec<u8>>();
     let framed = |length: u32, body: &[u8]| [&length.to_le_bytes()[..], body].concat();
@@ -104,22 +106,22 @@ fn nonsense() -> Vec<Vec<u8>> {
     inputs
 }
 
-fn throw_nonsense(cluster: &Cluster) {
+fn send_garbage(cluster: &Cluster) {
     let names = cluster.running().into_iter();
     let ports = names
         .flat_map(|name| [cluster.address(&name), cluster.admin(&name).replace("http://", "")]);
-    // A thread a port: each stands in the same network as the one that starts it.
+    // Use one thread per port. Each thread inherits the test's network namespace.
     std::thread::scope(|threads| {
         for address in ports {
             threads.spawn(move || {
                 let mut open = Vec::new();
-                for input in nonsense() {
+                for input in garbage() {
                     let mut stream = TcpStream::connect(&address).unwrap();
-                    stream.set_read_timeout(Some(WORD_WITHIN)).unwrap();
-                    // The port may close before it has taken everything.
+                    stream.set_read_timeout(Some(RESPONSE_WITHIN)).unwrap();
+                    // The server may close the connection before it has read everything.
                     let _ = stream.write_all(&input);
                     let _ = stream.read(&mut [0; 64]);
-                    // Half of them stay open and silent while the rest goes on.
+                    // Leave half of the connections open and idle while the test continues.
                     open.push(Some(stream).filter(|_| open.len() % 2 == 0));
                 }
             });
@@ -127,8 +129,8 @@ fn throw_nonsense(cluster: &Cluster) {
     });
 }
 
-/// Says hello to a voter's and a node's port as somebody of another cluster.
-fn come_from_another_cluster(cluster: &Cluster) {
+/// Sends a voter and a node a handshake that names another cluster.
+fn connect_from_another_cluster(cluster: &Cluster) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         let answer = greet_as_node(&cluster.address("v1"), Some(7)).await.unwrap();
@@ -149,8 +151,8 @@ fn come_from_another_cluster(cluster: &Cluster) {
     });
 }
 
-/// Each kind of caller at each kind of port that is not its own: everyone is told where it is.
-fn knock_at_wrong_ports(cluster: &Cluster) {
+/// Connects each kind of client to the wrong kinds of port. Each error must say what the port is.
+fn connect_to_wrong_ports(cluster: &Cluster) {
     let voter = cluster.palisade(&["v1"], &["status", "--admin", &cluster.address("v1")]);
     assert!(voter.json.to_string().contains(&cluster.admin("v1")), "{voter:?}");
     let node = cluster.palisade(&["v1"], &["status", "--admin", &cluster.address("n1")]);
@@ -163,18 +165,19 @@ fn knock_at_wrong_ports(cluster: &Cluster) {
             client.read("kept", 0, 0, 1000, Duration::ZERO).await.unwrap_err().to_string()
         };
         let voter = cluster.address("v1");
-        let is_told = |it: &String| it.contains("a voter's port") && it.contains("you want");
-        told(async || read(&voter).await, is_told).await;
+        let is_explained = |it: &String| it.contains("a voter's port") && it.contains("you want");
+        retry_until(async || read(&voter).await, is_explained).await;
         let admin = cluster.admin("n1").replace("http://", "");
-        told(async || read(&admin).await, |it| it.contains("an admin API")).await;
+        retry_until(async || read(&admin).await, |it| it.contains("an admin API")).await;
         let admin = cluster.admin("v1").replace("http://", "");
         let greet = async || greet_as_node(&admin, None).await;
-        told(greet, |it| matches!(it, Err(WireError::Http))).await;
+        retry_until(greet, |it| matches!(it, Err(WireError::Http))).await;
     });
 }
 
-/// Asks until the answer is the wanted one: who closes a connection with something unread in it may take back what he said.
-async fn told<T: std::fmt::Debug>(ask: impl AsyncFn() -> T, is_wanted: impl Fn(&T) -> bool) {
+/// Retries until the expected response arrives. Closing a socket with unread data sends a reset,
+/// which can discard the response.
+async fn retry_until<T: std::fmt::Debug>(ask: impl AsyncFn() -> T, is_wanted: impl Fn(&T) -> bool) {
     let mut answers = Vec::new();
     while answers.len() < 20 {
         let answer = ask().await;
@@ -183,10 +186,10 @@ async fn told<T: std::fmt::Debug>(ask: impl AsyncFn() -> T, is_wanted: impl Fn(&
         }
         answers.push(answer);
     }
-    panic!("never told: {answers:?}");
+    panic!("the expected response never came: {answers:?}");
 }
 
-/// Says hello as a node that looks for a voter.
+/// Sends the handshake of a node that is looking for a voter.
 async fn greet_as_node(address: &str, cluster: Option<u128>) -> Result<HelloAnswer, WireError> {
     let mut stream = tokio::net::TcpStream::connect(address).await?;
     let hello = Hello {
@@ -201,7 +204,7 @@ async fn greet_as_node(address: &str, cluster: Option<u128>) -> Result<HelloAnsw
     receive(&mut stream, HELLO_BYTES_MAX).await
 }
 
-/// Where the processes of the cluster reach this thread.
+/// Returns the address at which the cluster's processes can reach this thread.
 fn own_address(cluster: &Cluster) -> IpAddr {
     let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
     socket.connect(cluster.address("n1")).unwrap();
@@ -209,9 +212,9 @@ fn own_address(cluster: &Cluster) -> IpAddr {
 }
 
 #[test]
-fn nothing_that_anybody_sends_harms_the_role() {
+fn invalid_input_is_refused_and_leaves_the_metadata_unchanged() {
     let mut cluster = Cluster::new(3, 1);
-    // The node is told of a voter that takes connections and never answers, too.
+    // The node is also given a voter address that accepts connections but never responds.
     let silent = TcpListener::bind((own_address(&cluster), 0)).unwrap();
     cluster.add_flag("n1", "--sidecars", &silent.local_addr().unwrap().to_string());
     cluster.start_all();
@@ -229,9 +232,9 @@ fn nothing_that_anybody_sends_harms_the_role() {
     let before = state_of(&cluster);
 
     refuse_bad_changes(&cluster);
-    throw_nonsense(&cluster);
-    come_from_another_cluster(&cluster);
-    knock_at_wrong_ports(&cluster);
+    send_garbage(&cluster);
+    connect_from_another_cluster(&cluster);
+    connect_to_wrong_ports(&cluster);
 
     assert_eq!(cluster.running().len(), 4);
     cluster.until_held();
@@ -250,8 +253,8 @@ fn data_directory_in_memory_is_used_with_a_warning() {
         let arguments = ["log", "append", directory, "s/0", "--io", io];
         let output = crate::log_commands::palisade(&arguments, b"record\n");
 
-        let said = String::from_utf8_lossy(&output.stderr);
+        let printed = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{output:?}");
-        assert!(said.contains("the data directory is on tmpfs, in memory"), "{said}");
+        assert!(printed.contains("the data directory is on tmpfs, in memory"), "{printed}");
     }
 }

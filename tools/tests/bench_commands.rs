@@ -1,4 +1,5 @@
-//! `palisade bench` as scripts use it: keys, exit codes, and what is left behind. Nothing timed is asserted.
+//! Tests `palisade bench` as scripts use it: JSON keys, exit codes and cleanup. No timing is
+//! asserted.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -19,8 +20,8 @@ fn bench(directory: &Path, arguments: &[&str]) -> Output {
         .unwrap()
 }
 
-/// Runs a bench that must work, and returns its one line of JSON.
-fn figures(directory: &Path, arguments: &[&str]) -> Value {
+/// Runs a benchmark that must succeed, and returns its single line of JSON.
+fn results(directory: &Path, arguments: &[&str]) -> Value {
     let output = bench(directory, arguments);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let text = String::from_utf8(output.stdout).unwrap();
@@ -52,7 +53,7 @@ fn append_has_the_keys_that_scripts_rely_on() {
     let scratch = scratch();
 
     let value =
-        figures(scratch.path(), &["append", "--size", "2k", "--batch", "4", "--io", "auto"]);
+        results(scratch.path(), &["append", "--size", "2k", "--batch", "4", "--io", "auto"]);
 
     assert_rates(&value);
     assert!(number(&value, "cpu_s_per_gb") > 0.0);
@@ -73,7 +74,7 @@ fn every_durability_and_several_partitions_shards_and_threads_work() {
         let more =
             ["--durability", durability, "--partitions", "6", "--shards", "2", "--threads", "2"];
         let value =
-            figures(scratch.path(), &[&["append", "--size", "100"], more.as_slice()].concat());
+            results(scratch.path(), &[&["append", "--size", "100"], more.as_slice()].concat());
         assert_rates(&value);
     }
 }
@@ -82,9 +83,9 @@ fn every_durability_and_several_partitions_shards_and_threads_work() {
 fn open_loop_does_not_exceed_its_rate() {
     let scratch = scratch();
 
-    let value = figures(scratch.path(), &["append", "--rate", "1k", "--depth", "64"]);
+    let value = results(scratch.path(), &["append", "--rate", "1k", "--depth", "64"]);
 
-    // 300 ms at 1,000 records a second, and what the ramp left over.
+    // This allows for 300 ms at 1,000 records per second, plus records left over from the warm-up.
     assert!(number(&value, "records") <= 400.0, "{value}");
     assert_rates(&value);
 }
@@ -96,12 +97,13 @@ fn raw_side_does_the_same_bytes_and_gives_a_ratio() {
 
     let output = bench(scratch.path(), &arguments);
 
-    let said = String::from_utf8_lossy(&output.stdout);
-    if output.status.code() == Some(1) && (said.contains("io_uring") || said.contains("ring")) {
-        eprintln!("no io_uring here: {said}");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    if output.status.code() == Some(1) && (printed.contains("io_uring") || printed.contains("ring"))
+    {
+        eprintln!("no io_uring here: {printed}");
         return;
     }
-    let value = figures(scratch.path(), &arguments);
+    let value = results(scratch.path(), &arguments);
     assert_rates(&value["raw"]);
     let ratio = number(&value, "records_per_s") / number(&value["raw"], "records_per_s");
     assert!((ratio - number(&value, "raw_ratio")).abs() < 1e-9, "{value}");
@@ -112,7 +114,7 @@ fn raw_side_does_the_same_bytes_and_gives_a_ratio() {
 fn partitions_are_compared_with_one() {
     let scratch = scratch();
 
-    let value = figures(
+    let value = results(
         scratch.path(),
         &["partitions", "--partitions", "20", "--size", "100", "--rounds", "2"],
     );
@@ -127,8 +129,8 @@ fn reads_come_from_the_disk_and_the_tail_from_memory() {
     let scratch = scratch();
 
     let cold =
-        figures(scratch.path(), &["read", "--data", "8m", "--read-size", "256k", "--depth", "4"]);
-    let tail = figures(scratch.path(), &["tail", "--read-size", "256k", "--depth", "2"]);
+        results(scratch.path(), &["read", "--data", "8m", "--read-size", "256k", "--depth", "4"]);
+    let tail = results(scratch.path(), &["tail", "--read-size", "256k", "--depth", "2"]);
 
     assert_rates(&cold);
     assert!(number(&cold, "cold_reads") > 0.0, "{cold}");
@@ -138,12 +140,12 @@ fn reads_come_from_the_disk_and_the_tail_from_memory() {
 }
 
 #[test]
-fn page_of_plots_is_well_formed_and_needs_nothing_else() {
+fn html_report_is_well_formed_and_self_contained() {
     let scratch = scratch();
     let page = scratch.path().join("page.html");
     let data = scratch.path().join("data");
 
-    figures(&data, &["append", "--html", page.to_str().unwrap()]);
+    results(&data, &["append", "--html", page.to_str().unwrap()]);
 
     let page = std::fs::read_to_string(page).unwrap();
     assert!(page.starts_with("<!DOCTYPE html>") && page.trim_end().ends_with("</html>"));
@@ -154,7 +156,7 @@ fn page_of_plots_is_well_formed_and_needs_nothing_else() {
     assert_balanced(&page);
 }
 
-/// Every element that is opened is closed, in order: the page is written so that this holds.
+/// Checks that every element is closed, in order. The page is written so that this holds.
 fn assert_balanced(page: &str) {
     let mut open: Vec<&str> = Vec::new();
     for tag in page.split('<').skip(1) {
@@ -170,7 +172,7 @@ fn assert_balanced(page: &str) {
 }
 
 #[test]
-fn what_makes_no_sense_is_a_usage_error() {
+fn invalid_arguments_are_usage_errors() {
     let scratch = scratch();
 
     for arguments in [

@@ -13,10 +13,10 @@ use palisade_engine::io::clock::{Clock, ClockReading};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-/// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// The timeout for any step, generous enough for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Processes of one cluster; dropping it kills them.
+/// The processes of one cluster. Dropping it kills them.
 struct Cluster {
     processes: Vec<(Vec<String>, Child)>,
     admin: String,
@@ -49,12 +49,13 @@ impl Cluster {
         let admin = addresses[5..8].iter().map(|address| format!("http://{address}"));
         let admin = admin.collect::<Vec<_>>().join(",");
         let cluster = Cluster { processes, admin, _scratch: scratch };
-        cluster.until_nodes_are_there();
+        cluster.until_nodes_are_registered();
         cluster
     }
 
-    /// A stream that is created while one node is there alone has all of its partitions on that one.
-    fn until_nodes_are_there(&self) {
+    /// Waits for both nodes. A stream created while only one is registered would have all its
+    /// partitions there.
+    fn until_nodes_are_registered(&self) {
         let started = SystemClock.now();
         loop {
             let output = self.run(&["node", "list", "--json"], b"");
@@ -78,14 +79,14 @@ impl Cluster {
         let mut child = self.command(arguments).spawn().unwrap();
         let mut stdin = child.stdin.take().unwrap();
         let input = input.to_vec();
-        // A command that refuses at once does not read its input; the broken pipe is its right.
+        // A command that refuses at once does not read its input, so a broken pipe is expected.
         let feeding = std::thread::spawn(move || drop(stdin.write_all(&input)));
         let output = child.wait_with_output().unwrap();
         feeding.join().unwrap();
         output
     }
 
-    /// Runs a command until it does what it should.
+    /// Retries a command until it succeeds.
     fn run_until_done(&self, arguments: &[&str]) {
         let started = SystemClock.now();
         loop {
@@ -112,16 +113,16 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for (_, process) in &mut self.processes {
-            // It may have ended by itself; then there is nothing to kill.
+            // The process may have exited already.
             drop(process.kill());
             drop(process.wait());
         }
     }
 }
 
-/// Tells whether something takes longer than anything may.
+/// Returns whether [`TIMEOUT`] has passed since `started`.
 fn is_over(started: ClockReading) -> bool {
-    SystemClock.now().elapsed_for_holder(started) > PATIENCE
+    SystemClock.now().elapsed_for_holder(started) > TIMEOUT
 }
 
 fn start(arguments: &[String]) -> Child {
@@ -135,7 +136,7 @@ fn start(arguments: &[String]) -> Child {
         .unwrap()
 }
 
-/// Addresses nobody listens on. All are held until the last is found, so that none comes twice.
+/// Finds free addresses. All stay bound until the last is found, so none is returned twice.
 fn free_addresses(count: usize) -> Vec<SocketAddr> {
     let held: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     held.iter().map(|listener| listener.local_addr().unwrap()).collect()
@@ -146,17 +147,17 @@ fn lines(count: u32) -> Vec<u8> {
 }
 
 #[test]
-fn records_pass_through_a_cluster_and_are_there_once() {
+fn records_pass_through_a_cluster_exactly_once() {
     let mut cluster = Cluster::start();
     cluster.run_until_done(&["stream", "create", "orders", "--partitions", "2"]);
 
     let (many, few) = (lines(3_000), lines(200));
     cluster.produce(&["--partition", "0"], &many);
-    // Twenty batches: more than a log remembers one by one.
+    // Twenty batches are more than a partition remembers individually.
     let named = ["--partition", "1", "--producer", "7", "--batch", "10"];
     cluster.produce(&named, &few);
     cluster.produce(&named, &few);
-    repeat_and_mistake(&cluster);
+    resend_and_reuse_a_producer_id(&cluster);
     long_records_between_short_ones(&cluster);
     follow_a_stream_that_grows(&cluster);
 
@@ -173,12 +174,13 @@ fn records_pass_through_a_cluster_and_are_there_once() {
     follow_beyond_the_end_of_one_partition(&cluster);
     interrupt(&cluster);
     outlive_both_nodes(&mut cluster);
-    break_off(&mut cluster);
-    do_without_voters(&mut cluster);
+    lose_an_owner_mid_stream(&mut cluster);
+    run_without_voters(&mut cluster);
 }
 
-/// What was appended before is not counted again, and other input under the same name is not passed over in silence.
-fn repeat_and_mistake(cluster: &Cluster) {
+/// A resend is counted as repeated, and different input under the same producer ID is reported as
+/// an error.
+fn resend_and_reuse_a_producer_id(cluster: &Cluster) {
     let stream = ["stream", "create", "named"];
     cluster.run_until_done(&stream);
     let produce = |input: &[u8]| {
@@ -191,12 +193,12 @@ fn repeat_and_mistake(cluster: &Cluster) {
     assert_eq!(produce(&lines(5)), (0, Some(0), Some(5)));
     let mistaken = cluster.run(&["produce", "named", "--producer", "8"], &lines(6));
     assert_ne!(mistaken.status.code(), Some(0));
-    let said = String::from_utf8_lossy(&mistaken.stderr).into_owned();
-    assert!(said.contains("run 0 of this producer"), "{said}");
+    let printed = String::from_utf8_lossy(&mistaken.stderr).into_owned();
+    assert!(printed.contains("run 0 of this producer"), "{printed}");
 }
 
-/// A record that has no room behind what was gathered has some in a batch of its own; one that has none anywhere ends the
-/// command, and what came before it is appended.
+/// A record that does not fit the current batch goes into a batch of its own. A record that fits no
+/// batch ends the command, after the earlier records are appended.
 fn long_records_between_short_ones(cluster: &Cluster) {
     cluster.run_until_done(&["stream", "create", "long"]);
     let produce = |input: &[u8]| cluster.run(&["produce", "long"], input);
@@ -229,28 +231,29 @@ fn follow_a_stream_that_grows(cluster: &Cluster) {
     following.wait().unwrap();
 }
 
-/// Starts a follower; what it prints comes line by line.
+/// Starts `consume --follow` and returns its output line by line.
 fn follow(cluster: &Cluster, more: &[&str]) -> (Child, Receiver<String>) {
     let arguments = [&["consume", "orders", "--follow"], more].concat();
     let mut following = cluster.command(&arguments).spawn().unwrap();
     let output = BufReader::new(following.stdout.take().unwrap());
-    let (say, said) = channel();
+    let (say, printed) = channel();
     std::thread::spawn(move || {
         output.lines().map_while(Result::ok).try_for_each(|line| say.send(line))
     });
-    (following, said)
+    (following, printed)
 }
 
-/// A follower is there before the record is.
+/// A consumer that starts at the end receives a record that is appended later.
 fn follow_the_end(cluster: &Cluster) {
-    let (mut following, said) = follow(cluster, &["--from", "end", "--partition", "0"]);
+    let (mut following, printed) = follow(cluster, &["--from", "end", "--partition", "0"]);
     let started = SystemClock.now();
     let line = loop {
-        // Until it has found the end, what is appended lies before it.
+        // Records appended before the consumer has resolved the end offset are skipped, so keep
+        // appending.
         cluster.produce(&["--partition", "0"], b"live\n");
-        match said.recv_timeout(Duration::from_millis(500)) {
+        match printed.recv_timeout(Duration::from_millis(500)) {
             Ok(line) => break line,
-            Err(_) => assert!(!is_over(started), "nobody follows"),
+            Err(_) => assert!(!is_over(started), "the consumer printed nothing"),
         }
     };
     following.kill().unwrap();
@@ -258,20 +261,20 @@ fn follow_the_end(cluster: &Cluster) {
     assert_eq!(line, "live");
 }
 
-/// Partition 1 ends long before the offset; what comes to partition 0 is printed all the same.
+/// Partition 1 ends long before the offset, but new records of partition 0 are still printed.
 fn follow_beyond_the_end_of_one_partition(cluster: &Cluster) {
-    let (mut following, said) = follow(cluster, &["--from", "2999"]);
-    assert_eq!(said.recv_timeout(PATIENCE).as_deref(), Ok("line 2999"));
+    let (mut following, printed) = follow(cluster, &["--from", "2999"]);
+    assert_eq!(printed.recv_timeout(TIMEOUT).as_deref(), Ok("line 2999"));
 
     cluster.produce(&["--partition", "0"], b"later\n");
 
-    let mut lines = std::iter::from_fn(|| said.recv_timeout(PATIENCE).ok());
-    assert!(lines.any(|line| line == "later"), "the follower has ended");
+    let mut lines = std::iter::from_fn(|| printed.recv_timeout(TIMEOUT).ok());
+    assert!(lines.any(|line| line == "later"), "the consumer has exited");
     following.kill().unwrap();
     following.wait().unwrap();
 }
 
-/// A signal ends a command that waits for input, and it says what it has done.
+/// A signal ends a producer that is waiting for input, and the producer reports its totals.
 fn interrupt(cluster: &Cluster) {
     let before = cluster.consume(&["--partition", "1"]).len();
     let mut producing =
@@ -287,11 +290,11 @@ fn interrupt(cluster: &Cluster) {
     drop(stdin);
 
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(said.contains("orders: 1 record acknowledged"), "{said}");
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(printed.contains("orders: 1 record acknowledged"), "{printed}");
 }
 
-/// What is sent while the owners are down is appended, once, when they are back.
+/// A record sent while the owners are down is appended exactly once when they return.
 fn outlive_both_nodes(cluster: &mut Cluster) {
     let before = cluster.consume(&["--partition", "1"]);
     for (_, process) in &mut cluster.processes[3..] {
@@ -312,14 +315,16 @@ fn outlive_both_nodes(cluster: &mut Cluster) {
     assert_eq!(cluster.consume(&["--partition", "1"]), [before.as_slice(), b"late\n"].concat());
 }
 
-/// One of two owners goes for good while records flow: what was acknowledged is told, and is there.
-fn break_off(cluster: &mut Cluster) {
+/// One of two owners stays down while records are sent. The acknowledged records are reported and
+/// are in the log.
+fn lose_an_owner_mid_stream(cluster: &mut Cluster) {
     let count = |cluster: &Cluster| cluster.consume(&[]).iter().filter(|b| **b == b'\n').count();
     let before = count(cluster);
     let arguments = ["produce", "orders", "--deadline", "3s", "--batch", "1", "--json"];
     let mut producing = cluster.command(&arguments).spawn().unwrap();
     let mut stdin = producing.stdin.take().unwrap();
-    // Ends with the pipe, when the command does. One that goes on for ever is to end, too, and to be found out.
+    // The feeder ends when the command closes the pipe. The timeout ends it if the command hangs,
+    // so that the test can fail.
     let started = SystemClock.now();
     let feeding =
         std::thread::spawn(
@@ -336,18 +341,19 @@ fn break_off(cluster: &mut Cluster) {
     feeding.join().unwrap();
 
     let told: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let is_in_doubt = told["outcome"] == "unknown";
-    let code = if is_in_doubt { 4 } else { 1 };
+    let is_outcome_unknown = told["outcome"] == "unknown";
+    let code = if is_outcome_unknown { 4 } else { 1 };
     assert_eq!(output.status.code(), Some(code), "something was appended: {output:?}");
     assert!(told["error"].is_string(), "{told}");
     let acknowledged = usize::try_from(told["records"].as_u64().unwrap()).unwrap();
-    // A batch of one record may be in doubt in each partition.
+    // Each partition may have one single-record batch with an unknown outcome.
     let found = count(cluster) - before;
     assert!((acknowledged..=acknowledged + 2).contains(&found), "{found} found, {told}");
 }
 
-/// Records need no voter, and nobody claims to know what only voters know.
-fn do_without_voters(cluster: &mut Cluster) {
+/// Appends and reads work without voters, but commands that need the partition count do not guess
+/// it.
+fn run_without_voters(cluster: &mut Cluster) {
     let before = cluster.consume(&["--partition", "0"]);
     for (_, process) in &mut cluster.processes[..3] {
         process.kill().unwrap();
@@ -361,13 +367,13 @@ fn do_without_voters(cluster: &mut Cluster) {
     let keyed = cluster.run(&["produce", "orders", "--nodes", &nodes, "--key", "k"], b"x\n");
     assert_eq!(keyed.status.code(), Some(3), "{keyed:?}");
     let all = cluster.run(&["consume", "orders", "--nodes", &nodes], b"");
-    let said = String::from_utf8_lossy(&all.stderr);
-    assert_eq!(all.status.code(), Some(4), "there may be more partitions: {said}");
-    assert!(all.stdout.windows(6).any(|line| line == b"alone\n"), "{said}");
+    let printed = String::from_utf8_lossy(&all.stderr);
+    assert_eq!(all.status.code(), Some(4), "there may be more partitions: {printed}");
+    assert!(all.stdout.windows(6).any(|line| line == b"alone\n"), "{printed}");
 }
 
 impl Cluster {
-    /// Where a node serves records.
+    /// Returns the data address of a node.
     fn node_address(&self, place: usize) -> String {
         let arguments = &self.processes[3 + place].0;
         let listen = arguments.iter().position(|argument| argument == "--listen").unwrap();

@@ -1,5 +1,5 @@
-//! The command line as scripts use it: exit codes, deadlines, operation ids, configuration, signals, and the names of
-//! every figure that the files in `docs/` use.
+//! Tests the command line as scripts use it: exit codes, deadlines, operation IDs, configuration
+//! and signals. Also checks the metric names that the files in `docs/` use.
 
 mod rebalance;
 mod spellings;
@@ -23,7 +23,7 @@ fn palisade(arguments: &[&str], environment: &[(&str, &str)]) -> Output {
 }
 
 #[test]
-fn changes_are_made_once_an_id_and_end_with_the_code_of_their_answer() {
+fn changes_apply_once_per_id_and_set_the_exit_code() {
     let cluster = Cluster::formed(1, 1);
     let run = |arguments: &[&str]| cluster.palisade(&["v1"], arguments);
     let id = "11111111-2222-4333-8444-555555555555";
@@ -73,7 +73,7 @@ fn changes_are_made_once_an_id_and_end_with_the_code_of_their_answer() {
 
 #[test]
 fn commands_end_by_their_deadline_when_nobody_answers() {
-    // It takes connections and says nothing.
+    // This listener accepts connections but never responds.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = format!("http://{}", silent.local_addr().unwrap());
     let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -111,7 +111,7 @@ fn commands_end_by_their_deadline_when_nobody_answers() {
 }
 
 #[test]
-fn what_makes_no_sense_is_usage_and_begins_nothing() {
+fn invalid_arguments_exit_with_two_and_start_nothing() {
     let node = ["node", "run", "--name", "n", "--data-dir", "d", "--sidecars", "x:1"];
     let id = "11111111-2222-4333-8444-555555555555";
     let usages: [&[&str]; 15] = [
@@ -119,10 +119,10 @@ fn what_makes_no_sense_is_usage_and_begins_nothing() {
         &["consume", "s", "--nodes", "127.0.0.1"],
         &["produce", "s", "--nodes", "x:1", "--producer", "me"],
         &["partition", "show", "orders", "--admin", "http://x:1"],
-        // Others would be told an address that is nobody's.
+        // Other processes could not connect to these addresses.
         &[&node[..], &["--listen", "0.0.0.0:7410"]].concat(),
         &[&node[..], &["--admin-listen", "[::]:7411"]].concat(),
-        // Two changes cannot have one id.
+        // A replacement is two changes, which cannot share one ID.
         &["voter", "replace", "v3", "v4", "x:1", "--admin", "http://x:1", "--operation-id", id],
         &["status", "--admin", "ftp://x:1"],
         &["status", "--admin", "http://x:1", "--deadline", "soon"],
@@ -154,14 +154,14 @@ fn what_makes_no_sense_is_usage_and_begins_nothing() {
     assert_eq!(String::from_utf8_lossy(&version.stdout), expected);
 }
 
-/// Such a node would be known to the cluster under an address that is somebody else's.
+/// Otherwise the node would register an address that belongs to another process.
 #[test]
-fn node_whose_port_is_taken_says_so_once_and_ends() {
+fn node_whose_port_is_taken_prints_one_error_and_exits() {
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
 
-    // Without the check it would look for a voter for ever.
+    // Without the check, the node would look for a voter forever.
     let output = Command::new("timeout")
         .args([
             "60",
@@ -180,16 +180,16 @@ fn node_whose_port_is_taken_says_so_once_and_ends() {
         .unwrap();
 
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    assert!(output.stdout.is_empty(), "it is not at that address: {output:?}");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(said.lines().count() == 1 && said.contains(&address), "{said}");
+    assert!(output.stdout.is_empty(), "it must not print the address: {output:?}");
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(printed.lines().count() == 1 && printed.contains(&address), "{printed}");
 }
 
 #[test]
 fn settings_come_from_the_file_then_the_environment_then_the_flags() {
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let file = scratch.path().join("voter.toml");
-    // Each source alone would be refused by what the next one replaces.
+    // Each run fails with an error that contains the name in effect.
     let text = "name = \"from-file\"\npeers = [\"v1=127.0.0.1:1\"]\nprofile = \"fast\"\n\
                 data-dir = \"/dev/null/no-directory\"\n[timings]\nlease = \"5s\"\n";
     std::fs::write(&file, text).unwrap();
@@ -211,7 +211,7 @@ fn settings_come_from_the_file_then_the_environment_then_the_flags() {
     assert!(words(misspelt).contains("nmae"), "the unknown key is named");
 }
 
-/// The same as of `palisade log`: nothing changed, and another moment may do.
+/// The exit code is the same as for `palisade log`: nothing changed, and a retry may succeed.
 #[test]
 fn directory_in_use_is_refused_with_the_exit_code_of_a_refusal() {
     let cluster = Cluster::formed(1, 1);
@@ -229,12 +229,12 @@ fn directory_in_use_is_refused_with_the_exit_code_of_a_refusal() {
             .unwrap();
 
         assert_eq!(output.status.code(), Some(3), "{output:?}");
-        assert!(output.stdout.is_empty(), "it never started: {output:?}");
+        assert!(output.stdout.is_empty(), "it must not start: {output:?}");
     }
 }
 
 #[test]
-fn processes_stop_in_order_on_sigterm_and_say_where_they_listen() {
+fn processes_print_their_addresses_and_stop_gracefully_on_sigterm() {
     let mut cluster = Cluster::formed(1, 1);
 
     let node = cluster.terminate("n1");
@@ -242,18 +242,19 @@ fn processes_stop_in_order_on_sigterm_and_say_where_they_listen() {
 
     assert_eq!((node.code(), voter.code()), (Some(0), Some(0)));
     for name in ["v1", "n1"] {
-        let said = std::fs::read_to_string(cluster.directory(name).with_extension("said")).unwrap();
+        let printed =
+            std::fs::read_to_string(cluster.directory(name).with_extension("said")).unwrap();
         assert!(
-            said.contains(&cluster.address(name)) && said.contains(&cluster.admin(name)),
-            "{said}"
+            printed.contains(&cluster.address(name)) && printed.contains(&cluster.admin(name)),
+            "{printed}"
         );
     }
 }
 
 #[test]
-fn a_reader_that_has_had_enough_is_no_failure() {
+fn closed_output_pipe_is_not_a_failure() {
     let cluster = Cluster::formed(1, 1);
-    // More than a pipe holds.
+    // The listing must be larger than a pipe's buffer.
     let created = cluster.palisade(&["v1"], &["stream", "create", "many", "--partitions", "2000"]);
     assert_eq!(created.code, 0, "{created:?}");
 
@@ -270,15 +271,15 @@ fn a_reader_that_has_had_enough_is_no_failure() {
     assert!(ended.stderr.is_empty(), "{ended:?}");
 }
 
-/// Every `palisade_...` in a text.
-fn figures(text: &str) -> BTreeSet<String> {
+/// Returns every `palisade_...` name in a text.
+fn metric_names(text: &str) -> BTreeSet<String> {
     let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let words = text.split(|c| !is_part(c)).filter(|word| word.starts_with("palisade_"));
     words.map(str::to_owned).collect()
 }
 
 #[test]
-fn alerts_and_dashboard_use_only_figures_that_exist() {
+fn alerts_and_dashboard_use_only_metrics_that_exist() {
     let cluster = Cluster::formed(1, 1);
     let created = cluster.palisade(&["v1"], &["stream", "create", "s"]);
     assert_eq!(created.code, 0, "{created:?}");
@@ -287,12 +288,12 @@ fn alerts_and_dashboard_use_only_figures_that_exist() {
         cluster.get("n1", "/metrics").text.contains("palisade_partitions_without_owner{")
     });
     let printed = printed();
-    let known = figures(&printed);
+    let known = metric_names(&printed);
     let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/");
 
     for file in ["alerts.yml", "grafana.json"] {
-        let used = figures(&std::fs::read_to_string(format!("{docs}{file}")).unwrap());
-        assert!(used.len() > 10, "{file} uses figures");
+        let used = metric_names(&std::fs::read_to_string(format!("{docs}{file}")).unwrap());
+        assert!(used.len() > 10, "{file} uses metrics");
         let missing: Vec<_> = used.difference(&known).collect();
         assert!(missing.is_empty(), "{file} uses what /metrics does not print: {missing:?}");
     }

@@ -1,4 +1,5 @@
-//! Voters inside nodes: four nodes with the same command line but their names, three of which have a vote.
+//! Tests voters embedded in nodes. Four nodes have the same flags apart from their names and
+//! addresses, and three of them vote.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -7,7 +8,7 @@ use std::time::Instant;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::harness::PATIENCE;
+use crate::harness::TIMEOUT;
 
 struct Nodes {
     directory: tempfile::TempDir,
@@ -18,7 +19,7 @@ struct Nodes {
 impl Drop for Nodes {
     fn drop(&mut self) {
         for (_, child) in &mut self.running {
-            // It may have ended by itself; the test has said what it had to say.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -26,7 +27,7 @@ impl Drop for Nodes {
 }
 
 impl Nodes {
-    /// On a loopback address of its own, so that no connection takes a port meanwhile.
+    /// Uses a loopback address of its own, so that no other connection can take one of its ports.
     fn new() -> Nodes {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let [low, high, ..] = std::process::id().to_le_bytes();
@@ -57,7 +58,7 @@ impl Nodes {
         self.running.push((number, child));
     }
 
-    /// Ends a process in order, and returns its exit code.
+    /// Stops a process gracefully and returns its exit code.
     fn terminate(&mut self, number: u16) -> Option<i32> {
         let place = self.running.iter().position(|(running, _)| *running == number).unwrap();
         let (_, mut child) = self.running.remove(place);
@@ -65,7 +66,7 @@ impl Nodes {
         child.wait().unwrap().code()
     }
 
-    /// Asks the admin API of a node.
+    /// Runs a command against the admin API of a node.
     fn ask(&self, number: u16, arguments: &[&str]) -> (i32, Value) {
         let output = Command::new(env!("CARGO_BIN_EXE_palisade"))
             .env("PALISADE_ADMIN", format!("http://{}:740{number}", self.host))
@@ -77,7 +78,8 @@ impl Nodes {
         (output.status.code().unwrap(), answer)
     }
 
-    /// Waits until the fourth, which has no vote, sees so many votes and so many nodes live.
+    /// Waits until the fourth node, which has no voter, sees these numbers of live voters and
+    /// nodes.
     fn until_live(&self, voters: u16, live: usize) {
         let began = Instant::now();
         loop {
@@ -89,13 +91,13 @@ impl Nodes {
             if majority["held"] == true && majority["live"] == voters && found == live {
                 return;
             }
-            assert!(began.elapsed() < PATIENCE, "not {voters} and {live}: {majority} {nodes}");
+            assert!(began.elapsed() < TIMEOUT, "not {voters} and {live}: {majority} {nodes}");
         }
     }
 }
 
 #[test]
-fn a_few_nodes_hold_the_votes_of_all() {
+fn embedded_voters_serve_all_nodes() {
     let mut nodes = Nodes::new();
     let even = nodes.command(1, &[1, 2]).stderr(Stdio::null()).status().unwrap();
     assert_eq!(even.code(), Some(2), "two votes are no better than one");

@@ -1,6 +1,7 @@
-//! Owners, replicas and voters fail under load: three real nodes and three real voters, each in a network namespace.
+//! Fails owners, replicas and voters under load. There are three node and three voter processes,
+//! each in its own network namespace.
 //!
-//! Every test ends with the judgement of `harness/history.rs` over everything that was written and read meanwhile.
+//! Every test ends by checking all writes and reads with `harness/history.rs`.
 
 use std::time::{Duration, Instant};
 
@@ -13,38 +14,40 @@ use crate::harness::partitions::{
 };
 use crate::harness::pinned::Pinned;
 
-/// The lease of the harness; whoever is away for longer has no right to anything.
+/// The lease that the harness configures. An owner that is away for longer has lost its lease.
 const LEASE: Duration = Duration::from_secs(2);
 
-/// Why an owner that nobody asked to leave is replaced.
+/// The election reasons that are valid when no move was requested.
 const REPLACED: [&str; 4] = ["created", "owner-gone", "owner-failed", "new-incarnation"];
 
-/// Every append on the connection is refused as a replaced owner's, or ends in doubt. That none of them is in the log is
-/// for the judge to find.
+/// Checks that every append on the connection is fenced or has an unknown outcome. The final
+/// history check verifies that none of them is in the log.
 fn assert_none_acknowledged(pinned: &mut Pinned) -> Vec<DataError> {
     let refusals = pinned.refusals();
     eprintln!("the old owner answered {refusals:?}");
-    let is_of_replaced = |refusal: &DataError| is_fenced(refusal) || *refusal == DataError::Unknown;
-    assert!(refusals.iter().all(is_of_replaced), "{refusals:?}");
+    let is_from_stale_owner =
+        |refusal: &DataError| is_fenced(refusal) || *refusal == DataError::Unknown;
+    assert!(refusals.iter().all(is_from_stale_owner), "{refusals:?}");
     refusals
 }
 
-/// An owner that has given up its epoch already says that it is none.
+/// An owner that has already given up its epoch responds with `NotOwner`.
 fn is_fenced(refusal: &DataError) -> bool {
     matches!(refusal, DataError::Fenced { .. } | DataError::NotOwner)
 }
 
-/// What is appended from now on is refused before anything is written.
+/// Checks that new appends are refused before anything is written.
 fn assert_fenced(pinned: &mut Pinned) {
     pinned.send_appends();
     let refusals = assert_none_acknowledged(pinned);
     assert!(refusals.iter().all(is_fenced), "{refusals:?}");
 }
 
-// M17: an owner loses the voters, not its clients. The next one loses its copies as well, so that it is certain to know
-// nothing while it appends; then it gets back the copies alone, and only they can fence it.
+// M17: an owner is cut off from the voters but not from its clients. The second owner is also cut
+// off from its replicas, so it cannot know that it was replaced while it appends. Then only its
+// replica links are restored, so only the replicas can fence it.
 #[test]
-fn an_owner_without_voters_is_fenced_by_its_copies() {
+fn owner_without_voters_is_fenced_by_its_replicas() {
     let cluster = Cluster::formed(3, 3);
     if !cluster.network.can_cut_or_skips("an owner without voters") {
         return;
@@ -56,36 +59,39 @@ fn an_owner_without_voters_is_fenced_by_its_copies() {
         let old = owner(&cluster, "v1", "orders");
         let epoch = owned(&cluster, &old, "orders");
         let mut pinned = Pinned::to(&cluster, &old, "orders");
-        let copies = || NODES.into_iter().filter(|node| is_unaware && *node != old);
-        copies().chain(VOTERS).for_each(|other| cluster.network.cut(&old, other));
+        let replicas = || NODES.into_iter().filter(|node| is_unaware && *node != old);
+        replicas().chain(VOTERS).for_each(|other| cluster.network.cut(&old, other));
         until_replaced(&cluster, "orders", &old);
-        eprintln!("M17: {old} was cut off; clients went on after {:?}", load.goes_on(&cluster));
+        eprintln!(
+            "M17: {old} was cut off; clients went on after {:?}",
+            load.wait_for_progress(&cluster)
+        );
 
         pinned.send_appends();
-        pinned.until_taken();
-        copies().for_each(|copy| cluster.network.mend(&old, copy));
+        pinned.until_received();
+        replicas().for_each(|replica| cluster.network.restore_link(&old, replica));
 
         let refusals = assert_none_acknowledged(&mut pinned);
         assert!(!is_unaware || refusals.contains(&DataError::Unknown), "it wrote none of them");
         assert_fenced(&mut pinned);
-        VOTERS.iter().for_each(|voter| cluster.network.mend(&old, voter));
+        VOTERS.iter().for_each(|voter| cluster.network.restore_link(&old, voter));
         cluster.until("it gives up what it owned", || owned(&cluster, &old, "orders") != epoch);
         cluster.until_serving();
-        load.goes_on(&cluster);
+        load.wait_for_progress(&cluster);
     }
 
-    let written = load.finish_and_judge();
+    let written = load.finish_and_check();
     assert!(written.len() >= 3, "two owners were replaced: {written:?}");
     assert_explained(&cluster, "orders", &written, &REPLACED);
 }
 
-// M18: an owner stands still for three leases, with writes in flight that no copy got and requests queued behind them.
-// Another one loses its copies, and neither the voters nor its clients.
-// And a machine is gone without a goodbye: its cable is pulled.
+// M18: an owner is paused for three leases, with writes in flight that no replica received and more
+// requests queued. The next owner is cut off from its replicas, but not from the voters or its
+// clients. The third owner's link goes down without closing any connection.
 #[test]
-fn who_was_replaced_unawares_gets_nothing_acknowledged() {
+fn stale_owner_acknowledges_nothing() {
     let cluster = Cluster::formed(3, 3);
-    if !cluster.network.can_cut_or_skips("an owner that stands still") {
+    if !cluster.network.can_cut_or_skips("a paused owner") {
         return;
     }
     create(&cluster, "orders", 1, "serve-settled");
@@ -94,14 +100,17 @@ fn who_was_replaced_unawares_gets_nothing_acknowledged() {
     let stopped = owner(&cluster, "v1", "orders");
     let epoch = owned(&cluster, &stopped, "orders");
     let mut pinned = Pinned::to(&cluster, &stopped, "orders");
-    let copies = || NODES.into_iter().filter(|node| *node != stopped);
-    copies().for_each(|copy| cluster.network.cut_one_way(&stopped, copy));
+    let replicas = || NODES.into_iter().filter(|node| *node != stopped);
+    replicas().for_each(|replica| cluster.network.cut_one_way(&stopped, replica));
     pinned.send_appends();
-    pinned.until_taken();
+    pinned.until_received();
     cluster.pause(&stopped);
     let stopped_at = Instant::now();
-    eprintln!("M18: {stopped} was stopped; served again after {:?}", load.goes_on(&cluster));
-    copies().for_each(|copy| cluster.network.mend(&stopped, copy));
+    eprintln!(
+        "M18: {stopped} was stopped; served again after {:?}",
+        load.wait_for_progress(&cluster)
+    );
+    replicas().for_each(|replica| cluster.network.restore_link(&stopped, replica));
     pinned.send_appends();
     cluster.until("three leases have passed", || stopped_at.elapsed() > LEASE * 3);
     cluster.resume(&stopped);
@@ -110,34 +119,42 @@ fn who_was_replaced_unawares_gets_nothing_acknowledged() {
     assert_fenced(&mut pinned);
     cluster.until("it gives up what it owned", || owned(&cluster, &stopped, "orders") != epoch);
     cluster.until_serving();
-    load.goes_on(&cluster);
+    load.wait_for_progress(&cluster);
 
-    // It keeps the voters and its clients, and has nobody to acknowledge with.
+    // This owner still reaches the voters and its clients, but no replica that could confirm a
+    // write.
     let alone = owner(&cluster, "v1", "orders");
     let others = || NODES.into_iter().filter(|node| *node != alone);
     others().for_each(|other| cluster.network.cut(&alone, other));
-    eprintln!("{alone} lost its copies; served again after {:?}", load.goes_on(&cluster));
+    eprintln!(
+        "{alone} lost its replicas; served again after {:?}",
+        load.wait_for_progress(&cluster)
+    );
     assert_ne!(owner(&cluster, "v1", "orders"), alone);
-    others().for_each(|other| cluster.network.mend(&alone, other));
+    others().for_each(|other| cluster.network.restore_link(&alone, other));
     cluster.until_serving();
 
     let gone = owner(&cluster, "v1", "orders");
     cluster.network.set_link(&gone, false);
-    eprintln!("the cable of {gone} was pulled; served again after {:?}", load.goes_on(&cluster));
+    eprintln!(
+        "the cable of {gone} was pulled; served again after {:?}",
+        load.wait_for_progress(&cluster)
+    );
     cluster.network.set_link(&gone, true);
     cluster.until_serving();
 
-    let written = load.finish_and_judge();
+    let written = load.finish_and_check();
     assert!(written.len() >= 4, "three owners were replaced: {written:?}");
     assert_explained(&cluster, "orders", &written, &REPLACED);
 }
 
-// M20: a leader takes a partition from a node that it does not reach, and is deposed with that push on its way. The next
-// one gives the partition back. Then the link is mended, and the push arrives.
+// M20: a leader revokes a partition from a node that it cannot reach, and is deposed while that
+// push is in flight. The next leader gives the partition back. Then the link is restored, and the
+// stale push arrives.
 #[test]
-fn what_a_deposed_leader_had_queued_changes_nothing() {
+fn stale_push_of_a_deposed_leader_changes_nothing() {
     let cluster = Cluster::formed(3, 3);
-    if !cluster.network.can_cut_or_skips("pushes of a deposed leader") {
+    if !cluster.network.can_cut_or_skips("pushes from a deposed leader") {
         return;
     }
     create(&cluster, "orders", 1, "serve-settled");
@@ -166,26 +183,27 @@ fn what_a_deposed_leader_had_queued_changes_nothing() {
     let dropped = || cluster.metric(&node, "pushes_dropped_total");
     let dropped_before = dropped().unwrap();
 
-    // Its kernel sends the push again. Awake, the voter might close first, and a reset would take what is unsent.
-    cluster.network.mend(&deposed, &node);
+    // The paused voter's kernel retransmits the push. If the voter were running, it might close the
+    // socket first, and the reset would discard the unsent data.
+    cluster.network.restore_link(&deposed, &node);
     cluster.until("the late push is counted", || dropped() > Some(dropped_before));
     cluster.resume(&deposed);
     cluster.until("the deposed leader has ended its sessions, or leads anew", || {
         cluster.metric(&deposed, "sessions") == Some(0) || cluster.until_held() == deposed
     });
     cluster.until_held();
-    load.goes_on(&cluster);
+    load.wait_for_progress(&cluster);
 
     let after = status();
     let applied = |status: &serde_json::Value| status["applied"]["index"].as_u64().unwrap();
     assert!(applied(&after) >= applied(&before), "{before} went back to {after}");
     assert_eq!(after["partitions"][0]["epoch"], before["partitions"][0]["epoch"]);
     let reasons = [&REPLACED[..], &["requested"]].concat();
-    assert_explained(&cluster, "orders", &load.finish_and_judge(), &reasons);
+    assert_explained(&cluster, "orders", &load.finish_and_check(), &reasons);
 }
 
-// Two voters are killed, then the owner: the stream was told beforehand what to do. M21: then everything dies, and comes
-// back in the worst order, at first without a majority.
+// Two voters are killed, and then the owner of a `self-elect` stream. M21: then all processes are
+// killed and restart in the worst order, at first without a majority.
 #[test]
 fn a_self_elect_stream_outlives_majority_owner_and_power_cut() {
     let mut cluster = Cluster::formed(3, 3);
@@ -199,40 +217,44 @@ fn a_self_elect_stream_outlives_majority_owner_and_power_cut() {
     cluster.kill("v1");
     cluster.kill("v2");
     cluster.until("the majority is lost", || cluster.status("v3")["majority"]["held"] == false);
-    load.goes_on(&cluster);
-    settled.goes_on(&cluster);
+    load.wait_for_progress(&cluster);
+    settled.wait_for_progress(&cluster);
     assert_stops_with_its_lease(&cluster, "closed");
     let first = owner(&cluster, "v3", "elects");
     cluster.kill(&first);
-    eprintln!("{first} was killed; a successor served after {:?}", load.goes_on(&cluster));
+    eprintln!(
+        "{first} was killed; a successor served after {:?}",
+        load.wait_for_progress(&cluster)
+    );
 
-    // Power fails. All nodes come back, and one voter.
+    // Simulate a power cut, after which all nodes and one voter come back.
     for name in cluster.running() {
         cluster.kill(&name);
     }
     for name in ["n3", "n2", "n1", "v3"] {
         cluster.start(name);
     }
-    eprintln!("M21: after a power cut, without a majority: {:?}", load.goes_on(&cluster));
+    eprintln!("M21: after a power cut, without a majority: {:?}", load.wait_for_progress(&cluster));
     NODES.iter().for_each(|node| assert_serves_or_says_why(&cluster, node));
 
     cluster.start("v1");
     cluster.start("v2");
     cluster.until_held();
-    load.goes_on(&cluster);
-    settled.goes_on(&cluster);
-    closed.goes_on(&cluster);
+    load.wait_for_progress(&cluster);
+    settled.wait_for_progress(&cluster);
+    closed.wait_for_progress(&cluster);
     let reasons = [&REPLACED[..], &["self-elected"]].concat();
-    let written = load.finish_and_judge();
+    let written = load.finish_and_check();
     assert!(written.iter().any(|epoch| epoch.ballot() > 0), "a successor wrote: {written:?}");
     assert_explained(&cluster, "elects", &written, &reasons);
-    assert_explained(&cluster, "settled", &settled.finish_and_judge(), &REPLACED);
-    assert_explained(&cluster, "closed", &closed.finish_and_judge(), &REPLACED);
+    assert_explained(&cluster, "settled", &settled.finish_and_check(), &REPLACED);
+    assert_explained(&cluster, "closed", &closed.finish_and_check(), &REPLACED);
 }
 
-// The first successor is killed before any voter can hear of it: only the log of the second one knows.
+// The first successor is killed before any voter learns of it, so only the second successor's log
+// records its epoch.
 #[test]
-fn the_history_tells_of_every_successor_that_elected_itself() {
+fn history_records_every_self_elected_successor() {
     let mut cluster = Cluster::formed(3, 3);
     create(&cluster, "elects", 1, "self-elect");
     let load = Load::start(&cluster, "elects", 1);
@@ -240,19 +262,19 @@ fn the_history_tells_of_every_successor_that_elected_itself() {
     cluster.kill("v2");
 
     for _ in 0..2 {
-        load.goes_on(&cluster);
+        load.wait_for_progress(&cluster);
         let serving = NODES.into_iter().find(|node| owned(&cluster, node, "elects").is_string());
-        let serving = serving.expect("somebody has acknowledged");
+        let serving = serving.expect("a node has acknowledged an append");
         cluster.kill(serving);
         until_replaced(&cluster, "elects", serving);
-        load.goes_on(&cluster);
+        load.wait_for_progress(&cluster);
         cluster.start(serving);
     }
     cluster.start_all();
     cluster.until_held();
-    load.goes_on(&cluster);
+    load.wait_for_progress(&cluster);
 
-    let written = load.finish_and_judge();
+    let written = load.finish_and_check();
     assert!(written.iter().filter(|epoch| epoch.ballot() > 0).count() >= 2, "{written:?}");
     let reasons = [&REPLACED[..], &["self-elected"]].concat();
     assert_explained(&cluster, "elects", &written, &reasons);
@@ -268,7 +290,8 @@ fn assert_stops_with_its_lease(cluster: &Cluster, stream: &str) {
     assert_eq!(pinned.refusals(), [DataError::LeaseExpired]);
 }
 
-/// A node that was started without v1 and v2 serves what elects itself, or names them. It serves no other stream.
+/// A node that started without v1 and v2 either serves the `self-elect` stream or names the missing
+/// voters. It serves no other stream.
 fn assert_serves_or_says_why(cluster: &Cluster, node: &str) {
     cluster.until(&format!("{node} serves, or says that the majority is lost"), || {
         let ready = cluster.get(node, "/ready/data");
@@ -280,17 +303,20 @@ fn assert_serves_or_says_why(cluster: &Cluster, node: &str) {
     });
     for stream in ["settled", "closed"] {
         let epoch = owned(cluster, node, stream);
-        assert!(epoch.is_null(), "{node} owns {epoch}: nobody may before the majority is back");
+        assert!(
+            epoch.is_null(),
+            "{node} owns {epoch}: no node may own it before the majority is back"
+        );
         let mut pinned = Pinned::to(cluster, node, stream);
         pinned.send_appends();
         assert_eq!(pinned.refusals(), [DataError::NotOwner], "{stream} at {node}");
     }
 }
 
-// The directory of a follower's copy is removed while the node is down: an empty one must not vote in its place. It comes
-// back once the others have done without it.
+// A follower's replica directory is removed while the node is down. An empty replica must not vote
+// in its place. The node can rejoin after it has been removed from the replica set.
 #[test]
-fn a_copy_whose_directory_is_gone_is_missed_and_begins_anew() {
+fn replica_with_a_missing_directory_is_reported_and_rebuilt() {
     let mut cluster = Cluster::formed(3, 3);
     create(&cluster, "orders", 1, "serve-settled");
     let load = Load::start(&cluster, "orders", 1);
@@ -298,7 +324,7 @@ fn a_copy_whose_directory_is_gone_is_missed_and_begins_anew() {
     let lost = NODES.into_iter().find(|node| *node != owner).unwrap();
     cluster.kill(lost);
     let directory = cluster.directory(lost);
-    std::fs::remove_dir_all(directory.join("streams")).expect("it has a copy");
+    std::fs::remove_dir_all(directory.join("streams")).expect("the node has a replica");
     let verified = cluster.palisade(&VOTERS, &["log", "verify", directory.to_str().unwrap()]);
     assert_eq!(verified.code, 1, "{verified:?}");
     assert!(format!("{verified:?}").contains("missing"), "{verified:?}");
@@ -307,8 +333,8 @@ fn a_copy_whose_directory_is_gone_is_missed_and_begins_anew() {
         let missing = &cluster.get(lost, "/v1/node").json["missing"];
         missing.as_array().map(Vec::len)
     };
-    cluster.until("it misses its copy", || missing(&cluster) == Some(1));
-    load.goes_on(&cluster);
+    cluster.until("it reports the missing replica", || missing(&cluster) == Some(1));
+    load.wait_for_progress(&cluster);
 
     let others: Vec<&str> = NODES.into_iter().filter(|node| *node != lost).collect();
     let name = |nodes: &str| {
@@ -317,7 +343,7 @@ fn a_copy_whose_directory_is_gone_is_missed_and_begins_anew() {
         assert_eq!(answer.code, 0, "{answer:?}");
     };
     name(&others.join(","));
-    cluster.until("the others do without it", || missing(&cluster) == Some(0));
+    cluster.until("it is removed from the replica set", || missing(&cluster) == Some(0));
     name(&NODES.join(","));
     cluster.until("it is a member again", || {
         let partition = partition(&cluster, "v1", "orders");
@@ -325,6 +351,6 @@ fn a_copy_whose_directory_is_gone_is_missed_and_begins_anew() {
         replicas == Some(3) && partition["joining"].as_array().is_none_or(Vec::is_empty)
     });
     cluster.kill(&owner);
-    load.goes_on(&cluster);
-    load.finish_and_judge();
+    load.wait_for_progress(&cluster);
+    load.finish_and_check();
 }

@@ -1,4 +1,4 @@
-//! A node that starts on a disk that something else has filled.
+//! Tests a node that starts on a disk that another program has filled.
 
 use std::fs::File;
 use std::io::Write;
@@ -11,9 +11,9 @@ use palisade_sidecar::client::{
 };
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 
-/// Takes all there is.
+/// Fills all free space with one file.
 fn fill(path: &Path) {
     let mut file = File::create(path).unwrap();
     for length in [1 << 20, 4 << 10, 1] {
@@ -29,7 +29,7 @@ async fn append(client: &DataClient, record: &[u8]) -> Result<u64, ClientError> 
 }
 
 #[test]
-fn a_node_that_starts_on_a_full_disk_is_read_and_says_why_it_takes_nothing() {
+fn node_on_a_full_disk_serves_reads_and_refuses_appends() {
     let kind = FileSystem { bytes: 64 << 20, ..EXT4 };
     let Some(disk) = Mounted::make(kind, env!("CARGO_TARGET_TMPDIR")) else { return };
     let mut cluster = Cluster::new(1, 1);
@@ -40,7 +40,7 @@ fn a_node_that_starts_on_a_full_disk_is_read_and_says_why_it_takes_nothing() {
     assert_eq!(cluster.palisade(&["v1"], &["stream", "create", "orders"]).code, 0);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let config = DataClientConfig::new(vec![cluster.address("n1")]);
-    let client = DataClient::new(DataClientConfig { deadline: PATIENCE, ..config });
+    let client = DataClient::new(DataClientConfig { deadline: TIMEOUT, ..config });
     runtime.block_on(append(&client, b"before")).unwrap();
 
     cluster.terminate("n1");
@@ -60,5 +60,6 @@ fn a_node_that_starts_on_a_full_disk_is_read_and_says_why_it_takes_nothing() {
     assert!(found.contains("copy_failed") && found.contains("disk is full"), "{found}");
 
     std::fs::remove_file(&filler).unwrap();
-    cluster.until("there is room again", || runtime.block_on(append(&client, b"after")).is_ok());
+    cluster
+        .until("there is free space again", || runtime.block_on(append(&client, b"after")).is_ok());
 }

@@ -1,4 +1,5 @@
-//! Status that is true: wrong clocks, stalled disks, lagging replicas and dead nodes, from outside.
+//! Checks from outside that the status reports wrong clocks, stalled disks, lagging replicas and
+//! dead nodes.
 
 use std::os::unix::fs::symlink;
 use std::process::Command;
@@ -10,11 +11,11 @@ use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
 use serde_json::Value;
 
 use crate::harness::partitions::{NODES, change, create, owned, owner, partition};
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 
 const FIVE_HOURS_S: i64 = 5 * 3600;
 
-/// What `doctor` says under a code, at `v1`.
+/// Returns the text of the `doctor` findings with this code, as `v1` reports them.
 fn found(cluster: &Cluster, code: &str) -> String {
     let findings = cluster.get("v1", "/v1/doctor").json;
     let findings = findings.as_array().into_iter().flatten().filter(|it| it["code"] == code);
@@ -26,7 +27,7 @@ fn until_found(cluster: &Cluster, code: &str, words: &str) {
         .until(&format!("doctor finds {code}: {words}"), || found(cluster, code).contains(words));
 }
 
-/// The replica of `s/0` on a node, as `v1` knows it.
+/// Returns the state of a node's replica of `s/0`, as `v1` reports it.
 fn replica(cluster: &Cluster, node: &str) -> Value {
     let replicas = partition(cluster, "v1", "s")["replica_states"].clone();
     let mut replicas = replicas.as_array().into_iter().flatten();
@@ -49,7 +50,7 @@ fn append(cluster: &Cluster) -> Duration {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let running = NODES.iter().filter(|node| cluster.is_running(node));
     let config = DataClientConfig::new(running.map(|node| cluster.address(node)).collect());
-    let client = DataClient::new(DataClientConfig { deadline: PATIENCE, ..config });
+    let client = DataClient::new(DataClientConfig { deadline: TIMEOUT, ..config });
     let mut batch = RecordBatch::builder(16);
     batch.push(b"record").unwrap();
     let appended =
@@ -72,7 +73,7 @@ fn start_skewed(cluster: &mut Cluster, name: &str, seconds: i64) {
     cluster.set_environment("LD_PRELOAD", "");
 }
 
-// Retention goes by the same clock as append times.
+// Retention uses the same clock as append times.
 #[cfg(target_arch = "x86_64")]
 #[test]
 fn node_with_a_wrong_clock_stamps_by_the_cluster_time_and_is_named() {
@@ -83,10 +84,10 @@ fn node_with_a_wrong_clock_stamps_by_the_cluster_time_and_is_named() {
     cluster.until_serving();
     create(&cluster, "s", 1, "self-elect");
     move_to(&cluster, "n1");
-    assert!(append(&cluster) < PATIENCE);
+    assert!(append(&cluster) < TIMEOUT);
     until_found(&cluster, "node_clock_off", "n1 is 18000 s ahead");
 
-    // No voter is left to tell the time, and whoever elects itself has a wrong clock.
+    // Now no voter can supply the time, and every possible successor has a wrong clock.
     cluster.kill("v1");
     for node in NODES {
         cluster.kill(node);
@@ -94,7 +95,7 @@ fn node_with_a_wrong_clock_stamps_by_the_cluster_time_and_is_named() {
     start_skewed(&mut cluster, "n1", FIVE_HOURS_S);
     start_skewed(&mut cluster, "n2", 2 * FIVE_HOURS_S);
 
-    assert!(append(&cluster) < PATIENCE);
+    assert!(append(&cluster) < TIMEOUT);
     assert_eq!(cluster.metric("n1", "clock_confirmed"), Some(0));
 }
 
@@ -113,7 +114,7 @@ fn voter_with_a_wrong_clock_is_not_the_cluster_time_even_as_the_leader() {
 
     create(&cluster, "s", 1, "serve-settled");
 
-    assert!(append(&cluster) < PATIENCE);
+    assert!(append(&cluster) < TIMEOUT);
     until_found(&cluster, "voter_clock_off", "v1 is 18000 s ahead");
     until_found(&cluster, "node_clock_off", "n1 is 18000 s behind");
     assert!(!found(&cluster, "node_clock_off").contains("n2"));
@@ -151,7 +152,7 @@ fn dead_nodes_are_findings_and_their_owner_is_not_ready() {
 }
 
 #[test]
-fn replica_that_its_owner_does_not_reach_is_not_counted_on() {
+fn replica_that_its_owner_cannot_reach_is_not_in_sync() {
     let cluster = Cluster::formed(1, 3);
     if !cluster.network.can_cut_or_skips("a replica out of its owner's reach") {
         return;
@@ -169,7 +170,7 @@ fn replica_that_its_owner_does_not_reach_is_not_counted_on() {
     let refused = cluster.palisade(&["v1"], &["can-stop", "n2"]);
     assert_eq!(refused.json["reason"], "stops_partitions", "{refused:?}");
     assert_eq!(cluster.palisade(&["v1"], &["can-stop", "n3"]).code, 0);
-    cluster.network.mend("n1", "n3");
+    cluster.network.restore_link("n1", "n3");
     cluster.until("n2 can stop", || cluster.palisade(&["v1"], &["can-stop", "n2"]).code == 0);
 }
 
@@ -226,13 +227,13 @@ fn without_a_majority_a_node_is_shown_where_it_listens_or_as_silent() {
     cluster.kill("v3");
 
     cluster.kill("n1");
-    cluster.until("the only node is missed", || shown(&cluster)["silent"] == true);
-    // Any other address of its own will do: nobody connects to a node that holds no replica.
+    cluster.until("the only node is reported as silent", || shown(&cluster)["silent"] == true);
+    // Any other local address will do, because nothing connects to a node without replicas.
     let address = cluster.admin("n1").replace("http://", "");
     cluster.add_flag("n1", "--advertise", &address);
     cluster.start("n1");
 
-    cluster.until("it is heard again", || shown(&cluster)["silent"] == false);
+    cluster.until("it reports again", || shown(&cluster)["silent"] == false);
     cluster.until("at its new address", || shown(&cluster)["data_address"] == address.as_str());
     until_found(&cluster, "node_address_unregistered", &format!("n1 listens at {address}"));
 }

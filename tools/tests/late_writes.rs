@@ -1,4 +1,5 @@
-//! A process is killed while a slow device has half of its last write, and the next one starts at once (ADR-0038).
+//! A process is killed while a slow device has only half of its last write, and the next process
+//! starts at once. See docs/design/crash-recovery.md.
 
 use std::fs::File;
 use std::io::Write;
@@ -10,10 +11,10 @@ use std::time::{Duration, Instant};
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, major, minor};
 use serde_json::Value;
 
-use crate::harness::{PATIENCE, writes_directly_or_skips};
+use crate::harness::{TIMEOUT, writes_directly_or_skips};
 use crate::log_commands::{palisade, scratch, segments};
 
-/// A group of processes that write 100 kB a second to one device; removed when dropped.
+/// A cgroup that limits writes to one device to 100 kB per second. It is removed when dropped.
 struct Throttle(PathBuf);
 
 impl Throttle {
@@ -33,7 +34,7 @@ impl Drop for Throttle {
     }
 }
 
-/// Whether the beginning of the record is on the device, whatever the page cache has.
+/// Returns whether the start of the record is on the device, bypassing the page cache.
 fn has_begun_to_land(segment: &PathBuf) -> bool {
     let (file, mut byte) = (File::open(segment).unwrap(), [0]);
     fadvise(&file, 0, None, Advice::DontNeed).unwrap();
@@ -43,7 +44,7 @@ fn has_begun_to_land(segment: &PathBuf) -> bool {
 }
 
 #[test]
-fn write_that_is_still_landing_is_not_taken_for_damage() {
+fn write_still_in_flight_is_not_mistaken_for_damage() {
     if !writes_directly_or_skips("a late write") {
         return;
     }
@@ -55,18 +56,19 @@ fn write_that_is_still_landing_is_not_taken_for_damage() {
     let directory = scratch.path().join("d");
     let path = directory.to_str().unwrap();
     assert!(palisade(&["log", "append", path, "s/0"], b"first\n").status.success());
-    // A write across several extents reaches the device in several pieces.
+    // A write that spans several extents reaches the device as several requests.
     let segment = File::options().write(true).open(&segments(&directory)[0]).unwrap();
     fallocate(&segment, FallocateFlags::ZERO_RANGE, 32 << 10, 4096).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
     command.args(["log", "append", path, "s/0"]).stdin(Stdio::piped());
     let mut appending = command.spawn().unwrap();
     std::fs::write(throttle.0.join("cgroup.procs"), appending.id().to_string()).unwrap();
-    // Too short for a next segment to be made: the process would not end before that is.
+    // The record is too short to trigger allocating the next segment, which would delay the
+    // process's exit.
     writeln!(appending.stdin.as_ref().unwrap(), "{}", "x".repeat(200_000)).unwrap();
     let started = Instant::now();
     while !segments(&directory).iter().any(has_begun_to_land) {
-        assert!(started.elapsed() < PATIENCE, "the record is never written");
+        assert!(started.elapsed() < TIMEOUT, "the record is never written");
         std::thread::sleep(Duration::from_millis(10));
     }
 

@@ -1,4 +1,4 @@
-//! Processes with a command line of the test's own, and clients with input, beside a [`Cluster`].
+//! Starts processes with custom flags, and clients with input, alongside a [`Cluster`].
 
 use std::fs::File;
 use std::io::Write;
@@ -9,14 +9,14 @@ use crate::harness::Cluster;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_palisade");
 
-/// A process at one of the cluster's places. Dropping it kills it.
+/// A process on one of the cluster's hosts. Dropping it kills it.
 pub(crate) struct Launched {
     child: Child,
     log: PathBuf,
 }
 
 impl Launched {
-    /// Runs `palisade` with the place's name and directory, and at most `open_files` descriptors.
+    /// Runs `palisade` with the host's name and directory, and at most `open_files` descriptors.
     pub(crate) fn start(
         cluster: &Cluster,
         name: &str,
@@ -32,7 +32,7 @@ impl Launched {
         Launched { child: command.spawn().unwrap(), log }
     }
 
-    /// Runs a node of the voter `v1`.
+    /// Runs a node that uses the voter `v1`.
     pub(crate) fn node(cluster: &Cluster, name: &str, flags: &str, open_files: u32) -> Launched {
         let voter = cluster.address("v1");
         let arguments = format!("node run --shards 1 --unpinned --sidecars {voter} {flags}");
@@ -50,13 +50,13 @@ impl Launched {
 
 impl Drop for Launched {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// `--listen` and `--admin-listen` as the cluster would give them to the process of a place.
+/// Returns the `--listen` and `--admin-listen` flags that the cluster would use for this process.
 pub(crate) fn listen_flags(cluster: &Cluster, name: &str) -> String {
     format!("--listen {} --admin-listen {}", cluster.address(name), admin_address(cluster, name))
 }
@@ -65,7 +65,7 @@ pub(crate) fn admin_address(cluster: &Cluster, name: &str) -> String {
     cluster.admin(name).trim_start_matches("http://").to_owned()
 }
 
-/// A command that asks the voter `v1`, with all three standard streams piped.
+/// Builds a command that uses `v1`'s admin API, with all three standard streams piped.
 pub(crate) fn command(cluster: &Cluster, arguments: &str) -> Command {
     let mut command = Command::new(BINARY);
     command.args(arguments.split(' ')).env("PALISADE_ADMIN", cluster.admin("v1"));
@@ -93,8 +93,8 @@ pub(crate) fn until_ready(cluster: &Cluster, name: &str) {
     cluster.until(&format!("{name} serves"), || cluster.get(name, "/ready/data").status == 200);
 }
 
-/// One running voter that admits every node, and places for `nodes`.
-pub(crate) fn voter_with_places(nodes: usize) -> Cluster {
+/// Starts one voter that admits every node, and reserves hosts for `nodes` nodes.
+pub(crate) fn voter_with_hosts(nodes: usize) -> Cluster {
     let mut cluster = Cluster::new(1, nodes);
     cluster.start("v1");
     cluster.until_held();

@@ -1,4 +1,5 @@
-//! The offline log commands as scripts use them: bytes in and out, exit codes, and what they refuse.
+//! Tests the offline log commands as scripts use them: input and output bytes, exit codes and
+//! refusals.
 
 mod kept;
 
@@ -10,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::PATIENCE;
+use crate::harness::TIMEOUT;
 
 pub(crate) fn scratch() -> tempfile::TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
@@ -26,7 +27,7 @@ pub(crate) fn palisade(arguments: &[&str], input: &[u8]) -> Output {
         .unwrap();
     let mut stdin = child.stdin.take().unwrap();
     let input = input.to_vec();
-    // A command that refuses at once does not read its input; the broken pipe is its right.
+    // A command that refuses at once does not read its input, so a broken pipe is expected.
     let feeding = std::thread::spawn(move || drop(stdin.write_all(&input)));
     let output = child.wait_with_output().unwrap();
     feeding.join().unwrap();
@@ -43,7 +44,7 @@ fn read(directory: &Path, more: &[&str]) -> Output {
 }
 
 #[test]
-fn lines_come_back_as_the_bytes_they_were() {
+fn lines_round_trip_byte_for_byte() {
     let scratch = scratch();
     let directory = scratch.path().join("d");
     let input = b"one\n\n\xff\xfe not text\n\ttwo \r\n".as_slice();
@@ -64,9 +65,9 @@ fn lines_come_back_as_the_bytes_they_were() {
     assert_eq!(binary["record_bytes"][0], 0xff, "{binary}");
 }
 
-/// Whoever types or follows something into a log ends it by a signal.
+/// A user who types or pipes a live feed into a log ends the command with a signal.
 #[test]
-fn interrupted_append_has_kept_what_it_read_and_says_how_much() {
+fn interrupted_append_keeps_and_reports_the_lines_it_read() {
     let scratch = scratch();
     let directory = scratch.path().join("d");
     let mut appending = Command::new(env!("CARGO_BIN_EXE_palisade"))
@@ -80,7 +81,7 @@ fn interrupted_append_has_kept_what_it_read_and_says_how_much() {
     stdin.write_all(b"one\nand two\n").unwrap();
     let started = Instant::now();
     while !holds(&directory, b"and two") {
-        assert!(started.elapsed() < PATIENCE, "an unfinished batch waits for more input");
+        assert!(started.elapsed() < TIMEOUT, "an unfinished batch waits for more input");
         std::thread::sleep(Duration::from_millis(20));
     }
 
@@ -94,7 +95,7 @@ fn interrupted_append_has_kept_what_it_read_and_says_how_much() {
     drop(stdin);
 }
 
-/// Whether a segment begins with records that hold `wanted`.
+/// Returns whether `wanted` occurs near the start of any segment.
 fn holds(directory: &Path, wanted: &[u8]) -> bool {
     segments(directory).iter().any(|path| {
         let mut start = Vec::new();
@@ -103,7 +104,8 @@ fn holds(directory: &Path, wanted: &[u8]) -> bool {
     })
 }
 
-/// The longest record takes a batch of its own; a longer line ends the command, behind all lines before it.
+/// The longest record gets a batch of its own. A longer line ends the command, after all earlier
+/// lines are appended.
 #[test]
 fn line_that_is_too_long_is_named_and_those_before_it_are_kept() {
     let scratch = scratch();
@@ -167,7 +169,7 @@ fn flipped_byte_is_named_with_its_file_and_the_rest_stays_readable() {
 }
 
 #[test]
-fn what_is_no_data_directory_is_refused() {
+fn path_that_is_not_a_data_directory_is_refused() {
     let scratch = scratch();
     let file = scratch.path().join("file");
     std::fs::write(&file, b"x").unwrap();
@@ -231,7 +233,7 @@ fn partition_that_lost_its_checkpoint_is_not_hidden_by_a_new_one() {
 }
 
 #[test]
-fn wrong_usage_ends_with_two() {
+fn wrong_usage_exits_with_two() {
     let scratch = scratch();
     let directory = scratch.path().join("d");
     append(&directory, b"one\n");
@@ -242,7 +244,7 @@ fn wrong_usage_ends_with_two() {
         &["read", path, "s"],
         &["show", path, "s/x"],
         &["verify", path, "/0"],
-        // Recovery is of a whole directory.
+        // Recovery always covers a whole directory.
         &["repair", path, "s/0"],
     ];
     for command in wrong {
@@ -251,7 +253,7 @@ fn wrong_usage_ends_with_two() {
     }
 }
 
-/// What a killed engine leaves: its files as they are while it runs.
+/// Creates a crash image by copying the files of a running engine.
 fn killed(directory: &Path, copy: &Path, records: u32) {
     let engine = palisade_engine::Engine::builder(directory)
         .shards(1)
@@ -282,7 +284,7 @@ fn repair_does_what_recovery_does_and_says_what_is_lost() {
     assert!(Command::new("cp").arg("-r").args([&whole, &damaged]).status().unwrap().success());
     let segment = largest_segment(&damaged);
     let mut bytes = std::fs::read(&segment).unwrap();
-    // In the record of the third of five groups, a block each.
+    // This is inside the record of the third of five groups. Each group is one block.
     let position = 4096 * 3 + 180;
     bytes[position] ^= 1;
     std::fs::write(&segment, bytes).unwrap();
@@ -299,7 +301,7 @@ fn repair_does_what_recovery_does_and_says_what_is_lost() {
     let place = |key: &str| usize::try_from(lost[key].as_u64().unwrap()).unwrap();
     assert!(place("position") <= position && position < place("position_end"), "{lost}");
     assert_eq!(place("offset_end"), place("offset") + 1);
-    // Nothing else was done: what is whole is there, and a second time there is nothing to do.
+    // The intact records are still there, and a second repair has nothing to do.
     assert_eq!(read(&whole, &["--from", "4"]).stdout, b"record 4\n");
     assert_eq!(read(&damaged, &["--from", "4"]).stdout, b"record 4\n");
     let again = json_of(&["log", "repair", "--json", damaged.to_str().unwrap()], 0);
@@ -308,10 +310,10 @@ fn repair_does_what_recovery_does_and_says_what_is_lost() {
     assert!(String::from_utf8_lossy(&words.stdout).contains("s/0: ends at offset 5"), "{words:?}");
 }
 
-/// A device that fails under a write is one to ask afterwards what it holds. Here the writes of a process are refused
-/// beyond a length of files that was enough for the run before.
+/// After a failed write, the user has to read the log to learn what it holds. The failure is
+/// injected with a file size limit that was large enough for the previous run.
 #[test]
-fn append_of_which_nobody_knows_ends_with_four() {
+fn append_with_an_unknown_outcome_exits_with_four() {
     let scratch = scratch();
     let directory = scratch.path().join("d");
     append(&directory, b"one\n");
@@ -331,7 +333,7 @@ fn append_of_which_nobody_knows_ends_with_four() {
 
     assert_eq!(unknown.status.code(), Some(4), "{unknown:?}");
     let text = String::from_utf8_lossy(&unknown.stderr).into_owned();
-    // How many lines the first group had depends on how soon the device answered.
+    // The number of lines in the first group depends on the device's timing.
     let offset = text
         .rsplit_once("read the log from offset ")
         .and_then(|(_, rest)| rest.split(' ').next())
@@ -343,7 +345,7 @@ fn append_of_which_nobody_knows_ends_with_four() {
     assert_eq!(lines[0], b"one\n");
 }
 
-/// Nothing of a short log is written before its last buffer is.
+/// A short log produces no output until the final flush.
 #[test]
 fn read_that_cannot_write_its_output_fails() {
     let scratch = scratch();
@@ -395,7 +397,7 @@ fn append_to_a_full_disk_is_refused_with_path_and_what_to_do() {
     assert_eq!(refused.status.code(), Some(3), "{refused:?}");
     let text = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(text.contains("is full") && text.contains(directory.to_str().unwrap()), "{text}");
-    // All before the offset it names is there.
+    // All records before the offset in the message are there.
     let kept = read(&directory, &[]).stdout.len() / line.len();
     assert!(kept > 0 && text.contains(&format!("appending at offset {kept},")), "{kept}: {text}");
 
@@ -415,14 +417,14 @@ fn json_of(arguments: &[&str], code: i32) -> serde_json::Value {
 }
 
 fn largest_segment(directory: &Path) -> PathBuf {
-    // Of two segments, the next one is still empty: the one with records was written last.
+    // A preallocated segment is all zeros, so pick the one with the most other bytes.
     segments(directory)
         .into_iter()
         .max_by_key(|path| std::fs::read(path).unwrap().iter().filter(|byte| **byte != 0).count())
         .unwrap()
 }
 
-/// All segments below a directory that may be in use.
+/// Lists all segments below a directory, which may be in use.
 pub(crate) fn segments(directory: &Path) -> Vec<PathBuf> {
     let mut waiting = vec![directory.to_owned()];
     let mut segments = Vec::new();

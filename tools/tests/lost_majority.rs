@@ -1,15 +1,15 @@
-//! The table of docs/FENCING.md, from outside: three voter processes, two of them killed, a node with streams of every policy.
+//! Checks from outside what each stream policy does when two of three voter processes are killed.
 
 use std::time::Duration;
 
 use crate::harness::history::append_one;
 use crate::harness::partitions::{NODES, change, create, owned, owner};
-use crate::harness::{Cluster, PATIENCE, TWO_SECONDS};
+use crate::harness::{Cluster, TIMEOUT, TWO_SECONDS};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
 use palisade_sidecar::wire::records::RecordBatch;
 use serde_json::{Value, json};
 
-/// A client of the node's data port, and how many records each stream got through it.
+/// A blocking client for the data port of `n1`.
 struct Client {
     runtime: tokio::runtime::Runtime,
     data: DataClient,
@@ -22,7 +22,7 @@ impl Client {
         Client { runtime, data }
     }
 
-    /// Appends one record to the first partition; its offset, or why not.
+    /// Appends one record to the first partition, and returns its offset or the error.
     fn append(&self, stream: &str) -> Result<u64, String> {
         let mut batch = RecordBatch::builder(16);
         batch.push(b"record").unwrap();
@@ -31,7 +31,7 @@ impl Client {
         Ok(appended.base_offset)
     }
 
-    /// How many records the first partition shows.
+    /// Returns the number of records in the first partition.
     fn read(&self, stream: &str) -> Result<usize, String> {
         let read = self.data.read(stream, 0, 0, 1 << 20, Duration::ZERO);
         let read = self.runtime.block_on(read).map_err(|error| error.to_string())?;
@@ -44,7 +44,8 @@ fn lines(status: &Value, list: &str) -> String {
     lines.filter_map(Value::as_str).collect::<Vec<_>>().join("\n")
 }
 
-/// Every kind of change, refused through the CLI and over HTTP, in time and with the counts.
+/// Checks that every kind of change is refused promptly and with the voter counts, through the CLI
+/// and over HTTP.
 fn changes_are_refused(cluster: &Cluster, asked: &str) {
     let changes: [&[&str]; 7] = [
         &["stream", "create", "later"],
@@ -67,7 +68,7 @@ fn changes_are_refused(cluster: &Cluster, asked: &str) {
 }
 
 #[test]
-fn each_policy_does_what_the_table_says_and_everything_comes_back() {
+fn each_policy_behaves_as_documented_and_recovers() {
     let mut cluster = Cluster::formed(3, 1);
     let all = ["v1", "v2", "v3"];
     for (stream, policy) in [("ledger", "fail-closed"), ("orders", "serve-settled")] {
@@ -95,13 +96,14 @@ fn each_policy_does_what_the_table_says_and_everything_comes_back() {
     );
     assert_eq!((&majority["missing"], &majority["leader"]), (&json!(["v1", "v2"]), &Value::Null));
 
-    // serve-settled goes on; fail-closed ends with its lease, and says so.
+    // `serve-settled` continues. `fail-closed` stops when its lease expires, and reports why.
     cluster.until("the leases have ended", || client.append("ledger").is_err());
-    // Until the next tick of its clock it admits more, and acknowledges none of them.
+    // Until its clock's next tick, the owner still admits appends, but it acknowledges none of
+    // them.
     cluster.until("it says why", || client.append("ledger").unwrap_err().contains("lease"));
     assert!(client.read("ledger").is_err(), "a fail-closed owner without a lease reads nothing");
     assert_eq!(client.append("orders"), Ok(1));
-    // A load balancer leaves the node where it is: what it owns goes on.
+    // The node stays ready for a load balancer, because it still serves a partition.
     assert_eq!(cluster.get("n1", "/ready/data").status, 200);
     assert_eq!(client.read("orders"), Ok(2));
     for asked in ["v3", "n1"] {
@@ -114,7 +116,7 @@ fn each_policy_does_what_the_table_says_and_everything_comes_back() {
     let listed = cluster.palisade(&["v3"], &["stream", "list"]);
     assert_eq!((listed.code, listed.json.as_array().map(Vec::len)), (0, Some(2)), "{listed:?}");
 
-    // The owner dies as well: nobody takes over, and it comes back on its own directory without the majority.
+    // The owner dies too. No replica takes over, and the owner later restarts on its own directory.
     cluster.kill("n1");
     assert!(client.append("orders").is_err());
     cluster.start("v1");
@@ -131,7 +133,7 @@ fn each_policy_does_what_the_table_says_and_everything_comes_back() {
 }
 
 #[test]
-fn an_owner_whose_followers_are_dead_is_not_said_to_go_on() {
+fn owner_with_dead_followers_is_reported_as_stopped() {
     let mut cluster = Cluster::formed(3, 3);
     create(&cluster, "orders", 1, "self-elect");
     owner(&cluster, "v1", "orders");
@@ -152,7 +154,7 @@ fn an_owner_whose_followers_are_dead_is_not_said_to_go_on() {
 }
 
 #[test]
-fn an_owner_that_is_cut_off_says_so_with_no_voter_left() {
+fn isolated_owner_reports_it_without_any_voter() {
     let mut cluster = Cluster::formed(1, 3);
     create(&cluster, "orders", 1, "serve-settled");
     let owner = owner(&cluster, "v1", "orders");
@@ -164,10 +166,10 @@ fn an_owner_that_is_cut_off_says_so_with_no_voter_left() {
     followers().for_each(|node| cluster.pause(node));
 
     cluster.until("it is not ready", || cluster.get(&owner, "/ready/data").status == 503);
-    let said = format!("1 partition of orders: {owner} reaches too few copies");
-    assert!(cluster.get(&owner, "/ready/data").text.contains(&said));
-    assert!(lines(&cluster.status(&owner), "stops").contains(&said));
-    cluster.until("it promises nothing by what the voter knew", || {
+    let printed = format!("1 partition of orders: {owner} reaches too few copies");
+    assert!(cluster.get(&owner, "/ready/data").text.contains(&printed));
+    assert!(lines(&cluster.status(&owner), "stops").contains(&printed));
+    cluster.until("it makes no promise based on stale metadata", || {
         let continues = lines(&cluster.status(&owner), "continues");
         continues.lines().filter(|line| line.contains("orders")).all(|line| line.contains("unless"))
     });
@@ -176,12 +178,12 @@ fn an_owner_that_is_cut_off_says_so_with_no_voter_left() {
     followers().take(1).for_each(|node| cluster.resume(node));
 
     cluster.until("it is ready again", || cluster.get(&owner, "/ready/data").status == 200);
-    assert!(!lines(&cluster.status(&owner), "stops").contains(&said));
+    assert!(!lines(&cluster.status(&owner), "stops").contains(&printed));
     assert_eq!(cluster.metric(&owner, "partitions_cut_off"), Some(0));
 }
 
 #[test]
-fn an_owner_that_has_started_again_is_not_said_to_serve() {
+fn restarted_owner_is_not_reported_as_serving() {
     let mut cluster = Cluster::formed(3, 3);
     create(&cluster, "orders", 1, "serve-settled");
     owner(&cluster, "v1", "orders");
@@ -192,15 +194,15 @@ fn an_owner_that_has_started_again_is_not_said_to_serve() {
         status["nodes"].as_array().unwrap().iter().any(|node| node["silent"] == true)
     };
     cluster.kill(&owner);
-    cluster.until("it is missed", || {
+    cluster.until("it is reported as silent", || {
         let status = cluster.status("v1");
         has_silent(&status) && lines(&status, "stops").contains("no live owner")
     });
 
     cluster.start(&owner);
 
-    cluster.until("it is heard again", || !has_silent(&cluster.status("v1")));
-    cluster.until("it has a voter's word", || cluster.status(&owner)["majority"]["live"] == 1);
+    cluster.until("it reports again", || !has_silent(&cluster.status("v1")));
+    cluster.until("it has heard from a voter", || cluster.status(&owner)["majority"]["live"] == 1);
     let status = cluster.status("v1");
     assert!(lines(&status, "stops").contains("orders (serve-settled): no live owner"), "{status}");
 }
@@ -215,16 +217,16 @@ fn a_drill_shows_leases_that_have_ended() {
 
     assert_eq!(drill.code, 0, "{drill:?}");
     for name in cluster.names() {
-        cluster.until("everybody says so", || {
+        cluster.until("every process reports the expired leases", || {
             lines(&cluster.status(&name), "stops")
                 .contains("(fail-closed): their leases have ended")
         });
     }
 }
 
-/// Has the owner fail as soon as the majority is known to be lost, and returns when another node
-/// owns the partition. The lease is the default one: a successor that waits for it, and then for
-/// half of another, needs more than six seconds.
+/// Fails the owner as soon as the nodes know that the majority is lost, and returns the time until
+/// another node owns the partition. The lease is the default one, so a successor that waited for
+/// one and a half leases would need more than six seconds.
 fn time_self_election(fail: impl FnOnce(&mut Cluster, &str)) -> Duration {
     let mut cluster = Cluster::new(3, 3);
     cluster.set_environment("PALISADE_TIMINGS", "lease=4s,renew=500ms,node-silent=1500ms");
@@ -243,7 +245,7 @@ fn time_self_election(fail: impl FnOnce(&mut Cluster, &str)) -> Duration {
 
     fail(&mut cluster, &old);
     let epochs = || others.iter().map(|node| owned(&cluster, node, "orders"));
-    let took = cluster.until_within(PATIENCE, "a successor", || epochs().any(|it| it.is_string()));
+    let took = cluster.until_within(TIMEOUT, "a successor", || epochs().any(|it| it.is_string()));
 
     let addresses: Vec<_> = others.iter().map(|node| cluster.address(node)).collect();
     assert_eq!(append_one(&addresses, "orders", "after"), 1);
@@ -268,8 +270,8 @@ fn a_successor_does_not_wait_out_the_lease_of_a_silent_owner() {
     assert!(took < 3 * TWO_SECONDS, "{took:?}");
 }
 
-/// The followers stand still, so the leader that hears the release cannot finish the move before it
-/// is killed.
+/// The followers are paused, so the leader that receives the release cannot finish the move before
+/// it is killed.
 #[test]
 fn a_new_leader_learns_that_a_fail_closed_owner_has_released_its_partition() {
     const LEASE: Duration = Duration::from_secs(40);
@@ -286,7 +288,7 @@ fn a_new_leader_learns_that_a_fail_closed_owner_has_released_its_partition() {
     let others: Vec<_> = NODES.into_iter().filter(|node| *node != old).collect();
     others.iter().for_each(|node| cluster.pause(node));
     change(&cluster, &[&leader], &["partition", "move", "ledger/0", "--to", others[0]]);
-    cluster.until("the owner gives it back", || owned(&cluster, &old, "ledger").is_null());
+    cluster.until("the owner releases it", || owned(&cluster, &old, "ledger").is_null());
 
     cluster.kill(&leader);
     others.iter().for_each(|node| cluster.resume(node));

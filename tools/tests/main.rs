@@ -1,8 +1,9 @@
-//! The `palisade` command from outside: separate processes, real sockets, exit codes, one file a concern.
+//! End-to-end tests of the `palisade` command, with separate processes and real sockets.
 //!
-//! One binary: most of these tests wait for elections and leases, and do so side by side.
+//! They form one binary because most of them wait for elections and leases, and can do so in
+//! parallel.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails by panicking")]
+#![allow(clippy::unwrap_used, reason = "a test reports an unexpected error by panicking")]
 #![allow(clippy::disallowed_methods, reason = "real processes run on the system's clock")]
 
 mod bad_input;
@@ -17,8 +18,8 @@ mod health;
 mod late_writes;
 mod launch;
 mod log_commands;
-mod lost_copies;
 mod lost_majority;
+mod lost_replicas;
 mod majority;
 mod ports;
 mod recovery;

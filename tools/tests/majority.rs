@@ -1,4 +1,5 @@
-//! What separate processes say and do while the metadata majority is lost, split, moved or not yet there.
+//! Tests how the processes behave while the metadata majority is lost, partitioned, moved or not
+//! yet formed.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
 use palisade_sidecar::wire::records::RecordBatch;
 use serde_json::{Value, json};
 
-/// Fast elections take half a second at most; a split vote or two may come before the one that counts.
+/// A fast election takes at most half a second, but a few split votes may come first.
 const FEW_ELECTIONS: Duration = Duration::from_secs(20);
 
 fn create(cluster: &Cluster, asked: &str, name: &str) -> Answer {
@@ -23,7 +24,7 @@ fn streams(cluster: &Cluster, asked: &str) -> Vec<String> {
     names.filter_map(|stream| Some(stream["name"].as_str()?.to_owned())).collect()
 }
 
-/// Appends one record to the first partition of a stream, and returns all that are there.
+/// Appends one record to the first partition of a stream, and returns all its records.
 fn append_and_read(cluster: &Cluster, stream: &str, record: &str) -> Vec<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
@@ -37,7 +38,7 @@ fn append_and_read(cluster: &Cluster, stream: &str, record: &str) -> Vec<String>
     })
 }
 
-// M11: two of three voters are stopped, without a word to the third.
+// M11: two of three voters are paused, so the third gets no notice.
 #[test]
 fn without_a_majority_every_process_answers_every_call_in_two_seconds() {
     let cluster = Cluster::formed(3, 1);
@@ -46,12 +47,13 @@ fn without_a_majority_every_process_answers_every_call_in_two_seconds() {
 
     cluster.pause("v1");
     cluster.pause("v2");
-    // The very first answer counts, before anybody can know.
+    // Even the first request must get a response in time, before any process can know of the loss.
     let first = cluster.post("v3", "/v1/streams", &json!({"name": "first"}));
     assert!(first.took < TWO_SECONDS + Duration::from_millis(200), "{first:?}");
     assert_ne!(first.json["outcome"], "admitted");
     for asked in ["v3", "n1"] {
-        // A node asks whichever voter is live as far as it knows: one that is silent since a moment ago may have been told.
+        // A node forwards to a voter that it believes is live, so a voter that was just paused
+        // could still receive the request.
         cluster.until("it knows", || {
             let majority = &cluster.status(asked)["majority"];
             majority["held"] == false && majority["live"] == 1
@@ -99,7 +101,7 @@ fn without_a_majority_every_process_answers_every_call_in_two_seconds() {
     create(&cluster, "v3", "later");
 }
 
-// M4: the processes are up long before the names of the voters are known anywhere.
+// M4: the processes start long before the voters' host names resolve.
 #[test]
 fn voters_and_nodes_wait_for_names_to_appear_and_then_need_no_restart() {
     let mut cluster = Cluster::new(3, 1);
@@ -112,8 +114,9 @@ fn voters_and_nodes_wait_for_names_to_appear_and_then_need_no_restart() {
     cluster.start_all();
     for name in ["v1", "v2", "v3"] {
         cluster.until(&format!("{name} answers"), || cluster.status(name) != Value::Null);
-        // Longer than a voter may be silent: it is not that nobody has been asked yet.
-        cluster.until("names were asked for many times", || {
+        // Wait longer than the voter timeout, so that the missing majority is not just a startup
+        // state.
+        cluster.until("the names were looked up many times", || {
             cluster.status(name)["age_ms"].as_u64() > Some(3000)
         });
         assert_eq!(cluster.status(name)["majority"]["held"], false);
@@ -135,9 +138,10 @@ fn voters_and_nodes_wait_for_names_to_appear_and_then_need_no_restart() {
     create(&cluster, "n1", "orders");
 }
 
-// M6: the leader is cut off, another takes over, and nobody asks the old one for anything when it is back.
+// M6: the leader is isolated and another takes over. When the old leader is reconnected, it must
+// catch up without receiving any request.
 #[test]
-fn an_isolated_leader_is_current_again_without_a_nudge() {
+fn isolated_leader_catches_up_without_any_request() {
     let cluster = Cluster::formed(3, 0);
     if !cluster.network.can_cut_or_skips("an isolated leader") {
         return;
@@ -147,7 +151,7 @@ fn an_isolated_leader_is_current_again_without_a_nudge() {
     let others: Vec<&str> = others.iter().map(String::as_str).collect();
 
     cluster.network.isolate(&old);
-    // Asked of the old leader while it still believes that it leads.
+    // This request reaches the old leader while it still believes that it leads.
     let pending = cluster.post(&old, "/v1/streams", &json!({"name": "pending"}));
     assert!(pending.took < TWO_SECONDS + Duration::from_millis(200), "{pending:?}");
     assert_ne!(pending.json["outcome"], "admitted", "{pending:?}");
@@ -174,7 +178,7 @@ fn an_isolated_leader_is_current_again_without_a_nudge() {
         status["majority"]["held"] == true && applied(&status, &old) >= target
     });
     eprintln!("current again after {took:?}");
-    // What was asked of it resolves: admitted once or never, and the same everywhere.
+    // The pending request was admitted either once or never, and all voters agree on which.
     let operation = pending.json["operation_id"].as_str().map(str::to_owned);
     if let Some(operation) = operation {
         let path = format!("/v1/operations/{operation}");
@@ -184,7 +188,8 @@ fn an_isolated_leader_is_current_again_without_a_nudge() {
     }
 }
 
-// M7: of five voters the old leader reaches one, the bridge; the bridge and the rest reach each other.
+// M7: of five voters, the old leader reaches only one, the bridge. The bridge and the rest reach
+// each other.
 #[test]
 fn a_leader_that_only_reaches_a_bridge_is_replaced_and_renews_no_lease() {
     let cluster = Cluster::formed(5, 1);
@@ -199,7 +204,7 @@ fn a_leader_that_only_reaches_a_bridge_is_replaced_and_renews_no_lease() {
         cluster.get("n1", "/v1/node").json["voter"] == old.as_str()
     });
 
-    // The node stays with the old leader: whatever lease it gets from now on is the old leader's.
+    // The node reaches only the old leader, so any further lease could only come from that leader.
     for voter in rest {
         cluster.network.cut(&old, voter);
         cluster.network.cut("n1", voter);
@@ -223,8 +228,8 @@ fn a_leader_that_only_reaches_a_bridge_is_replaced_and_renews_no_lease() {
     assert_eq!(renewals(), before, "the old leader renews nothing");
 
     for voter in &others {
-        cluster.network.mend(&old, voter);
-        cluster.network.mend("n1", voter);
+        cluster.network.restore_link(&old, voter);
+        cluster.network.restore_link("n1", voter);
     }
     cluster.until_held();
     cluster.until_serving();
@@ -237,7 +242,7 @@ fn a_leader_that_only_reaches_a_bridge_is_replaced_and_renews_no_lease() {
     }
 }
 
-// The node's first voter is cut off from its colleagues, not from the node.
+// The node's first voter is cut off from the other voters, but not from the node.
 #[test]
 fn one_voter_that_is_cut_off_does_not_speak_for_the_majority() {
     let cluster = Cluster::formed(3, 1);
@@ -256,7 +261,8 @@ fn one_voter_that_is_cut_off_does_not_speak_for_the_majority() {
     assert_eq!(cluster.get("n1", "/ready/admin").status, 200);
 }
 
-// M21: the majority is lost, a node restarts, then everything dies and starts in the worst order.
+// M21: the majority is lost and a node restarts. Then all processes are killed and restart in the
+// worst order.
 #[test]
 fn everything_comes_back_in_whatever_order_it_starts() {
     let mut cluster = Cluster::formed(3, 1);
@@ -285,7 +291,7 @@ fn everything_comes_back_in_whatever_order_it_starts() {
     assert_eq!(append_and_read(&cluster, "orders", "new"), ["kept", "new"]);
 }
 
-/// Appends one record until it is acknowledged, and returns what is there then.
+/// Retries one append until it is acknowledged, and returns all records of the partition.
 fn append_until_acknowledged(cluster: &Cluster, through: &str, record: &str) -> Vec<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let client = DataClient::new(DataClientConfig::new(vec![cluster.address(through)]));
@@ -310,7 +316,8 @@ fn append_until_acknowledged(cluster: &Cluster, through: &str, record: &str) -> 
     found.into_inner()
 }
 
-// PROTOCOL 27: only the lost voters knew that the partition had moved on, and one of the nodes that have it.
+// PROTOCOL 27: only the lost voters and one of the new replicas knew that the partition was
+// reassigned.
 #[test]
 fn after_a_recovery_records_are_found_where_only_the_lost_voters_knew_them() {
     let mut cluster = Cluster::new(3, 4);
@@ -322,7 +329,7 @@ fn after_a_recovery_records_are_found_where_only_the_lost_voters_knew_them() {
     let stream = json!({"name": "s", "replicas": 3});
     assert_eq!(cluster.post("v1", "/v1/streams", &stream).json["outcome"], "admitted");
     append_until_acknowledged(&cluster, "n1", "first");
-    // All that will be left of the metadata is what v1 knows now.
+    // Only v1's current metadata will survive.
     assert!(cluster.terminate("v1").success());
     let (disk, kept) = (cluster.directory("v1"), cluster.directory("v1").with_extension("kept"));
     let copied = std::process::Command::new("cp").arg("-r").args([&disk, &kept]).status().unwrap();
@@ -353,14 +360,15 @@ fn after_a_recovery_records_are_found_where_only_the_lost_voters_knew_them() {
     let plan = recover("plan", &[]);
     recover("apply", &["--plan", plan["id"].as_str().unwrap()]);
 
-    // n2 stays away. n1 and n3 are enough for the set that v1 knows, and have not seen the third record.
+    // n2 stays down. n1 and n3 are a quorum of the replica set that v1 knows, and they do not have
+    // the third record.
     for name in ["v1", "n1", "n3", "n4"] {
         cluster.start(name);
     }
     cluster.until_led(&["v1"]);
     let mut found = append_until_acknowledged(&cluster, "n4", "fourth");
 
-    // An append whose answer was lost may be there twice.
+    // An append whose response was lost may be stored twice.
     found.dedup();
     assert_eq!(found, ["first", "second", "third", "fourth"]);
 }

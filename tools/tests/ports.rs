@@ -1,5 +1,5 @@
-//! The ports of nodes and voters: advertised addresses, and idle connections under a low limit on
-//! open files.
+//! Tests the ports of nodes and voters: advertised addresses, and idle connections under a low
+//! open-file limit.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -10,7 +10,7 @@ use palisade_sidecar::wire::encode;
 use palisade_sidecar::wire::hello::{Hello, Lane};
 
 use crate::harness::Cluster;
-use crate::launch::{Launched, admin_address, done, listen_flags, until_ready, voter_with_places};
+use crate::launch::{Launched, admin_address, done, listen_flags, until_ready, voter_with_hosts};
 
 const OPEN_FILES: u32 = 192;
 /// More connections than the process has descriptors.
@@ -20,7 +20,8 @@ fn framed(body: &[u8]) -> Vec<u8> {
     [&u32::try_from(body.len()).unwrap().to_le_bytes(), body].concat()
 }
 
-/// Opens connections that say `greeting`, wait for its answer if `is_answered`, and stay silent.
+/// Opens connections that send `greeting`, wait for the response if `is_answered`, and then stay
+/// idle.
 fn idle_connections(address: &str, greeting: &[u8], is_answered: bool) -> Vec<TcpStream> {
     let connect = |number| {
         let mut stream = TcpStream::connect(address).unwrap();
@@ -36,7 +37,7 @@ fn idle_connections(address: &str, greeting: &[u8], is_answered: bool) -> Vec<Tc
 
 #[test]
 fn nodes_that_bind_every_address_replicate_through_their_advertised_names() {
-    let cluster = voter_with_places(3);
+    let cluster = voter_with_hosts(3);
     if !cluster.network.can_cut_or_skips("advertised names") {
         return;
     }
@@ -49,7 +50,8 @@ fn nodes_that_bind_every_address_replicate_through_their_advertised_names() {
     hosts.iter().for_each(|(_, name)| until_ready(&cluster, name));
     done(&cluster, "stream create s --replicas 3 --deadline 20s", "");
 
-    // The client runs where the names resolve. It is acknowledged only once another replica has it.
+    // Run the client where the names resolve. Its append is acknowledged only after another replica
+    // has it.
     let client = |arguments: &str, input| {
         let mut command = cluster.network.command_at("n1", env!("CARGO_BIN_EXE_palisade"));
         command.args(arguments.split(' ')).args(["--admin", &cluster.admin("v1")]);
@@ -66,19 +68,19 @@ fn nodes_that_bind_every_address_replicate_through_their_advertised_names() {
 }
 
 #[test]
-fn idle_clients_leave_a_node_the_descriptors_for_storage_and_its_admin_port() {
-    let cluster = voter_with_places(1);
+fn idle_clients_do_not_exhaust_the_descriptors_of_a_node() {
+    let cluster = voter_with_hosts(1);
     let node = Launched::node(&cluster, "n1", &listen_flags(&cluster, "n1"), OPEN_FILES);
     until_ready(&cluster, "n1");
     let hello = framed(&head(0, &Request::Hello(Hello::of_client("idle", None))));
 
     let _clients = idle_connections(&cluster.address("n1"), &hello, true);
-    let _strangers = idle_connections(&cluster.address("n1"), b"", false);
+    let _before_handshake = idle_connections(&cluster.address("n1"), b"", false);
     done(&cluster, "stream create s --partitions 16 --deadline 20s", "");
 
     done(&cluster, "produce s --batch 1 --deadline 40s", &"record\n".repeat(16));
     assert_eq!(cluster.get("n1", "/ready/data").status, 200);
-    cluster.until("the partitions have taken places from the clients", || {
+    cluster.until("the partitions have reduced the connection limit", || {
         cluster.metric("n1", "connections_max") == Some(80)
             && cluster.metric("n1", "connections").is_some_and(|open| open <= 80)
     });
@@ -87,7 +89,7 @@ fn idle_clients_leave_a_node_the_descriptors_for_storage_and_its_admin_port() {
 }
 
 #[test]
-fn idle_connections_leave_a_voter_the_descriptors_for_nodes_and_changes() {
+fn idle_connections_do_not_exhaust_the_descriptors_of_a_voter() {
     let cluster = Cluster::new(1, 1);
     let (address, flags) = (cluster.address("v1"), listen_flags(&cluster, "v1"));
     let arguments = format!("sidecar run --peers v1={address} {flags}");
@@ -97,9 +99,9 @@ fn idle_connections_leave_a_voter_the_descriptors_for_nodes_and_changes() {
     let hello = Hello { lane: Lane::Lookup, ..Hello::of_client("idle", None) };
     let hello = [&palisade_sidecar::role::SESSION_MAGIC[..], &framed(&encode(&hello))].concat();
 
-    let _lanes = idle_connections(&address, &hello, true);
-    let _strangers = idle_connections(&address, b"", false);
-    let _visitors = idle_connections(&admin_address(&cluster, "v1"), b"", false);
+    let _lookups = idle_connections(&address, &hello, true);
+    let _before_handshake = idle_connections(&address, b"", false);
+    let _admin_connections = idle_connections(&admin_address(&cluster, "v1"), b"", false);
     let _node = Launched::node(&cluster, "n1", &listen_flags(&cluster, "n1"), 1_024);
 
     until_ready(&cluster, "n1");

@@ -1,4 +1,4 @@
-//! M1 over real processes: the disks of two of three voters are destroyed. Everything is asked and done through the
+//! M1 with real processes: the disks of two of three voters are destroyed. The test uses only the
 //! command line, as an operator would.
 
 use std::net::TcpListener;
@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-/// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout for any step, generous enough for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Voters {
     directory: tempfile::TempDir,
@@ -20,7 +20,7 @@ struct Voters {
 impl Drop for Voters {
     fn drop(&mut self) {
         for (_, child) in &mut self.running {
-            // It may have ended by itself; the test has said what it had to say.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -28,7 +28,7 @@ impl Drop for Voters {
 }
 
 impl Voters {
-    /// On a loopback address of its own, so that no connection takes a port meanwhile.
+    /// Uses a loopback address of its own, so that no other connection can take one of its ports.
     fn new() -> Voters {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let [low, high, ..] = std::process::id().to_le_bytes();
@@ -45,8 +45,8 @@ impl Voters {
         format!("{}:{port}", self.host)
     }
 
-    /// Starts voter `v<number>` on a directory of that name or another one.
-    fn start(&mut self, number: u16, directory: &str, way_in: &[&str]) {
+    /// Starts voter `v<number>` on the given directory.
+    fn start(&mut self, number: u16, directory: &str, join_flags: &[&str]) {
         let name = format!("v{number}");
         let child = Command::new(env!("CARGO_BIN_EXE_palisade"))
             .args(["sidecar", "run", "--profile", "fast", "--name", &name])
@@ -54,14 +54,14 @@ impl Voters {
             .arg(self.path(directory))
             .args(["--listen", &self.address(7100 + number)])
             .args(["--admin-listen", &self.address(7200 + number)])
-            .args(way_in)
+            .args(join_flags)
             .stdout(Stdio::null())
             .spawn()
             .unwrap();
         self.running.push((name, child));
     }
 
-    /// As a power cut ends it.
+    /// Kills a voter, as a power cut would.
     fn kill(&mut self, name: &str) {
         let place = self.running.iter().position(|(running, _)| running == name).unwrap();
         let (_, mut child) = self.running.remove(place);
@@ -69,7 +69,7 @@ impl Voters {
         child.wait().unwrap();
     }
 
-    /// The voter that was started last ends by itself, and not well.
+    /// Checks that the voter that was started last exits with an error.
     fn expect_to_fail(&mut self, name: &str, why: &str) {
         let began = Instant::now();
         let (last, child) = self.running.last_mut().unwrap();
@@ -79,7 +79,7 @@ impl Voters {
                 Some(status) => break status,
                 None => std::thread::sleep(Duration::from_millis(20)),
             }
-            assert!(began.elapsed() < PATIENCE, "{name} still runs: {why}");
+            assert!(began.elapsed() < TIMEOUT, "{name} still runs: {why}");
         };
         assert!(!status.success(), "{why}");
         self.running.pop();
@@ -90,7 +90,7 @@ impl Voters {
         [1, 2, 3].map(peer).join(",")
     }
 
-    /// Runs a command against these admin addresses; the exit code and the JSON answer.
+    /// Runs a command against these voters, and returns its exit code and JSON output.
     fn ask(&self, voters: &[u16], arguments: &[&str]) -> (i32, Value) {
         let urls = voters.iter().map(|number| format!("http://{}", self.address(7200 + number)));
         let urls: Vec<_> = urls.collect();
@@ -114,7 +114,7 @@ impl Voters {
             if code == 0 && condition(&status) {
                 return;
             }
-            assert!(began.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}: {status}");
+            assert!(began.elapsed() < TIMEOUT, "not within {TIMEOUT:?}: {what}: {status}");
         }
     }
 }
@@ -129,7 +129,8 @@ fn is_held(status: &Value) -> bool {
     status["majority"]["held"] == true
 }
 
-/// Every process says within two seconds that one voter is live, two are needed, and which are missing.
+/// Checks that every voter refuses a change within two seconds, and reports one live voter, two
+/// needed, and the missing names.
 fn expect_refused_everywhere(voters: &Voters) {
     let is_seen = |status: &Value| status["majority"]["missing"].as_array().unwrap().len() == 2;
     for voter in 1..=3 {
@@ -143,7 +144,8 @@ fn expect_refused_everywhere(voters: &Voters) {
     }
 }
 
-/// While v1 leads lineage 2, neither the old disk of v2 nor a snapshot begins another lineage of that number.
+/// While v1 leads lineage 2, neither v2's old disk nor a snapshot may start a second lineage with
+/// that number.
 fn expect_no_rivals(voters: &Voters) {
     let old = voters.path("v2-thought-lost");
     let (code, plan) = voters.recover("plan", &old, &[]);
@@ -162,17 +164,18 @@ fn expect_no_rivals(voters: &Voters) {
 }
 
 #[test]
-fn two_of_three_disks_are_lost_and_the_third_goes_on_in_a_new_lineage() {
+fn last_of_three_voters_continues_in_a_new_lineage() {
     let mut voters = Voters::new();
     let peers = voters.peers();
-    let founders = ["--peers", &*peers];
+    let initial_peers = ["--peers", &*peers];
     for number in 1..=3 {
-        voters.start(number, &format!("v{number}"), &founders);
+        voters.start(number, &format!("v{number}"), &initial_peers);
     }
     voters.until(1, "the cluster is formed", is_held);
     let setting = ["config", "set", "canary.interval", "400ms", "--deadline", "30s"];
     assert_eq!(voters.ask(&[1, 2, 3], &setting).0, 0);
-    // With each entry a voter remembers durably that those before were admitted. An old disk has to know its cluster.
+    // With each entry, a voter durably records that the earlier ones are committed. The old disk
+    // needs that to know its cluster.
     let applied = |status: &Value| {
         let voters = status["voters"].as_array().unwrap();
         let indexes = voters.iter().map(|voter| voter["applied_index"].as_u64().unwrap());
@@ -180,13 +183,13 @@ fn two_of_three_disks_are_lost_and_the_third_goes_on_in_a_new_lineage() {
     };
     voters.until(1, "all have applied it", applied);
 
-    // The disks of v2 and v3 are gone; empty ones take their place. One old disk was only thought to be lost.
+    // Empty disks replace those of v2 and v3. v2's old disk is kept, to turn up later.
     voters.kill("v2");
     voters.kill("v3");
     std::fs::rename(voters.path("v2"), voters.path("v2-thought-lost")).unwrap();
     std::fs::remove_dir_all(voters.path("v3")).unwrap();
-    voters.start(2, "v2", &founders);
-    voters.start(3, "v3", &founders);
+    voters.start(2, "v2", &initial_peers);
+    voters.start(3, "v3", &initial_peers);
     expect_refused_everywhere(&voters);
 
     let survivor = voters.path("v1");
@@ -199,13 +202,13 @@ fn two_of_three_disks_are_lost_and_the_third_goes_on_in_a_new_lineage() {
     let id = plan["id"].as_str().unwrap();
     let (code, applied) = voters.recover("apply", &survivor, &["--plan", id]);
     assert_eq!(code, 0, "{applied}");
-    voters.start(1, "v1", &founders);
-    voters.until(1, "it goes on alone", is_held);
+    voters.start(1, "v1", &initial_peers);
+    voters.until(1, "it continues as the only voter", is_held);
     expect_no_rivals(&voters);
     let (_, setting) = voters.ask(&[1], &["config", "get", "canary.interval"]);
     assert_eq!(setting["value"], "400ms", "nothing it had is lost");
 
-    // v2 comes in on an empty directory, and the old disk of v2 stays out for good.
+    // v2 joins with an empty directory, and its old disk is locked out permanently.
     voters.kill("v2");
     voters.kill("v3");
     assert_eq!(voters.recover("probe", &voters.path("v3"), &[]).0, 3, "it has no metadata");
@@ -214,20 +217,20 @@ fn two_of_three_disks_are_lost_and_the_third_goes_on_in_a_new_lineage() {
     let address = voters.address(7102);
     let began = Instant::now();
     while voters.ask(&[1], &["voter", "add", "v2", &address]).0 != 0 {
-        assert!(began.elapsed() < PATIENCE, "v2 was not added");
+        assert!(began.elapsed() < TIMEOUT, "v2 was not added");
     }
     voters.until(2, "both vote", |status| is_held(status) && status["majority"]["needed"] == 2);
-    voters.start(3, "v2-thought-lost", &founders);
+    voters.start(3, "v2-thought-lost", &initial_peers);
     voters.expect_to_fail("v3", "the directory is v2's, not v3's");
     voters.kill("v2");
-    voters.start(2, "v2-thought-lost", &founders);
+    voters.start(2, "v2-thought-lost", &initial_peers);
     voters.until(2, "the old disk is refused", |status| {
-        let is_told =
+        let is_explained =
             |voter: &Value| voter["refused"].as_str().is_some_and(|w| w.contains("lineage 2"));
-        !is_held(status) && status["voters"].as_array().unwrap().iter().any(is_told)
+        !is_held(status) && status["voters"].as_array().unwrap().iter().any(is_explained)
     });
     voters.kill("v2");
-    voters.start(2, "v2-thought-lost", &founders);
+    voters.start(2, "v2-thought-lost", &initial_peers);
     voters.expect_to_fail("v2", "it remembers that it was refused");
     voters.start(2, "v2", &["--join"]);
     voters.until(1, "the new one is back", is_held);

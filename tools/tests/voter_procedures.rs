@@ -1,5 +1,5 @@
-//! What operators do to voters, over real processes: restore, copy, move, replace and upgrade them,
-//! and place them far apart.
+//! Tests operator procedures on real voter processes: restore, clone, move, replace and upgrade,
+//! and running with a long round trip.
 
 mod group;
 mod link;
@@ -11,14 +11,15 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::harness::PATIENCE;
+use crate::harness::TIMEOUT;
 use group::Group;
 use link::Fault;
 
-/// One HTTP request with these header lines; the whole answer, or nothing if nobody listens.
+/// Sends one HTTP request with these headers. Returns the whole response, or an empty string if the
+/// connection is refused.
 fn http(address: &str, request: &str, headers: &str, body: &str) -> String {
     let Ok(mut stream) = TcpStream::connect(address) else { return String::new() };
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let length = body.len();
     let head = format!("{request} HTTP/1.1\r\n{headers}\r\ncontent-length: {length}");
     stream.write_all(format!("{head}\r\nconnection: close\r\n\r\n{body}").as_bytes()).unwrap();
@@ -41,7 +42,7 @@ fn applied(group: &Group, number: u16) -> u64 {
     line.unwrap().parse().unwrap()
 }
 
-/// Waits until a voter has applied two more entries: its log then says durably that the earlier
+/// Waits until a voter has applied two more entries. Its log then durably records that the earlier
 /// ones are committed.
 fn until_applied_durably(group: &Group, number: u16) {
     let before = applied(group, number);
@@ -49,7 +50,7 @@ fn until_applied_durably(group: &Group, number: u16) {
 }
 
 #[test]
-fn a_voter_that_a_restore_has_left_alone_halts_once_it_is_outvoted_and_is_replaced() {
+fn voter_that_diverged_after_a_restore_halts_when_outvoted_and_is_replaced() {
     let mut group = Group::formed();
     group.stop(&[2]);
     group.copy(2, 9);
@@ -68,7 +69,8 @@ fn a_voter_that_a_restore_has_left_alone_halts_once_it_is_outvoted_and_is_replac
     until_applied_durably(&group, 2);
     group.kill(&[3]);
 
-    // One against one: nothing tells which is wrong, so neither halts and nothing is admitted.
+    // With one voter against one, neither can tell which is wrong. Neither halts, and nothing is
+    // admitted.
     group.start(1);
     group.until("both say so", || {
         group.finds(1, "voters_differ") && group.finds(2, "voters_differ")
@@ -87,7 +89,7 @@ fn a_voter_that_a_restore_has_left_alone_halts_once_it_is_outvoted_and_is_replac
 
     group.kill(&[1]);
     group.start_as(4, "v1", &["--join"]);
-    group.persist(2, &format!("voter replace v1 v1 {}", group.address(4)));
+    group.retry(2, &format!("voter replace v1 v1 {}", group.address(4)));
     group.until_held(&[2, 3, 4], 3);
     group.until("it has the majority's metadata", || group.has(4, "62s"));
 }
@@ -110,7 +112,7 @@ fn a_voter_whose_metadata_differs_under_equal_log_ids_halts_and_stays_halted() {
 }
 
 #[test]
-fn a_voter_that_is_restored_under_a_running_leader_halts_and_the_leader_goes_on() {
+fn voter_restored_under_a_running_leader_halts_and_the_leader_continues() {
     let mut group = Group::formed();
     group.stop(&[2]);
     group.copy(2, 9);
@@ -151,7 +153,7 @@ fn all_voters_are_restored_from_one_cold_backup() {
 }
 
 #[test]
-fn a_copy_of_the_leader_is_kept_out_while_the_original_runs() {
+fn clone_of_the_leader_is_rejected_while_the_original_runs() {
     let mut group = Group::formed();
     group.lead_by_first();
     group.kill(&[1, 2, 3]);
@@ -160,7 +162,7 @@ fn a_copy_of_the_leader_is_kept_out_while_the_original_runs() {
 
     group.start_as(4, "v1", &["--peers", &group.peers.clone()]);
 
-    group.until("the copy is told", || group.status(4).to_string().contains("a copy of this"));
+    group.until("the clone is rejected", || group.status(4).to_string().contains("a copy of this"));
     assert_eq!(group.ask(4, "config set owners.return 62s").0, 3);
     assert_eq!(group.ask(2, &format!("voter set-address v1 {}", group.address(4))).0, 3);
     group.admit(1, "61s");
@@ -193,11 +195,11 @@ fn a_refused_or_dry_replacement_has_changed_nothing() {
     let mut group = Group::formed();
     group.kill(&[3]);
     group.start_as(4, "v3", &["--join"]);
-    // Started like a founder on a new disk, so it does not wait to be added.
+    // This voter starts like an initial member on a new disk, so it is not waiting to be added.
     group.start_as(5, "v3", &["--peers", &group.peers.clone()]);
     group.until_held(&[1, 2], 2);
     let [waiting, founder, nobody] = [4, 5, 6].map(|number| group.address(number));
-    group.persist(1, &format!("voter replace v3 v3 {waiting} --dry-run"));
+    group.retry(1, &format!("voter replace v3 v3 {waiting} --dry-run"));
 
     for (new, address, reason) in [
         ("v4", &nobody, "voter_unreachable"),
@@ -230,10 +232,11 @@ fn all_voters_move_and_a_replaced_one_reaches_the_others() {
 
     group.kill(&[6]);
     group.start_as(7, "v3", &["--join"]);
-    group.persist(4, &format!("voter replace v3 v3 {}", group.address(7)));
+    group.retry(4, &format!("voter replace v3 v3 {}", group.address(7)));
 
     group.until_held(&[4, 5, 7], 3);
-    // The membership has the new addresses: alone, nobody can tell them to the new voter.
+    // Check that the membership has the new addresses: when the new voter runs alone, it has no
+    // other source for them.
     until_applied_durably(&group, 7);
     group.kill(&[4, 5, 7]);
     group.start_as(7, "v3", &["--join"]);
@@ -254,7 +257,7 @@ fn one_voter_moves_while_the_others_keep_their_peers() {
     assert_eq!(group.ask(1, &format!("voter set-address v3 {}", group.address(5))).0, 3);
     assert_eq!(group.ask(1, &format!("voter set-address v9 {}", group.address(4))).0, 3);
 
-    group.persist(1, &format!("voter set-address v3 {}", group.address(4)));
+    group.retry(1, &format!("voter set-address v3 {}", group.address(4)));
 
     group.until_held(&[1, 2, 4], 3);
     group.kill(&[1, 2]);
@@ -279,7 +282,7 @@ fn a_voter_that_advertises_its_address_is_found_there() {
     assert_eq!(seen["admin_address"], "v3.invalid:7204");
 }
 
-// The links make the voters speak protocol version 6 until each is restarted.
+// The proxies make the voters speak protocol version 6 until each is restarted.
 #[test]
 fn voters_are_upgraded_one_after_the_other() {
     let mut group = Group::new();
@@ -290,7 +293,7 @@ fn voters_are_upgraded_one_after_the_other() {
 
     for (number, link) in (1..=3).zip(&links) {
         let (other, value) = (number % 3 + 1, format!("6{number}s"));
-        group.persist(other, &format!("can-stop v{number}"));
+        group.retry(other, &format!("can-stop v{number}"));
         group.stop(&[number]);
         link.set(Fault::None);
         group.admit(other, &value);
@@ -308,7 +311,7 @@ fn voters_are_upgraded_one_after_the_other() {
 }
 
 #[test]
-fn voters_and_nodes_refuse_pages_of_other_sites_and_serve_scripts() {
+fn admin_api_refuses_cross_origin_requests_and_serves_scripts() {
     let mut group = Group::new();
     let voter = group.address(1);
     let peers = format!("v1={voter}");

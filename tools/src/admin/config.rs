@@ -5,7 +5,7 @@ use comfy_table::{ContentArrangement, Table};
 use palisade_sidecar::admin::{AdminChange, ConfigEntry};
 use palisade_sidecar::state::SETTINGS;
 
-use super::{client, explained, make, not_found, show, terminal_size};
+use super::{classify, client, not_found, show, submit_and_print, terminal_size};
 use crate::cli::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 use crate::input::parse_duration;
 use crate::outcome::Outcome;
@@ -21,11 +21,11 @@ pub(crate) async fn run(command: &ConfigCommand, json: bool) -> anyhow::Result<O
 }
 
 async fn get(args: &ConfigGetArgs, json: bool) -> anyhow::Result<Outcome> {
-    let settings = client(&args.admin).config(args.admin.deadline).await.map_err(explained)?;
+    let settings = client(&args.admin).config(args.admin.deadline).await.map_err(classify)?;
     if let Some(key) = &args.key {
         let setting = settings.into_iter().find(|setting| setting.key == *key);
         let setting = setting.ok_or_else(|| not_found("setting", key))?;
-        return show(&setting, json, |setting| format!("{}\n", in_force(setting)));
+        return show(&setting, json, |setting| format!("{}\n", effective_value(setting)));
     }
     show(&settings, json, |settings| {
         let mut table = Table::new();
@@ -34,7 +34,7 @@ async fn get(args: &ConfigGetArgs, json: bool) -> anyhow::Result<Outcome> {
         table.set_header(["setting", "value", "version", "description"]);
         for setting in settings {
             let default = if setting.value.is_none() { " (default)" } else { "" };
-            let value = format!("{}{default}", in_force(setting)).trim_start().to_owned();
+            let value = format!("{}{default}", effective_value(setting)).trim_start().to_owned();
             let version = setting.version.to_string();
             table.add_row([&setting.key, &value, &version, &setting.help]);
         }
@@ -42,7 +42,7 @@ async fn get(args: &ConfigGetArgs, json: bool) -> anyhow::Result<Outcome> {
     })
 }
 
-fn in_force(setting: &ConfigEntry) -> &str {
+fn effective_value(setting: &ConfigEntry) -> &str {
     setting.value.as_deref().unwrap_or(&setting.default)
 }
 
@@ -52,7 +52,7 @@ async fn set(args: &ConfigSetArgs, json: bool) -> anyhow::Result<Outcome> {
         value: normalised(&args.key, &args.value),
         expected_version: args.expected_version,
     };
-    make(change, &args.change, json).await
+    submit_and_print(change, &args.change, json).await
 }
 
 /// Rewrites a duration as whole seconds or milliseconds. The voters accept no other form, and what

@@ -7,7 +7,6 @@
 mod config;
 mod node;
 mod op;
-mod outlook;
 mod partition;
 mod rebalance;
 mod status;
@@ -15,6 +14,7 @@ mod status_page;
 mod stream;
 mod voter;
 mod watch_page;
+mod what_if;
 
 use std::io::{ErrorKind, Write as _, stdout};
 
@@ -26,12 +26,12 @@ use serde::Serialize;
 pub(crate) use config::run as config;
 pub(crate) use node::run as node;
 pub(crate) use op::run as op;
-pub(crate) use outlook::{can_stop, doctor, drill, explain};
 pub(crate) use partition::run as partition;
 pub(crate) use rebalance::run as rebalance;
 pub(crate) use status::run as status;
 pub(crate) use stream::run as stream;
 pub(crate) use voter::run as voter;
+pub(crate) use what_if::{can_stop, doctor, drill, explain};
 
 use crate::cli::{AdminArgs, ChangeArgs};
 use crate::outcome::{AnsweredRefusal, Outcome, UsageError};
@@ -41,23 +41,27 @@ fn client(args: &AdminArgs) -> AdminClient {
 }
 
 /// Submits a change and prints the result.
-async fn make(change: AdminChange, args: &ChangeArgs, json: bool) -> anyhow::Result<Outcome> {
-    print_answer(&ask(change, args).await?, json)
+async fn submit_and_print(
+    change: AdminChange,
+    args: &ChangeArgs,
+    json: bool,
+) -> anyhow::Result<Outcome> {
+    print_answer(&submit(change, args).await?, json)
 }
 
 /// Submits a change and returns the response.
-async fn ask(change: AdminChange, args: &ChangeArgs) -> anyhow::Result<AdminAnswer> {
+async fn submit(change: AdminChange, args: &ChangeArgs) -> anyhow::Result<AdminAnswer> {
     let request = ChangeRequest {
         change,
         dry_run: args.dry_run,
         operation_id: args.operation_id.map(OperationId),
     };
-    let asked = client(&args.admin).change(&request, args.admin.deadline).await;
-    asked.map_err(explained)
+    let response = client(&args.admin).change(&request, args.admin.deadline).await;
+    response.map_err(classify)
 }
 
 /// Wraps an admin client error in the error type that selects its exit code.
-fn explained(error: AdminError) -> anyhow::Error {
+fn classify(error: AdminError) -> anyhow::Error {
     match &error {
         AdminError::BadUrl { .. } | AdminError::NoAddress => {
             anyhow::Error::new(UsageError(error.to_string()))
@@ -99,7 +103,7 @@ fn not_found(what: &str, name: &str) -> anyhow::Error {
 }
 
 /// Returns the name that the admin API uses for an enum value.
-fn word_of<T: Serialize>(value: &T) -> String {
+fn api_name<T: Serialize>(value: &T) -> String {
     match serde_json::to_value(value) {
         Ok(serde_json::Value::String(word)) => word,
         Ok(other) => other.to_string(),

@@ -8,30 +8,30 @@ use palisade_sidecar::admin::{AdminChange, NodeEntry};
 use palisade_sidecar::state::Duty;
 
 use super::status_page::kept;
-use super::{client, explained, make, not_found, show, word_of};
-use crate::cli::{AdminArgs, NodeDutyArgs, NodeQuestion, NodeShowArgs};
+use super::{api_name, classify, client, not_found, show, submit_and_print};
+use crate::cli::{AdminArgs, NodeAdminCommand, NodeDutyArgs, NodeShowArgs};
 use crate::outcome::Outcome;
 
-pub(crate) async fn run(command: &NodeQuestion, json: bool) -> anyhow::Result<Outcome> {
+pub(crate) async fn run(command: &NodeAdminCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
-        NodeQuestion::List(args) => list(args, json).await,
-        NodeQuestion::Show(args) => show_one(args, json).await,
-        NodeQuestion::Admit(args) => set_duty(args, Duty::Serving, json).await,
-        NodeQuestion::Drain(args) => {
+        NodeAdminCommand::List(args) => list(args, json).await,
+        NodeAdminCommand::Show(args) => show_one(args, json).await,
+        NodeAdminCommand::Admit(args) => set_duty(args, Duty::Serving, json).await,
+        NodeAdminCommand::Drain(args) => {
             let duty = if args.replicas { Duty::Emptying } else { Duty::Drained };
             set_duty(&args.node, duty, json).await
         }
-        NodeQuestion::Retire(args) => set_duty(args, Duty::Retired, json).await,
+        NodeAdminCommand::Retire(args) => set_duty(args, Duty::Retired, json).await,
     }
 }
 
 async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let nodes = client(args).nodes(args.deadline).await.map_err(explained)?;
+    let nodes = client(args).nodes(args.deadline).await.map_err(classify)?;
     show(&nodes, json, |nodes| table(nodes))
 }
 
 async fn show_one(args: &NodeShowArgs, json: bool) -> anyhow::Result<Outcome> {
-    let nodes = client(&args.admin).nodes(args.admin.deadline).await.map_err(explained)?;
+    let nodes = client(&args.admin).nodes(args.admin.deadline).await.map_err(classify)?;
     let node = nodes.into_iter().find(|node| node.name == args.name);
     let node = node.ok_or_else(|| not_found("node", &args.name))?;
     show(&node, json, |node| table(std::slice::from_ref(node)))
@@ -40,15 +40,15 @@ async fn show_one(args: &NodeShowArgs, json: bool) -> anyhow::Result<Outcome> {
 async fn set_duty(args: &NodeDutyArgs, duty: Duty, json: bool) -> anyhow::Result<Outcome> {
     let (node, expected_version) = (args.name.clone(), args.expected_version);
     let change = AdminChange::SetDuty { node, duty, expected_version };
-    let outcome = make(change, &args.change, json).await?;
+    let outcome = submit_and_print(change, &args.change, json).await?;
     if outcome == Outcome::Done && !json && !args.change.dry_run {
-        writeln!(stdout(), "  {}", what_follows(&args.name, duty))?;
+        writeln!(stdout(), "  {}", describe_duty(&args.name, duty))?;
     }
     Ok(outcome)
 }
 
 /// Describes the effect of the node's new duty, and how to follow its progress.
-fn what_follows(node: &str, duty: Duty) -> String {
+fn describe_duty(node: &str, duty: Duty) -> String {
     let watch = format!("`palisade node show {node}` shows how many are left");
     match duty {
         Duty::Serving => {
@@ -88,7 +88,7 @@ fn table(nodes: &[NodeEntry]) -> String {
         table.add_row([
             node.name.clone(),
             node.rack.clone(),
-            word_of(&node.duty),
+            api_name(&node.duty),
             session.to_owned(),
             node.partitions_owned.to_string(),
             node.replicas.to_string(),

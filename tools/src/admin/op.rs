@@ -3,7 +3,7 @@
 use palisade_sidecar::admin::OperationEntry;
 use palisade_sidecar::state::{KeptBecause, OperationId, Progress, Stage};
 
-use super::{client, explained, not_found, show};
+use super::{classify, client, not_found, show};
 use crate::cli::{OpCommand, OpShowArgs};
 use crate::outcome::Outcome;
 
@@ -14,8 +14,8 @@ pub(crate) async fn run(command: &OpCommand, json: bool) -> anyhow::Result<Outco
 }
 
 async fn show_one(args: &OpShowArgs, json: bool) -> anyhow::Result<Outcome> {
-    let asked = client(&args.admin).operation(OperationId(args.id), args.admin.deadline).await;
-    let operation = asked.map_err(explained)?;
+    let response = client(&args.admin).operation(OperationId(args.id), args.admin.deadline).await;
+    let operation = response.map_err(classify)?;
     let operation = operation.ok_or_else(|| not_found("operation", &args.id.to_string()))?;
     show(&operation, json, text_of)
 }
@@ -30,8 +30,8 @@ fn text_of(operation: &OperationEntry) -> String {
     }
     if let Some(Progress { stage, left, all }) = operation.progress {
         // A partition with a single replica is expected to stay, so it does not block the drain.
-        let is_held_up = operation.keeps.iter().any(|kept| kept.reason != KeptBecause::OnlyCopy);
-        let word = if is_held_up { "blocked" } else { "in progress" };
+        let is_blocked = operation.keeps.iter().any(|kept| kept.reason != KeptBecause::OnlyCopy);
+        let word = if is_blocked { "blocked" } else { "in progress" };
         text += &match stage {
             Stage::UnderWay => format!("  {word}: {} of {all} done\n", all - left),
             Stage::Finished => "  finished\n".to_owned(),
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_drain_that_is_held_up_says_by_what() {
+    fn blocked_drain_shows_the_reason() {
         let operation = serde_json::json!({
             "operation_id": "11111111-2222-4333-8444-555555555555", "index": 7,
             "outcome": "admitted", "reason": null, "message": null, "stream": null,

@@ -6,7 +6,7 @@ use palisade_sidecar::admin::{AdminChange, PartitionHealth};
 use palisade_sidecar::role::ReplicaState;
 use palisade_sidecar::state::{FIRST_EVIDENCE, HISTORY_MAX};
 
-use super::{client, explained, make, not_found, show, word_of};
+use super::{api_name, classify, client, not_found, show, submit_and_print};
 use crate::cli::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
 use crate::outcome::Outcome;
 
@@ -37,14 +37,14 @@ pub(crate) async fn run(command: &PartitionCommand, json: bool) -> anyhow::Resul
             (AdminChange::AcceptLoss { partition, replica, expected_epoch }, &args.change)
         }
     };
-    make(change, args, json).await
+    submit_and_print(change, args, json).await
 }
 
 async fn list(args: &PartitionListArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = client(&args.admin);
     let partitions =
         client.partition_health(args.stream.as_deref(), None, args.admin.deadline).await;
-    show(&partitions.map_err(explained)?, json, |partitions| table(partitions))
+    show(&partitions.map_err(classify)?, json, |partitions| table(partitions))
 }
 
 async fn find(args: &PartitionShowArgs) -> anyhow::Result<PartitionHealth> {
@@ -53,7 +53,7 @@ async fn find(args: &PartitionShowArgs) -> anyhow::Result<PartitionHealth> {
     let index = index.parse().map_err(|_not_a_number: std::num::ParseIntError| missing())?;
     let client = client(&args.admin);
     let found = client.partition_health(Some(stream), Some(index), args.admin.deadline).await;
-    found.map_err(explained)?.pop().ok_or_else(missing)
+    found.map_err(classify)?.pop().ok_or_else(missing)
 }
 
 fn table(partitions: &[PartitionHealth]) -> String {
@@ -98,7 +98,7 @@ fn table_of_elections(history: &[palisade_sidecar::admin::ElectionEntry]) -> Str
             election.index.to_string(),
             election.epoch.clone(),
             election.owner.clone().unwrap_or_else(|| "(electing)".to_owned()),
-            word_of(&election.reason),
+            api_name(&election.reason),
             election.evidence.clone(),
         ]);
     }

@@ -8,8 +8,8 @@ use palisade_sidecar::admin::StatusReport;
 use tokio::time::{Instant, sleep_until};
 
 use super::status_page::page;
-use super::watch_page::{WatchPage, drawn};
-use super::{client, explained, show, terminal_size};
+use super::watch_page::{WatchPage, redraw};
+use super::{classify, client, show, terminal_size};
 use crate::cli::StatusArgs;
 use crate::outcome::Outcome;
 
@@ -20,7 +20,7 @@ const SIZE_UNKNOWN: (u16, u16) = (80, 24);
 
 pub(crate) async fn run(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome> {
     if !args.watch {
-        let status = client(&args.admin).status(args.admin.deadline).await.map_err(explained)?;
+        let status = client(&args.admin).status(args.admin.deadline).await.map_err(classify)?;
         let is_terminal = stdout().is_terminal();
         return show(&status, json, |status| page(status, is_terminal));
     }
@@ -62,10 +62,10 @@ async fn watch_on_screen(args: &StatusArgs) -> anyhow::Result<Outcome> {
     let _screen = Screen::open()?;
     loop {
         let next = Instant::now() + WATCH_EVERY;
-        let asked = client.status(args.admin.deadline).await;
-        page.take(asked.map_err(|error| error.to_string()), opened.elapsed());
+        let response = client.status(args.admin.deadline).await;
+        page.update(response.map_err(|error| error.to_string()), opened.elapsed());
         let (width, height) = terminal_size().unwrap_or(SIZE_UNKNOWN);
-        write(&drawn(&page.lines(opened.elapsed(), width.into(), height.into())))?;
+        write(&redraw(&page.lines(opened.elapsed(), width.into(), height.into())))?;
         sleep_until(next).await;
     }
 }

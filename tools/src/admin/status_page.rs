@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_live_majority_that_admits_nothing_is_told_what_it_lacks() {
+    fn live_majority_that_admits_nothing_shows_the_reason() {
         let leaderless = Majority { held: false, ..status(2).majority };
         let led = Majority { leader: Some("v1".into()), ..leaderless.clone() };
 

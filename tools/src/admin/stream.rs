@@ -10,7 +10,7 @@ use serde::de::IntoDeserializer;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-use super::{client, explained, make, not_found, show, word_of};
+use super::{api_name, classify, client, not_found, show, submit_and_print};
 use crate::cli::{
     AdminArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs, StreamSetArgs,
     StreamShowArgs,
@@ -42,11 +42,11 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
         retention_ms: args.retention_ms.unwrap_or(0),
         ..CreateStreamRequest::default()
     };
-    make(AdminChange::CreateStream(request), &args.change, json).await
+    submit_and_print(AdminChange::CreateStream(request), &args.change, json).await
 }
 
 async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let streams = client(args).streams(args.deadline).await.map_err(explained)?;
+    let streams = client(args).streams(args.deadline).await.map_err(classify)?;
     show(&streams, json, |streams| {
         let mut table = Table::new();
         table.load_preset(UTF8_FULL_CONDENSED);
@@ -57,7 +57,7 @@ async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
                 stream.partitions.to_string(),
                 stream.replicas.to_string(),
                 stream.ack_quorum.to_string(),
-                word_of(&stream.policy),
+                api_name(&stream.policy),
                 stream.version.to_string(),
             ]);
         }
@@ -67,7 +67,7 @@ async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
 
 /// A stream with its partitions.
 #[derive(Debug, Serialize)]
-struct Shown {
+struct StreamDetails {
     #[serde(flatten)]
     stream: StreamEntry,
     owners: Vec<PartitionEntry>,
@@ -76,14 +76,14 @@ struct Shown {
 async fn show_one(args: &StreamShowArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = client(&args.admin);
     let deadline = args.admin.deadline / 2;
-    let stream = client.stream(&args.name, deadline).await.map_err(explained)?;
+    let stream = client.stream(&args.name, deadline).await.map_err(classify)?;
     let stream = stream.ok_or_else(|| not_found("stream", &args.name))?;
-    let owners = client.partitions(Some(&args.name), deadline).await.map_err(explained)?;
-    show(&Shown { stream, owners }, json, text_of)
+    let owners = client.partitions(Some(&args.name), deadline).await.map_err(classify)?;
+    show(&StreamDetails { stream, owners }, json, text_of)
 }
 
-fn text_of(shown: &Shown) -> String {
-    let stream = &shown.stream;
+fn text_of(details: &StreamDetails) -> String {
+    let stream = &details.stream;
     let bytes = |bytes, none: &str| match bytes {
         0 => none.to_owned(),
         bytes => format!("{bytes} bytes"),
@@ -93,18 +93,18 @@ fn text_of(shown: &Shown) -> String {
         ms => format!("{ms} ms"),
     };
     let lines = [
-        format!("stream {} ({}), version {}", stream.name, word_of(&stream.kind), stream.version),
+        format!("stream {} ({}), version {}", stream.name, api_name(&stream.kind), stream.version),
         format!("  uuid        {}", stream.uuid),
         format!("  partitions  {}", stream.partitions),
         format!("  replicas    {}, acknowledged by {}", stream.replicas, stream.ack_quorum),
-        format!("  policy      {}", word_of(&stream.policy)),
+        format!("  policy      {}", api_name(&stream.policy)),
         format!("  segments    {}", bytes(stream.segment_bytes, "of the default size")),
         format!("  keeps       {}, {age}", bytes(stream.retention_bytes, "any size")),
     ];
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED);
     table.set_header(["partition", "owner", "epoch", "replicas"]);
-    for partition in &shown.owners {
+    for partition in &details.owners {
         let owner = match (&partition.owner, partition.owner_gone) {
             (Some(owner), true) => format!("{owner} (gone)"),
             (Some(owner), false) => owner.clone(),
@@ -112,7 +112,7 @@ fn text_of(shown: &Shown) -> String {
         };
         table.add_row([&partition.name, &owner, &partition.epoch, &partition.replicas.join(", ")]);
     }
-    let more = match stream.partitions.saturating_sub(shown.owners.len()) {
+    let more = match stream.partitions.saturating_sub(details.owners.len()) {
         0 => String::new(),
         more => format!("and {more} more: `palisade partition show {}/NUMBER`\n", stream.name),
     };
@@ -128,7 +128,7 @@ async fn set(args: &StreamSetArgs, json: bool) -> anyhow::Result<Outcome> {
         retention_bytes: args.retention_bytes,
         retention_ms: args.retention_ms,
     };
-    make(change, &args.change, json).await
+    submit_and_print(change, &args.change, json).await
 }
 
 async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -142,7 +142,7 @@ async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
         partitions: args.partitions,
         expected_version: args.expected_version,
     };
-    let outcome = make(change, &args.change, json).await?;
+    let outcome = submit_and_print(change, &args.change, json).await?;
     if outcome == Outcome::Done && before != Some(args.partitions as usize) {
         let before = before.map_or_else(|| "FORMER_COUNT".to_owned(), |count| count.to_string());
         if !json {
@@ -160,7 +160,7 @@ async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
 
 async fn delete(args: &StreamDeleteArgs, json: bool) -> anyhow::Result<Outcome> {
     let (name, expected_version) = (args.name.clone(), args.expected_version);
-    make(AdminChange::DeleteStream { name, expected_version }, &args.change, json).await
+    submit_and_print(AdminChange::DeleteStream { name, expected_version }, &args.change, json).await
 }
 
 /// Parses the value of a flag by the name that the admin API uses for it.

@@ -9,12 +9,12 @@ use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient};
 use palisade_sidecar::role::{VoterChange, VoterStatus};
 use tokio::time::{Instant, sleep};
 
-use super::{ask, client, explained, make, not_found, print_answer, show};
+use super::{classify, client, not_found, print_answer, show, submit, submit_and_print};
 use crate::cli::{AdminArgs, ChangeArgs, VoterChangeArgs, VoterCommand, VoterReplaceArgs};
 use crate::outcome::{Outcome, Refusal};
 
 /// How often the voter list is polled while a change takes effect.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a replacement waits for a newly started voter to begin listening.
 const STARTS_WITHIN: Duration = Duration::from_secs(3);
 
@@ -24,32 +24,33 @@ pub(crate) async fn run(command: &VoterCommand, json: bool) -> anyhow::Result<Ou
         VoterCommand::Add(args) => add(&args.name, &args.address, &args.change, json).await,
         VoterCommand::Remove(args) => {
             let change = VoterChange::Remove { name: args.name.clone(), force: args.force };
-            changed(change, &args.change, json).await
+            change_voters(change, &args.change, json).await
         }
         VoterCommand::Replace(args) => replace(args, json).await,
         VoterCommand::SetAddress(args) => {
             set_address(&args.name, &args.address, &args.change, json).await
         }
         VoterCommand::Transfer(args) => {
-            changed(VoterChange::Transfer { name: args.name.clone() }, &args.change, json).await
+            change_voters(VoterChange::Transfer { name: args.name.clone() }, &args.change, json)
+                .await
         }
         VoterCommand::Maintenance(args) => {
             let change = VoterChange::Maintain { name: args.name.clone(), on: !args.end };
-            changed(change, &args.change, json).await
+            change_voters(change, &args.change, json).await
         }
     }
 }
 
-async fn changed(
+async fn change_voters(
     change: VoterChange,
     args: &VoterChangeArgs,
     json: bool,
 ) -> anyhow::Result<Outcome> {
-    make(AdminChange::Voters(change), &args.change(), json).await
+    submit_and_print(AdminChange::Voters(change), &args.change(), json).await
 }
 
 async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let voters = client(args).voters(args.deadline).await.map_err(explained)?;
+    let voters = client(args).voters(args.deadline).await.map_err(classify)?;
     show(&voters, json, |voters| {
         let mut table = Table::new();
         table.load_preset(UTF8_FULL_CONDENSED);
@@ -87,14 +88,14 @@ async fn add(
     args: &VoterChangeArgs,
     json: bool,
 ) -> anyhow::Result<Outcome> {
-    let asked = args.change();
-    let until = Instant::now() + asked.admin.deadline;
+    let change_args = args.change();
+    let until = Instant::now() + change_args.admin.deadline;
     let change = VoterChange::Add { name: name.to_owned(), address: address.to_owned() };
-    let outcome = changed(change, args, json).await?;
-    if outcome != Outcome::Done || asked.dry_run {
+    let outcome = change_voters(change, args, json).await?;
+    if outcome != Outcome::Done || change_args.dry_run {
         return Ok(outcome);
     }
-    let votes = votes_by(until, name, &asked.admin).await?;
+    let votes = wait_for_promotion(until, name, &change_args.admin).await?;
     if votes && !json {
         writeln!(stdout(), "{name} has caught up and is now voting")?;
     }
@@ -102,13 +103,13 @@ async fn add(
 }
 
 /// Waits until a learner has caught up. Prints a note and returns `false` if `until` passes first.
-async fn votes_by(until: Instant, name: &str, args: &AdminArgs) -> anyhow::Result<bool> {
+async fn wait_for_promotion(until: Instant, name: &str, args: &AdminArgs) -> anyhow::Result<bool> {
     let client = client(args);
     while Instant::now() < until {
         if find(&client, name, args).await?.is_some_and(|voter| !voter.learner) {
             return Ok(true);
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
     eprintln!(
         "{name} is still catching up and will start voting automatically; check with `palisade \
@@ -124,20 +125,23 @@ async fn set_address(
     args: &VoterChangeArgs,
     json: bool,
 ) -> anyhow::Result<Outcome> {
-    let asked = args.change();
-    let (client, until) = (client(&asked.admin), Instant::now() + asked.admin.deadline);
+    let change_args = args.change();
+    let (client, until) = (client(&change_args.admin), Instant::now() + change_args.admin.deadline);
     // With an unknown name, the same request would add a voter.
-    find(&client, name, &asked.admin).await?.ok_or_else(|| not_found("voter", name))?;
+    find(&client, name, &change_args.admin).await?.ok_or_else(|| not_found("voter", name))?;
     let change = VoterChange::Add { name: name.to_owned(), address: address.to_owned() };
-    let outcome = changed(change, args, json).await?;
-    if outcome != Outcome::Done || asked.dry_run {
+    let outcome = change_voters(change, args, json).await?;
+    if outcome != Outcome::Done || change_args.dry_run {
         return Ok(outcome);
     }
     while Instant::now() < until {
-        if find(&client, name, &asked.admin).await?.is_some_and(|voter| voter.address == address) {
+        if find(&client, name, &change_args.admin)
+            .await?
+            .is_some_and(|voter| voter.address == address)
+        {
             return Ok(Outcome::Done);
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
     eprintln!(
         "{name} is not listed at {address}: either the voter that responded reaches it at another \
@@ -162,7 +166,7 @@ async fn replace(args: &VoterReplaceArgs, json: bool) -> anyhow::Result<Outcome>
     }
     change.dry_run = false;
     for (place, step) in steps.iter().enumerate() {
-        answer = ask(AdminChange::Voters(step.clone()), &change).await?;
+        answer = submit(AdminChange::Voters(step.clone()), &change).await?;
         if let (Some(done), AdminAnswer::Refused { message, .. }) = (steps[..place].last(), &answer)
         {
             // Do not use the exit code of a refusal, which promises that nothing has changed.
@@ -175,7 +179,7 @@ async fn replace(args: &VoterReplaceArgs, json: bool) -> anyhow::Result<Outcome>
             break;
         }
         let is_add = matches!(step, VoterChange::Add { .. });
-        if is_add && !votes_by(until, &args.new, &change.admin).await? {
+        if is_add && !wait_for_promotion(until, &args.new, &change.admin).await? {
             print_answer(&answer, json)?;
             return Ok(Outcome::Unknown);
         }
@@ -193,10 +197,10 @@ async fn plan_replacement(
     let remove = VoterChange::Remove { name: args.old.clone(), force: false };
     let old = find(&client(&dry_run.admin), &args.old, &dry_run.admin).await?;
     let until = Instant::now() + STARTS_WITHIN.min(dry_run.admin.deadline);
-    let mut added = ask(AdminChange::Voters(add.clone()), dry_run).await?;
+    let mut added = submit(AdminChange::Voters(add.clone()), dry_run).await?;
     while is_refused_as(&added, "voter_unreachable") && Instant::now() < until {
-        sleep(LOOK_AGAIN).await;
-        added = ask(AdminChange::Voters(add.clone()), dry_run).await?;
+        sleep(POLL_INTERVAL).await;
+        added = submit(AdminChange::Voters(add.clone()), dry_run).await?;
     }
     let Some(old) = old else {
         eprintln!(
@@ -208,7 +212,7 @@ async fn plan_replacement(
     let is_same_name = args.old == args.new;
     // The leader gives these reasons only if it can reach the new voter and that voter is waiting
     // to be added.
-    let is_cured_by_removal = match &added {
+    let is_fixed_by_removal = match &added {
         AdminAnswer::Refused { reason, .. } => match reason.as_str() {
             "voter_exists" => is_same_name,
             "voter_change_running" => old.learner,
@@ -228,7 +232,7 @@ async fn plan_replacement(
         );
         return Err(Refusal(what).into());
     }
-    if !is_admitted(&added) && !is_cured_by_removal {
+    if !is_admitted(&added) && !is_fixed_by_removal {
         return Ok((Vec::new(), added));
     }
     if old.live && !old.learner {
@@ -237,9 +241,9 @@ async fn plan_replacement(
         return Ok((vec![add, remove], added));
     }
     // A voter that is down contributes nothing, and removing it does not raise the quorum size.
-    let removed = ask(AdminChange::Voters(remove.clone()), dry_run).await?;
-    let is_under_way = is_admitted(&added) && is_refused_as(&removed, "voter_change_running");
-    Ok(if is_under_way { (vec![add, remove], added) } else { (vec![remove, add], removed) })
+    let removed = submit(AdminChange::Voters(remove.clone()), dry_run).await?;
+    let is_in_progress = is_admitted(&added) && is_refused_as(&removed, "voter_change_running");
+    Ok(if is_in_progress { (vec![add, remove], added) } else { (vec![remove, add], removed) })
 }
 
 fn is_refused_as(answer: &AdminAnswer, code: &str) -> bool {
@@ -255,6 +259,6 @@ async fn find(
     name: &str,
     args: &AdminArgs,
 ) -> anyhow::Result<Option<VoterStatus>> {
-    let voters = client.voters(args.deadline).await.map_err(explained)?;
+    let voters = client.voters(args.deadline).await.map_err(classify)?;
     Ok(voters.into_iter().find(|voter| voter.name == name))
 }

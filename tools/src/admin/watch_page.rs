@@ -24,7 +24,7 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 pub(super) struct WatchPage {
     last: Option<StatusReport>,
     /// The error of the last request, if it failed.
-    silence: Option<String>,
+    last_error: Option<String>,
     /// The events with their times, newest first.
     events: VecDeque<(Duration, String)>,
     /// Bytes appended, bytes read and metadata changes per second, newest last.
@@ -34,18 +34,18 @@ pub(super) struct WatchPage {
 impl WatchPage {
     /// Records a status or the error of a failed request. `at` is the time since the command
     /// started.
-    pub(super) fn take(&mut self, asked: Result<StatusReport, String>, at: Duration) {
-        let status = match asked {
+    pub(super) fn update(&mut self, response: Result<StatusReport, String>, at: Duration) {
+        let status = match response {
             Ok(status) => status,
             Err(reason) => {
-                if self.silence.is_none() {
+                if self.last_error.is_none() {
                     self.note(at, "no response".to_owned());
                 }
-                self.silence = Some(reason);
+                self.last_error = Some(reason);
                 return;
             }
         };
-        if self.silence.take().is_some() {
+        if self.last_error.take().is_some() {
             self.note(at, format!("{} is responding", status.seen_by));
         }
         let changes = self.last.as_ref().map(|last| changes(last, &status)).unwrap_or_default();
@@ -84,12 +84,12 @@ impl WatchPage {
             format!("  {:>8} ago  {what}", time(millis(at.saturating_sub(*when))))
         }));
         lines.truncate(height);
-        lines.into_iter().map(|line| cut(&line, width)).collect()
+        lines.into_iter().map(|line| truncate_line(&line, width)).collect()
     }
 
     fn body(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        if let Some(reason) = &self.silence {
+        if let Some(reason) = &self.last_error {
             lines.push(format!("{RED}NO ANSWER{PLAIN}: {reason}"));
             lines.push("  showing the last known status".to_owned());
         }
@@ -181,7 +181,7 @@ fn plot(values: impl Iterator<Item = u64> + Clone) -> String {
 }
 
 /// Truncates a line to `width` characters. Colour codes do not count.
-fn cut(line: &str, width: usize) -> String {
+fn truncate_line(line: &str, width: usize) -> String {
     let (mut text, mut room, mut is_colour) = (String::new(), width, false);
     for character in line.chars() {
         is_colour |= character == '\x1b';
@@ -195,7 +195,7 @@ fn cut(line: &str, width: usize) -> String {
 }
 
 /// Returns the escape sequences that draw `lines` over the current screen without flicker.
-pub(super) fn drawn(lines: &[String]) -> String {
+pub(super) fn redraw(lines: &[String]) -> String {
     let mut text = String::from("\x1b[H");
     for (place, line) in lines.iter().enumerate() {
         let end = if place + 1 < lines.len() { "\r\n" } else { "" };
@@ -227,12 +227,12 @@ mod tests {
     }
 
     #[test]
-    fn what_changes_is_kept_with_its_time_and_the_page_fits_the_terminal() {
+    fn events_are_listed_with_their_age_and_the_page_fits_the_terminal() {
         let mut page = WatchPage::default();
         let at = Duration::from_secs;
-        page.take(Ok(status(3)), at(0));
-        page.take(Ok(status(1)), at(10));
-        page.take(Err("refused".to_owned()), at(11));
+        page.update(Ok(status(3)), at(0));
+        page.update(Ok(status(1)), at(10));
+        page.update(Err("refused".to_owned()), at(11));
 
         let lines = page.lines(at(12), 60, 40);
         let text = lines.join("\n");
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plot_shows_the_highest_value_at_full_height_and_any_at_all() {
+    fn plot_scales_to_the_maximum_and_shows_every_nonzero_value() {
         assert_eq!(plot([0, 1, 500, 1000].into_iter()), "▁▂▅█");
         assert_eq!(plot([0, 0].into_iter()), "▁▁");
     }

@@ -5,14 +5,16 @@ use palisade_engine::format::GROUP_HEADER_BYTES;
 use palisade_engine::{Partition, RecordBatch};
 use palisade_raw_ring::Host;
 
-use super::appending::Appender;
+use super::appender::Appender;
 use super::args::{AppendArgs, CommonArgs, PartitionsArgs, RawArgs, WriteArgs};
-use super::lane::Lane;
-use super::meter::{Measured, Meter, Section};
+use super::meter::{Measured, Meter, Round};
 use super::pace::Pace;
-use super::raw::{RawSide, RawTurn};
+use super::raw::{RawRound, RawSide};
+use super::recorder::Recorder;
 use super::report::Report;
-use super::site::{Site, Trimmer, begin, close, create, disk_bytes, settings_of};
+use super::scratch::{
+    Scratch, Trimmer, allocate_first_segments, close, create, disk_bytes, settings_of,
+};
 use super::{check, finish, make_batch};
 use crate::outcome::Outcome;
 
@@ -28,7 +30,7 @@ struct Load<'a> {
     common: &'a CommonArgs,
     write: &'a WriteArgs,
     batch: RecordBatch,
-    lanes: Vec<Lane>,
+    recorders: Vec<Recorder>,
 }
 
 pub(crate) fn run(args: &AppendArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -44,7 +46,7 @@ fn measure(
     write: &WriteArgs,
     raw: &RawArgs,
     partitions: u64,
-    beside_one: bool,
+    compares_with_one: bool,
     json: bool,
 ) -> anyhow::Result<Outcome> {
     check::common(common)?;
@@ -52,24 +54,24 @@ fn measure(
     check::rate(write.rate)?;
     let batch = make_batch(write.batch, common.size)?;
     let batch_bytes = batch.bytes() + GROUP_HEADER_BYTES;
-    let site = Site::new(common, disk_bytes(partitions, write.keep))?;
+    let scratch = Scratch::new(common, disk_bytes(partitions, write.keep))?;
     check::open_files(partitions)?;
-    let host = Host::of(site.path());
-    let engine = site.open("log", common)?;
+    let host = Host::of(scratch.path());
+    let engine = scratch.open("log", common)?;
     let stored = (batch_bytes as u64).div_ceil(write.batch);
     let target = |side, name: &str, count| -> anyhow::Result<Target> {
         let partitions = create(&engine, name, count, settings_of(count, write.keep))?;
-        begin(&partitions)?;
+        allocate_first_segments(&partitions)?;
         Ok(Target { side, partitions, trimmer: Trimmer::new(count, write.keep, stored) })
     };
     let many = target("palisade", "bench", partitions)?;
-    let one = if beside_one { Some(target("one partition", "one", 1)?) } else { None };
+    let one = if compares_with_one { Some(target("one partition", "one", 1)?) } else { None };
     let mut ring = match raw.raw {
         true => {
             let records = write.batch;
             let depth = common.depth;
             let side = RawSide::writing(
-                site.path(),
+                scratch.path(),
                 batch_bytes,
                 depth,
                 write.durability,
@@ -80,40 +82,47 @@ fn measure(
         }
         false => None,
     };
-    let lanes = (0..common.threads).map(|_| Lane::new()).collect();
-    let load = Load { common, write, batch, lanes };
-    let rounds = if beside_one || raw.raw { u32::from(raw.rounds) } else { 1 };
+    let recorders = (0..common.threads).map(|_| Recorder::new()).collect();
+    let load = Load { common, write, batch, recorders };
+    let rounds = if compares_with_one || raw.raw { u32::from(raw.rounds) } else { 1 };
     let mut meter = Meter::new(common.runtime * if rounds > 1 { 2 } else { 1 }, common.quiet);
-    let (mut turns, mut one_turns, mut raw_turns) = (Vec::new(), Vec::new(), Vec::<RawTurn>::new());
+    let (mut results, mut one_results, mut raw_results) =
+        (Vec::new(), Vec::new(), Vec::<RawRound>::new());
     for _ in 0..rounds {
-        turns.push(load.turn(&many, rounds, &mut meter)?);
+        results.push(load.run_round(&many, rounds, &mut meter)?);
         if let Some(one) = &one {
-            one_turns.push(load.turn(one, rounds, &mut meter)?);
+            one_results.push(load.run_round(one, rounds, &mut meter)?);
         }
         if let Some(ring) = &mut ring {
-            raw_turns.push(ring.turn(load.section("raw ring", rounds), &mut meter)?);
+            raw_results.push(ring.run_round(load.round("raw ring", rounds), &mut meter)?);
         }
     }
     drop((many, one));
     close(engine)?;
-    let bench = if beside_one { "partitions" } else { "append" };
-    let mut report = Report::of(bench, common, &turns, host).beside_raw(ring.as_ref(), &raw_turns);
-    if beside_one {
-        report = report.beside_one(&one_turns);
+    let bench = if compares_with_one { "partitions" } else { "append" };
+    let mut report =
+        Report::of(bench, common, &results, host).with_raw(ring.as_ref(), &raw_results);
+    if compares_with_one {
+        report = report.with_one_partition(&one_results);
     }
     finish(&report, &meter, common, json)
 }
 
 impl Load<'_> {
-    fn section(&self, side: &'static str, rounds: u32) -> Section {
-        Section { side, ramp: self.common.ramp, length: self.common.runtime / rounds }
+    fn round(&self, side: &'static str, rounds: u32) -> Round {
+        Round { side, ramp: self.common.ramp, length: self.common.runtime / rounds }
     }
 
     /// Runs one round. A failed append ends the round and the command.
-    fn turn(&self, target: &Target, rounds: u32, meter: &mut Meter) -> anyhow::Result<Measured> {
-        let threads = self.lanes.len();
+    fn run_round(
+        &self,
+        target: &Target,
+        rounds: u32,
+        meter: &mut Meter,
+    ) -> anyhow::Result<Measured> {
+        let threads = self.recorders.len();
         let depth = usize::try_from(self.common.depth)?;
-        let work = |index: usize, lane: &Lane, stop: &super::meter::Stop| {
+        let work = |index: usize, recorder: &Recorder, stop: &super::meter::Stop| {
             let appender = Appender {
                 partitions: &target.partitions,
                 first: index % target.partitions.len(),
@@ -124,11 +133,11 @@ impl Load<'_> {
                 depth: share_of(depth, index, threads),
                 pace: self.pace(index, threads),
             };
-            appender.run(lane, stop);
+            appender.run(recorder, stop);
         };
-        let section = self.section(target.side, rounds);
-        let tend = || target.trimmer.trim(&target.partitions);
-        check::measured(meter.run(section, &self.lanes, work, tend))
+        let round = self.round(target.side, rounds);
+        let housekeeping = || target.trimmer.trim(&target.partitions);
+        check::measured(meter.run(round, &self.recorders, work, housekeeping))
     }
 
     #[expect(clippy::cast_precision_loss, reason = "a rate is below 2^52 per second")]

@@ -84,7 +84,7 @@ pub(crate) struct WriteArgs {
     pub(crate) batch: u64,
     /// When an append is acknowledged.
     #[arg(long, value_enum, default_value = "committed")]
-    pub(crate) durability: Promise,
+    pub(crate) durability: AckLevel,
     /// Append this many records per second on a fixed schedule (open loop). Latency is measured
     /// from the scheduled start. By default, appends run as fast as --depth allows.
     #[arg(long, value_name = "N", conflicts_with = "raw",
@@ -152,7 +152,7 @@ pub(crate) struct TailArgs {
 
 /// The values of `--durability`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Promise {
+pub(crate) enum AckLevel {
     /// When the batch is in memory.
     Accepted,
     /// When the batch is synced on this machine.
@@ -161,12 +161,12 @@ pub(crate) enum Promise {
     Committed,
 }
 
-impl From<Promise> for Durability {
-    fn from(promise: Promise) -> Durability {
-        match promise {
-            Promise::Accepted => Durability::Accepted,
-            Promise::Local => Durability::Local,
-            Promise::Committed => Durability::Committed,
+impl From<AckLevel> for Durability {
+    fn from(ack_level: AckLevel) -> Durability {
+        match ack_level {
+            AckLevel::Accepted => Durability::Accepted,
+            AckLevel::Local => Durability::Local,
+            AckLevel::Committed => Durability::Committed,
         }
     }
 }

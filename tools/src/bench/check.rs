@@ -77,23 +77,23 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::bench::lane::Sample;
+    use crate::bench::recorder::Sample;
     use crate::bench::usage::Usage;
 
-    fn turn(records: u64, errors: u64) -> Measured {
+    fn round(records: u64, errors: u64) -> Measured {
         let mut sample = Sample::new();
-        sample.note(Duration::from_micros(5), records, records * 100);
+        sample.record(Duration::from_micros(5), records, records * 100);
         sample.errors = errors;
         sample.first_error = (errors > 0).then(|| "the device failed".to_owned());
         Measured { sample, elapsed: Duration::from_secs(1), usage: Usage::default() }
     }
 
     #[test]
-    fn no_rate_is_told_over_calls_that_failed() {
-        let failed = measured(turn(1_000, 2)).map(|_| ()).unwrap_err().to_string();
+    fn round_with_failed_calls_is_rejected() {
+        let failed = measured(round(1_000, 2)).map(|_| ()).unwrap_err().to_string();
 
         assert!(failed.contains("2 calls") && failed.contains("the device failed"), "{failed}");
-        assert!(measured(turn(0, 0)).is_err());
-        assert!(measured(turn(1_000, 0)).is_ok());
+        assert!(measured(round(0, 0)).is_err());
+        assert!(measured(round(1_000, 0)).is_ok());
     }
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use palisade_raw_ring::stopwatch::{Stopwatch, pause};
 
-use super::lane::{Lane, Sample};
+use super::recorder::{Recorder, Sample};
 use super::usage::Usage;
 
 /// How often the results are collected. A round can end up to this much late.
-const LOOK: Duration = Duration::from_millis(50);
-const LIVE_LINE: Duration = Duration::from_secs(1);
+const COLLECT_INTERVAL: Duration = Duration::from_millis(50);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// The approximate number of points in a run. More would not be visible in a plot.
 const POINTS: u32 = 60;
 
@@ -31,7 +31,7 @@ impl Stop {
 
 /// One round of one side of a comparison.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Section {
+pub(crate) struct Round {
     pub(crate) side: &'static str,
     pub(crate) ramp: Duration,
     pub(crate) length: Duration,
@@ -74,7 +74,7 @@ pub(crate) struct Meter {
 
 impl Meter {
     pub(crate) fn new(runtime: Duration, is_quiet: bool) -> Meter {
-        let point_length = (runtime / POINTS).clamp(LOOK, LIVE_LINE);
+        let point_length = (runtime / POINTS).clamp(COLLECT_INTERVAL, PROGRESS_INTERVAL);
         Meter { clock: Stopwatch::start(), point_length, is_quiet, points: Vec::new() }
     }
 
@@ -82,61 +82,67 @@ impl Meter {
     /// collection. Ends early after an error.
     pub(crate) fn run(
         &mut self,
-        section: Section,
-        lanes: &[Lane],
-        work: impl Fn(usize, &Lane, &Stop) + Sync,
-        mut tend: impl FnMut(),
+        round: Round,
+        recorders: &[Recorder],
+        work: impl Fn(usize, &Recorder, &Stop) + Sync,
+        mut housekeeping: impl FnMut(),
     ) -> Measured {
         let stop = Stop::default();
         std::thread::scope(|scope| {
-            for (index, lane) in lanes.iter().enumerate() {
+            for (index, recorder) in recorders.iter().enumerate() {
                 let (work, stop) = (&work, &stop);
-                scope.spawn(move || work(index, lane, stop));
+                scope.spawn(move || work(index, recorder, stop));
             }
-            self.ramp(section, lanes, &mut tend);
+            self.ramp(round, recorders, &mut housekeeping);
             let (clock, usage) = (Stopwatch::start(), Usage::now());
             let (mut all, mut live, mut plotted) = (Sample::new(), Window::new(), Window::new());
-            while clock.elapsed() < section.length && all.errors == 0 {
-                pause(LOOK.min(section.length.saturating_sub(clock.elapsed())));
-                tend();
-                let mut look = Sample::new();
-                lanes.iter().for_each(|lane| lane.move_into(&mut look));
-                all.merge(&look);
-                self.show(section.side, &look, &mut live, &mut plotted);
+            while clock.elapsed() < round.length && all.errors == 0 {
+                pause(COLLECT_INTERVAL.min(round.length.saturating_sub(clock.elapsed())));
+                housekeeping();
+                let mut latest = Sample::new();
+                recorders.iter().for_each(|recorder| recorder.move_into(&mut latest));
+                all.merge(&latest);
+                self.show(round.side, &latest, &mut live, &mut plotted);
             }
             // In a comparison, a round can be shorter than the interval of the progress line.
-            if section.length < LIVE_LINE && !self.is_quiet {
-                eprintln!("{}", live.line(section.side, self.clock.elapsed()));
+            if round.length < PROGRESS_INTERVAL && !self.is_quiet {
+                eprintln!("{}", live.line(round.side, self.clock.elapsed()));
             }
             // Read the usage before the threads exit, because their counters disappear with them.
             let usage = Usage::now().since(usage);
             stop.set();
             (all, clock, usage)
         })
-        .finish(lanes)
+        .finish(recorders)
     }
 
-    fn ramp(&self, section: Section, lanes: &[Lane], tend: &mut impl FnMut()) {
+    fn ramp(&self, round: Round, recorders: &[Recorder], housekeeping: &mut impl FnMut()) {
         let clock = Stopwatch::start();
         let mut before = Sample::new();
-        while clock.elapsed() < section.ramp && before.errors == 0 {
-            pause(LOOK.min(section.ramp.saturating_sub(clock.elapsed())));
-            tend();
-            lanes.iter().for_each(|lane| lane.move_into(&mut before));
+        while clock.elapsed() < round.ramp && before.errors == 0 {
+            pause(COLLECT_INTERVAL.min(round.ramp.saturating_sub(clock.elapsed())));
+            housekeeping();
+            recorders.iter().for_each(|recorder| recorder.move_into(&mut before));
         }
         if let Some(error) = before.first_error {
-            lanes[0].note_error(error);
+            recorders[0].record_error(error);
         }
     }
 
-    fn show(&mut self, side: &'static str, look: &Sample, live: &mut Window, plotted: &mut Window) {
-        live.sample.merge(look);
-        plotted.sample.merge(look);
+    fn show(
+        &mut self,
+        side: &'static str,
+        latest: &Sample,
+        live: &mut Window,
+        plotted: &mut Window,
+    ) {
+        live.sample.merge(latest);
+        plotted.sample.merge(latest);
         if plotted.clock.elapsed() >= self.point_length {
             self.push_point(side, &plotted.sample, plotted.clock.elapsed());
             *plotted = Window::new();
         }
-        if live.clock.elapsed() >= LIVE_LINE {
+        if live.clock.elapsed() >= PROGRESS_INTERVAL {
             if !self.is_quiet {
                 eprintln!("{}", live.line(side, self.clock.elapsed()));
             }
@@ -158,15 +164,15 @@ impl Meter {
 }
 
 trait Finish {
-    fn finish(self, lanes: &[Lane]) -> Measured;
+    fn finish(self, recorders: &[Recorder]) -> Measured;
 }
 
 impl Finish for (Sample, Stopwatch, Usage) {
     /// Adds the calls that were in flight at the end. Both their time and their records count.
-    fn finish(self, lanes: &[Lane]) -> Measured {
+    fn finish(self, recorders: &[Recorder]) -> Measured {
         let (mut sample, clock, usage) = self;
         let elapsed = clock.elapsed();
-        lanes.iter().for_each(|lane| lane.move_into(&mut sample));
+        recorders.iter().for_each(|recorder| recorder.move_into(&mut sample));
         Measured { sample, elapsed, usage }
     }
 }
@@ -217,13 +223,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_error_ends_the_section_and_is_counted() {
+    fn first_error_ends_the_round_and_is_counted() {
         let mut meter = Meter::new(Duration::from_secs(60), true);
-        let section =
-            Section { side: "test", ramp: Duration::ZERO, length: Duration::from_secs(3_600) };
-        let lanes = [Lane::new()];
+        let round =
+            Round { side: "test", ramp: Duration::ZERO, length: Duration::from_secs(3_600) };
+        let recorders = [Recorder::new()];
 
-        let measured = meter.run(section, &lanes, |_, lane, _| lane.note_error("broken"), || {});
+        let measured =
+            meter.run(round, &recorders, |_, recorder, _| recorder.record_error("broken"), || {});
 
         assert_eq!(measured.sample.errors, 1);
         assert_eq!(measured.sample.first_error.as_deref(), Some("broken"));

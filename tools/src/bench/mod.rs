@@ -8,19 +8,19 @@
 //! - `report` and `html` print the results.
 
 mod append;
-mod appending;
+mod appender;
 pub(crate) mod args;
 mod calls;
 mod check;
 mod html;
-mod lane;
 mod meter;
 mod pace;
 mod raw;
 mod read;
-mod reading;
+mod recorder;
 mod report;
-mod site;
+mod scanner;
+mod scratch;
 mod tail;
 mod usage;
 

@@ -8,9 +8,9 @@ use anyhow::{Context, bail};
 use palisade_engine::id::BLOCK_BYTES;
 use palisade_raw_ring::{DEPTH_MAX, RawFile, RawOperation, RawRing, RawWork};
 
-use super::args::Promise;
-use super::lane::Sample;
-use super::meter::{Meter, Section, per_second};
+use super::args::AckLevel;
+use super::meter::{Meter, Round, per_second};
+use super::recorder::Sample;
 
 /// The limit on the ring's registered memory. The queue depth is reduced to stay within it.
 const RING_BYTES_MAX: usize = 64 << 20;
@@ -33,7 +33,7 @@ pub(crate) struct RawSide {
 
 /// The results of one round.
 #[derive(Clone, Debug)]
-pub(crate) struct RawTurn {
+pub(crate) struct RawRound {
     pub(crate) records_per_s: f64,
     pub(crate) sample: Sample,
 }
@@ -45,13 +45,13 @@ impl RawSide {
         directory: &Path,
         batch_bytes: usize,
         depth: u32,
-        promise: Promise,
+        ack_level: AckLevel,
         records: u64,
         record_bytes: u64,
     ) -> anyhow::Result<RawSide> {
-        let operation = match promise {
-            Promise::Accepted => RawOperation::Write,
-            Promise::Local | Promise::Committed => RawOperation::WriteDurable,
+        let operation = match ack_level {
+            AckLevel::Accepted => RawOperation::Write,
+            AckLevel::Local | AckLevel::Committed => RawOperation::WriteDurable,
         };
         let path = directory.join("raw");
         let file = RawFile::prewritten(&path, WRITE_FILE_BYTES)
@@ -104,8 +104,8 @@ impl RawSide {
         let mut side =
             RawSide { ring, files, next: 0, work, records_each, record_bytes, operations_per_s };
         // Calibrate, to learn how many operations fill a round.
-        side.turn_of(u64::from(4 * side.work.depth))?;
-        side.turn_of(side.count_in(Duration::from_millis(100)))?;
+        side.run_operations(u64::from(4 * side.work.depth))?;
+        side.run_operations(side.count_in(Duration::from_millis(100)))?;
         Ok(side)
     }
 
@@ -120,10 +120,14 @@ impl RawSide {
     }
 
     /// Runs one round that lasts about as long as the engine's.
-    pub(crate) fn turn(&mut self, section: Section, meter: &mut Meter) -> anyhow::Result<RawTurn> {
-        let (sample, elapsed) = self.turn_of(self.count_in(section.length))?;
+    pub(crate) fn run_round(
+        &mut self,
+        round: Round,
+        meter: &mut Meter,
+    ) -> anyhow::Result<RawRound> {
+        let (sample, elapsed) = self.run_operations(self.count_in(round.length))?;
         meter.push_point(SIDE, &sample, elapsed);
-        Ok(RawTurn { records_per_s: per_second(sample.records, elapsed), sample })
+        Ok(RawRound { records_per_s: per_second(sample.records, elapsed), sample })
     }
 
     #[expect(
@@ -142,7 +146,7 @@ impl RawSide {
         clippy::cast_precision_loss,
         reason = "counts of records, far below 2^52"
     )]
-    fn turn_of(&mut self, count: u64) -> anyhow::Result<(Sample, Duration)> {
+    fn run_operations(&mut self, count: u64) -> anyhow::Result<(Sample, Duration)> {
         let (mut left, mut elapsed, mut sample) = (count, Duration::ZERO, Sample::new());
         while left > 0 {
             let files = self.files.len();
@@ -154,7 +158,7 @@ impl RawSide {
                 .run(file, RawWork { count, ..self.work })
                 .with_context(|| format!("the raw ring on {}", file.path().display()))?;
             elapsed += run.elapsed;
-            run.latencies.iter().for_each(|latency| sample.note(*latency, 0, 0));
+            run.latencies.iter().for_each(|latency| sample.record(*latency, 0, 0));
             left -= count;
             self.next += 1;
         }

@@ -10,12 +10,12 @@ use palisade_engine::{AppendError, AppendOptions, Engine, Partition, RecordBatch
 use palisade_raw_ring::Host;
 
 use super::args::{CommonArgs, RawArgs, ReadArgs};
-use super::lane::Lane;
-use super::meter::{Meter, Section};
-use super::raw::{RawSide, RawTurn};
-use super::reading::{Scanner, Span, split};
+use super::meter::{Meter, Round};
+use super::raw::{RawRound, RawSide};
+use super::recorder::Recorder;
 use super::report::Report;
-use super::site::{Site, close, create, settings_of};
+use super::scanner::{Scanner, Span, split};
+use super::scratch::{Scratch, close, create, settings_of};
 use super::{check, finish, make_batch};
 use crate::outcome::{Outcome, UsageError};
 
@@ -34,9 +34,9 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
         ))
         .into());
     }
-    let site = Site::new(common, args.data.saturating_mul(2))?;
-    let host = Host::of(site.path());
-    let engine = site.open("log", common)?;
+    let scratch = Scratch::new(common, args.data.saturating_mul(2))?;
+    let host = Host::of(scratch.path());
+    let engine = scratch.open("log", common)?;
     let filled = create(&engine, "bench", 1, settings_of(1, args.data))?;
     fill(&filled[0], &batch, batches)?;
     let name = filled[0].name().clone();
@@ -44,36 +44,37 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
     close(engine)?;
 
     // Reopen the engine so that none of the log is cached.
-    let engine = site.open("log", common)?;
+    let engine = scratch.open("log", common)?;
     let partition = engine.find(&name).context("reopening the filled partition")?;
     let marks = partition.watermarks();
     let whole = Span { from: marks.log_start, end: marks.committed };
     let mut ring = match args.raw.raw {
-        true => Some(raw_side(&site, args, batches)?),
+        true => Some(raw_side(&scratch, args, batches)?),
         false => None,
     };
     let mut meter = Meter::new(common.runtime * if ring.is_some() { 2 } else { 1 }, common.quiet);
-    let lanes: Vec<Lane> = (0..common.threads).map(|_| Lane::new()).collect();
+    let recorders: Vec<Recorder> = (0..common.threads).map(|_| Recorder::new()).collect();
     let spans = split(whole, args.batch, u64::from(common.depth));
     let rounds = rounds(&args.raw);
-    let section = Section { side: "palisade", ramp: common.ramp, length: common.runtime / rounds };
-    let (mut turns, mut raw_turns) = (Vec::new(), Vec::<RawTurn>::new());
+    let round = Round { side: "palisade", ramp: common.ramp, length: common.runtime / rounds };
+    let (mut results, mut raw_results) = (Vec::new(), Vec::<RawRound>::new());
     for _ in 0..rounds {
-        let work = |index: usize, lane: &Lane, stop: &super::meter::Stop| {
-            let scanner = scanner(&partition, &spans, (index, lanes.len()), args.read_size, common);
-            scanner.run(lane, stop);
+        let work = |index: usize, recorder: &Recorder, stop: &super::meter::Stop| {
+            let scanner =
+                scanner(&partition, &spans, (index, recorders.len()), args.read_size, common);
+            scanner.run(recorder, stop);
         };
-        turns.push(check::measured(meter.run(section, &lanes, work, || {}))?);
+        results.push(check::measured(meter.run(round, &recorders, work, || {}))?);
         if let Some(ring) = &mut ring {
-            raw_turns.push(ring.turn(section, &mut meter)?);
+            raw_results.push(ring.run_round(round, &mut meter)?);
         }
     }
     let cold_reads = cold_reads(&engine);
     drop(partition);
     close(engine)?;
-    let report = Report::of("read", common, &turns, host)
+    let report = Report::of("read", common, &results, host)
         .with_cold_reads(cold_reads)
-        .beside_raw(ring.as_ref(), &raw_turns);
+        .with_raw(ring.as_ref(), &raw_results);
     finish(&report, &meter, common, json)
 }
 
@@ -118,8 +119,8 @@ fn rounds(raw: &RawArgs) -> u32 {
 }
 
 /// Sets up raw reads of the longest segments, taking as many as are needed to cover the log.
-fn raw_side(site: &Site, args: &ReadArgs, batches: u64) -> anyhow::Result<RawSide> {
-    let mut files = segment_files(&site.join("log")).context("listing the segments")?;
+fn raw_side(scratch: &Scratch, args: &ReadArgs, batches: u64) -> anyhow::Result<RawSide> {
+    let mut files = segment_files(&scratch.join("log")).context("listing the segments")?;
     files.sort_by_key(|(_, length)| std::cmp::Reverse(*length));
     let mut bytes = 0;
     files.retain(|(_, length)| {

@@ -4,9 +4,9 @@ use palisade_raw_ring::Host;
 use serde::Serialize;
 
 use super::args::CommonArgs;
-use super::lane::Sample;
 use super::meter::{Measured, quantile_us};
-use super::raw::{RawSide, RawTurn};
+use super::raw::{RawRound, RawSide};
+use super::recorder::Sample;
 
 /// Latencies of calls, in microseconds.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -71,14 +71,14 @@ impl Report {
     pub(crate) fn of(
         bench: &'static str,
         common: &CommonArgs,
-        turns: &[Measured],
+        results: &[Measured],
         host: Host,
     ) -> Report {
         let mut sample = Sample::new();
-        turns.iter().for_each(|turn| sample.merge(&turn.sample));
-        let rounds_records_per_s: Vec<f64> = turns.iter().map(Measured::records_per_s).collect();
+        results.iter().for_each(|result| sample.merge(&result.sample));
+        let rounds_records_per_s: Vec<f64> = results.iter().map(Measured::records_per_s).collect();
         let records_per_s = median(&rounds_records_per_s);
-        let cpu_s: f64 = turns.iter().map(|turn| turn.usage.cpu.as_secs_f64()).sum();
+        let cpu_s: f64 = results.iter().map(|result| result.usage.cpu.as_secs_f64()).sum();
         Report {
             outcome: "done",
             bench,
@@ -91,9 +91,9 @@ impl Report {
             one_partition_records_per_s: None,
             ratio_to_one: None,
             records: sample.records,
-            seconds: turns.iter().map(|turn| turn.elapsed.as_secs_f64()).sum(),
+            seconds: results.iter().map(|result| result.elapsed.as_secs_f64()).sum(),
             rounds_records_per_s,
-            context_switches: turns.iter().map(|turn| turn.usage.switches).sum(),
+            context_switches: results.iter().map(|result| result.usage.switches).sum(),
             busy: sample.busy,
             cold_reads: None,
             size: common.size,
@@ -104,11 +104,11 @@ impl Report {
     }
 
     /// Adds the raw ring's rounds, if there were any.
-    pub(crate) fn beside_raw(mut self, side: Option<&RawSide>, turns: &[RawTurn]) -> Report {
+    pub(crate) fn with_raw(mut self, side: Option<&RawSide>, results: &[RawRound]) -> Report {
         let Some(side) = side else { return self };
         let mut sample = Sample::new();
-        turns.iter().for_each(|turn| sample.merge(&turn.sample));
-        let rates: Vec<f64> = turns.iter().map(|turn| turn.records_per_s).collect();
+        results.iter().for_each(|result| sample.merge(&result.sample));
+        let rates: Vec<f64> = results.iter().map(|result| result.records_per_s).collect();
         let records_per_s = median(&rates);
         self.raw = Some(RawReport {
             mb_per_s: megabytes(records_per_s, self.size),
@@ -122,8 +122,8 @@ impl Report {
     }
 
     /// Adds the rounds with a single partition.
-    pub(crate) fn beside_one(mut self, turns: &[Measured]) -> Report {
-        let rates: Vec<f64> = turns.iter().map(Measured::records_per_s).collect();
+    pub(crate) fn with_one_partition(mut self, results: &[Measured]) -> Report {
+        let rates: Vec<f64> = results.iter().map(Measured::records_per_s).collect();
         let one = median(&rates);
         self.one_partition_records_per_s = Some(one);
         self.ratio_to_one = Some(self.records_per_s / one);
@@ -159,7 +159,7 @@ impl Report {
                 self.bench,
                 self.records_per_s,
                 self.mb_per_s,
-                self.ack_us.words(),
+                self.ack_us.to_text(),
                 self.cpu_s_per_gb,
                 self.context_switches,
                 self.records,
@@ -173,7 +173,7 @@ impl Report {
                 raw.depth,
                 raw.records_per_s,
                 raw.mb_per_s,
-                raw.ack_us.words(),
+                raw.ack_us.to_text(),
             ));
         }
         if let (Some(one), Some(ratio)) = (self.one_partition_records_per_s, self.ratio_to_one) {
@@ -187,7 +187,7 @@ impl Report {
 }
 
 impl Quantiles {
-    fn words(&self) -> String {
+    fn to_text(&self) -> String {
         let Quantiles { p50, p99, p999, max } = self;
         format!("p50 {p50:.0} us, p99 {p99:.0} us, p99.9 {p999:.0} us, max {max:.0} us")
     }

@@ -6,12 +6,12 @@ use palisade_engine::partition::Read;
 use palisade_raw_ring::Host;
 
 use super::args::TailArgs;
-use super::lane::Lane;
-use super::meter::{Meter, Section, Stop};
+use super::meter::{Meter, Round, Stop};
 use super::read::{cold_reads, fill, scanner};
-use super::reading::{Span, split};
+use super::recorder::Recorder;
 use super::report::Report;
-use super::site::{Site, close, create, settings_of};
+use super::scanner::{Span, split};
+use super::scratch::{Scratch, close, create, settings_of};
 use super::{check, finish, make_batch};
 use crate::outcome::Outcome;
 
@@ -24,9 +24,9 @@ pub(crate) fn run(args: &TailArgs, json: bool) -> anyhow::Result<Outcome> {
     check::common(common)?;
     let batch = make_batch(args.batch, common.size)?;
     let batches = (TAIL_BYTES / batch.bytes() as u64).max(1);
-    let site = Site::new(common, 2 * KEEP_BYTES)?;
-    let host = Host::of(site.path());
-    let engine = site.open("log", common)?;
+    let scratch = Scratch::new(common, 2 * KEEP_BYTES)?;
+    let host = Host::of(scratch.path());
+    let engine = scratch.open("log", common)?;
     let partitions = create(&engine, "bench", 1, settings_of(1, KEEP_BYTES))?;
     let partition = &partitions[0];
     // A shard caches only a little of a partition's tail until the partition has a tail reader.
@@ -38,13 +38,14 @@ pub(crate) fn run(args: &TailArgs, json: bool) -> anyhow::Result<Outcome> {
     let spans: Vec<Span> = (0..common.depth)
         .flat_map(|_| split(Span { from: marks.log_start, end: marks.committed }, args.batch, 1))
         .collect();
-    let lanes: Vec<Lane> = (0..common.threads).map(|_| Lane::new()).collect();
+    let recorders: Vec<Recorder> = (0..common.threads).map(|_| Recorder::new()).collect();
     let mut meter = Meter::new(common.runtime, common.quiet);
-    let section = Section { side: "palisade", ramp: common.ramp, length: common.runtime };
-    let work = |index: usize, lane: &Lane, stop: &Stop| {
-        scanner(partition, &spans, (index, lanes.len()), args.read_size, common).run(lane, stop);
+    let round = Round { side: "palisade", ramp: common.ramp, length: common.runtime };
+    let work = |index: usize, recorder: &Recorder, stop: &Stop| {
+        scanner(partition, &spans, (index, recorders.len()), args.read_size, common)
+            .run(recorder, stop);
     };
-    let measured = check::measured(meter.run(section, &lanes, work, || {}))?;
+    let measured = check::measured(meter.run(round, &recorders, work, || {}))?;
     let cold_reads = cold_reads(&engine);
     drop(partitions);
     close(engine)?;

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn producer_may_name_its_run() {
+    fn producer_epoch_is_optional() {
         assert_eq!("7".parse(), Ok(ProducerName { id: 7, run: 0 }));
         assert_eq!("7:2".parse(), Ok(ProducerName { id: 7, run: 2 }));
         assert!("0".parse::<ProducerName>().is_err());

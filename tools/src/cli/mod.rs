@@ -24,7 +24,7 @@ use crate::input::{expand_path_arguments, parse_duration};
 pub(crate) use client::{ClientArgs, ConsumeArgs, ProduceArgs, ProducerName};
 pub(crate) use config::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 pub(crate) use log::{LogAppendArgs, LogCommand, LogDirectoryArgs, LogReadArgs, LogRepairArgs};
-pub(crate) use node::{NodeCommand, NodeDutyArgs, NodeQuestion, NodeShowArgs};
+pub(crate) use node::{NodeAdminCommand, NodeCommand, NodeDutyArgs, NodeShowArgs};
 pub(crate) use op::{OpCommand, OpShowArgs};
 pub(crate) use partition::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
 pub(crate) use processes::{NodeRunArgs, Profile, SidecarCommand, SidecarRunArgs};

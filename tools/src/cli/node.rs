@@ -10,12 +10,12 @@ pub(crate) enum NodeCommand {
     /// Run a data node until SIGTERM or SIGINT.
     Run(Box<NodeRunArgs>),
     #[command(flatten)]
-    Ask(NodeQuestion),
+    Admin(NodeAdminCommand),
 }
 
 /// The `node` subcommands that call the admin API of a running cluster.
 #[derive(Debug, Subcommand)]
-pub(crate) enum NodeQuestion {
+pub(crate) enum NodeAdminCommand {
     /// List the nodes.
     List(AdminArgs),
     /// Show one node.

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::framing::Framing;
 use super::start::Start;
-use super::{GROWTH_PAUSE, UNREACHABLE_PAUSE, may_pass};
+use super::{GROWTH_PAUSE, UNREACHABLE_PAUSE, is_transient};
 use crate::cli::ConsumeArgs;
 use crate::outcome::{Outcome, Refusal};
 use crate::output::{counted, record_to_json};
@@ -43,27 +43,28 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
         partition,
         from,
         is_followed: args.follow,
-        patience: args.client.deadline,
+        timeout_after: args.client.deadline,
     };
     // Without a voter, only the partitions that a node currently serves are known.
-    let known = client.partitions(&args.stream).await.map_err(super::explained)?;
-    let is_whole = args.partition.is_some() || known.is_some_and(|all| all as usize == read.len());
+    let known = client.partitions(&args.stream).await.map_err(super::classify)?;
+    let is_complete =
+        args.partition.is_some() || known.is_some_and(|all| all as usize == read.len());
     args.from.warn_if_ahead();
     if let (Start::Offset(offset), false) = (args.from, args.follow) {
-        check_offset(&client, &args.stream, &read, offset, is_whole).await?;
+        check_offset(&client, &args.stream, &read, offset, is_complete).await?;
     }
     for partition in &read {
         tokio::spawn(scan(*partition, args.from).run(answers.clone()));
     }
     if args.follow && args.partition.is_none() {
-        let later = scan(0, if is_whole { Start::Oldest } else { args.from });
+        let later = scan(0, if is_complete { Start::Oldest } else { args.from });
         tokio::spawn(follow_growth(later, read.into_iter().collect(), answers.clone()));
     }
     drop(answers);
     let mut output = BufWriter::new(std::io::stdout().lock());
     let framing = Framing::of(args.framed);
     while let Some((partition, from, answer)) = arriving.recv().await {
-        let answer = answer.map_err(super::explained)?;
+        let answer = answer.map_err(super::classify)?;
         for batch in &answer.batches {
             let time_us = batch.head().append_time_us;
             for (offset, record) in batch.records().filter(|(offset, _)| *offset >= from) {
@@ -77,7 +78,7 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
         }
         output.flush().context("writing records")?;
     }
-    Ok(if is_whole { Outcome::Done } else { Outcome::Unknown })
+    Ok(if is_complete { Outcome::Done } else { Outcome::Unknown })
 }
 
 /// Refuses an offset beyond the end of every partition, because it is probably a mistyped time.
@@ -87,14 +88,14 @@ async fn check_offset(
     stream: &str,
     partitions: &[u32],
     offset: u64,
-    is_whole: bool,
+    is_complete: bool,
 ) -> anyhow::Result<()> {
     let asking = partitions.iter().map(|partition| client.watermarks(stream, *partition));
     // A partition that does not respond is reported when it is read.
     let ends = join_all(asking).await.into_iter().flatten().map(|marks| marks.log_end);
     let short: Vec<u64> = ends.filter(|end| *end < offset).collect();
     let Some(end) = short.iter().max() else { return Ok(()) };
-    if is_whole && short.len() == partitions.len() {
+    if is_complete && short.len() == partitions.len() {
         bail!(Refusal(format!(
             "offset {offset} is beyond the end of {stream}, which is at {end}; for a time write \
              @SECONDS or 2026-01-31T10:00:00Z, and to wait for the offset add --follow"
@@ -132,22 +133,22 @@ struct Scan {
     from: Start,
     is_followed: bool,
     /// How long to retry when a new owner does not yet have records that are known to exist.
-    patience: Duration,
+    timeout_after: Duration,
 }
 
 impl Scan {
     async fn run(self, answers: Sender<Answer>) {
-        if let Err(error) = self.read_on(&answers).await {
+        if let Err(error) = self.read_to_end(&answers).await {
             // If the receiver is gone, it has already reported its own error.
             drop(answers.send((self.partition, 0, Err(error))).await);
         }
     }
 
-    async fn read_on(&self, answers: &Sender<Answer>) -> Result<(), ClientError> {
+    async fn read_to_end(&self, answers: &Sender<Answer>) -> Result<(), ClientError> {
         let (client, stream, partition) = (&self.client, &self.stream, self.partition);
         let mut next = loop {
             match self.from.offset_in(client, stream, partition).await {
-                Err(error) if self.is_followed && may_pass(&error) => {
+                Err(error) if self.is_followed && is_transient(&error) => {
                     sleep(UNREACHABLE_PAUSE).await
                 }
                 found => break found?,
@@ -162,13 +163,13 @@ impl Scan {
         // ready.
         let mut is_known = !matches!(self.from, Start::Offset(_)) || !self.is_followed;
         let mut missing_since = None;
-        let mut is_told = false;
+        let mut has_warned = false;
         while next < end {
             match client.read(stream, partition, next, READ_BYTES, wait).await {
                 Ok(answer) => {
                     let from = next;
                     next = answer.next_offset;
-                    (is_known, is_told, missing_since) = (true, false, None);
+                    (is_known, has_warned, missing_since) = (true, false, None);
                     if answers.send((partition, from, Ok(answer))).await.is_err() {
                         return Ok(());
                     }
@@ -182,23 +183,24 @@ impl Scan {
                 }
                 // Another partition may be longer, and this one may still reach the offset.
                 Err(ClientError::Data(DataError::BeyondEnd { committed })) if !is_known => {
-                    if !is_told {
+                    if !has_warned {
                         eprintln!("{stream}/{partition} ends at {committed}; waiting for {next}");
                     }
-                    is_told = true;
+                    has_warned = true;
                     sleep(SHORT_PAUSE).await;
                 }
                 Err(ClientError::Data(DataError::BeyondEnd { .. }))
-                    if missing_since.get_or_insert_with(Instant::now).elapsed() < self.patience =>
+                    if missing_since.get_or_insert_with(Instant::now).elapsed()
+                        < self.timeout_after =>
                 {
                     sleep(UNREACHABLE_PAUSE).await;
                 }
                 // The owner will come back, or another replica will take over.
-                Err(error) if self.is_followed && may_pass(&error) => {
-                    if !is_told {
+                Err(error) if self.is_followed && is_transient(&error) => {
+                    if !has_warned {
                         eprintln!("{stream}/{partition} is unavailable; retrying: {error}");
                     }
-                    is_told = true;
+                    has_warned = true;
                     sleep(UNREACHABLE_PAUSE).await;
                 }
                 Err(error) => return Err(error),

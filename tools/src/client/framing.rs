@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn records_come_back_as_they_were() {
+    fn records_round_trip() {
         let lines: &[&[u8]] = &[b"one", b"", b"\xff two"];
         let any: &[&[u8]] = &[b"one\ntwo", b"", b"\n"];
 

@@ -46,8 +46,8 @@ async fn connect(args: &ClientArgs, stream: &str) -> anyhow::Result<DataClient> 
     }
     match count(&client, args, stream).await {
         Ok(_count) => {}
-        Err(error @ ClientError::Unreachable { .. }) => return Err(explained(error).context(asked)),
-        Err(error) => return Err(explained(error)),
+        Err(error @ ClientError::Unreachable { .. }) => return Err(classify(error).context(asked)),
+        Err(error) => return Err(classify(error)),
     }
     // When --nodes is given, PALISADE_ADMIN may point to a different cluster. That is harmless from
     // here on, because the client now knows the stream's UUID and ignores other streams of the same
@@ -90,7 +90,7 @@ async fn partitions(
     stream: &str,
     chosen: Option<u32>,
 ) -> anyhow::Result<Vec<u32>> {
-    match (count(client, args, stream).await.map_err(explained)?, chosen) {
+    match (count(client, args, stream).await.map_err(classify)?, chosen) {
         (Some(count), Some(chosen)) if chosen >= count => {
             let count = counted(count, "partition");
             let text = format!("stream {stream:?} has {count}; there is no partition {chosen}");
@@ -103,7 +103,7 @@ async fn partitions(
                 "no voter is reachable: using only the partitions of {stream} that a node \
                  currently serves"
             );
-            let owners = client.owners(stream).await.map_err(explained)?.owners;
+            let owners = client.owners(stream).await.map_err(classify)?.owners;
             Ok(owners.into_iter().map(|owner| owner.index).collect())
         }
     }
@@ -118,7 +118,7 @@ async fn partitions_to_produce_to(
     if args.key.is_none() && args.partitions.is_none() {
         return partitions(client, &args.client, stream, args.partition).await;
     }
-    let all = count(client, &args.client, stream).await.map_err(explained)?;
+    let all = count(client, &args.client, stream).await.map_err(classify)?;
     let used = match (args.partitions, all) {
         (Some(used), Some(all)) if used > all => {
             bail!(Refusal(format!(
@@ -149,7 +149,7 @@ async fn count(
     let give_up_at = Instant::now() + args.deadline;
     loop {
         match client.partitions(stream).await {
-            Err(error) if may_pass(&error) && Instant::now() < give_up_at => {
+            Err(error) if is_transient(&error) && Instant::now() < give_up_at => {
                 sleep(UNREACHABLE_PAUSE).await;
             }
             counted => return counted,
@@ -158,7 +158,7 @@ async fn count(
 }
 
 /// Returns whether the same request may succeed later.
-fn may_pass(error: &ClientError) -> bool {
+fn is_transient(error: &ClientError) -> bool {
     match error {
         ClientError::NotServed { .. }
         | ClientError::Unreachable { .. }
@@ -179,7 +179,7 @@ fn may_pass(error: &ClientError) -> bool {
 }
 
 /// Wraps a client error in the error type that selects its exit code.
-fn explained(error: ClientError) -> anyhow::Error {
+fn classify(error: ClientError) -> anyhow::Error {
     match &error {
         ClientError::Wire(_)
         | ClientError::Data(DataError::Stopped { .. } | DataError::Corrupt { .. }) => {

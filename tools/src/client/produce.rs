@@ -56,17 +56,17 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
         bail!(Refusal(format!("no partition of {} is currently available", args.stream)));
     }
     let interrupted = StopSignals::listen()?.first();
-    let (mut lanes, entrances) = Lanes::new(&client, args);
+    let (mut writers, queues) = Writers::new(&client, args);
     for partition in &used {
         // Records below this offset were in the log before this command started.
         let begins_at = match args.producer {
             Some(ProducerName { run, .. }) => {
                 let watermarks = client.watermarks(&args.stream, *partition).await;
-                (run, watermarks.map_err(super::explained)?.log_end)
+                (run, watermarks.map_err(super::classify)?.log_end)
             }
             None => (0, 0),
         };
-        lanes.open(*partition, begins_at);
+        writers.open(*partition, begins_at);
     }
     let (found, grown) = channel(1);
     // A key keeps its order only within one partition, and a named producer can resend its input
@@ -75,15 +75,15 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     if !is_bound && args.partition.is_none() && args.partitions.is_none() {
         tokio::spawn(follow_growth(client.clone(), args.stream.clone(), used, found));
     }
-    let cutting = Cutting {
+    let batcher = Batcher {
         framing: Framing::of(args.framed),
         records_max: args.batch,
         is_repeatable: args.producer.is_some(),
     };
     let reading =
-        tokio::task::spawn_blocking(move || cutting.read_batches(std::io::stdin(), &entrances));
-    let failure = lanes.finish(interrupted, grown).await?;
-    let sent: Vec<Sent> = lanes.counts.iter().map(|sent| *lock(sent)).collect();
+        tokio::task::spawn_blocking(move || batcher.read_batches(std::io::stdin(), &queues));
+    let failure = writers.finish(interrupted, grown).await?;
+    let sent: Vec<Sent> = writers.counts.iter().map(|sent| *lock(sent)).collect();
     let Some(failure) = failure else {
         if let Err(error) = reading.await.context("the task that reads standard input failed")? {
             report(args, &sent, json, "failed", Some(&format!("{error:#}")));
@@ -94,17 +94,17 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     };
     // Standard input may never end, so do not wait for the reader thread.
     let is_any_sent = sent.iter().any(|sent| sent.records + sent.repeated > 0);
-    let Failure { error, is_in_doubt } = failure;
+    let Failure { error, is_outcome_unknown } = failure;
     let why = match &error {
         None => "interrupted".to_owned(),
         Some(error) => match waiting_owner(&client, &args.stream, &sent).await {
             Some(waiting) => waiting,
-            None => super::explained(error.clone()).to_string(),
+            None => super::classify(error.clone()).to_string(),
         },
     };
-    let (outcome, word) = match (is_in_doubt, error) {
+    let (outcome, word) = match (is_outcome_unknown, error) {
         (true, _) => (Outcome::Unknown, "unknown"),
-        (false, Some(error)) if !is_any_sent => return Err(super::explained(error)),
+        (false, Some(error)) if !is_any_sent => return Err(super::classify(error)),
         (false, _) => (Outcome::Failed, "failed"),
     };
     report(args, &sent, json, word, Some(&why));
@@ -116,7 +116,7 @@ struct Failure {
     /// The first error, or `None` if a signal interrupted the command.
     error: Option<ClientError>,
     /// At least one batch has an unknown outcome.
-    is_in_doubt: bool,
+    is_outcome_unknown: bool,
 }
 
 /// Sends the index of each partition that gets an owner and is not in `used` yet.
@@ -135,33 +135,33 @@ async fn follow_growth(client: DataClient, stream: String, used: Vec<u32>, found
 }
 
 /// The queue that feeds one writer.
-type Entrance = Sender<RecordBatch>;
+type BatchQueue = Sender<RecordBatch>;
 
 /// The writer tasks of all partitions in use.
-struct Lanes<'a> {
+struct Writers<'a> {
     client: &'a DataClient,
     args: &'a ProduceArgs,
     tasks: JoinSet<Result<(), ClientError>>,
     counts: Vec<Counts>,
     /// Passes the queue of each new writer to the input thread. There is at most one per partition.
-    opened: std::sync::mpsc::Sender<Entrance>,
+    opened: std::sync::mpsc::Sender<BatchQueue>,
     stop: watch::Sender<bool>,
 }
 
-impl<'a> Lanes<'a> {
+impl<'a> Writers<'a> {
     fn new(
         client: &'a DataClient,
         args: &'a ProduceArgs,
-    ) -> (Lanes<'a>, std::sync::mpsc::Receiver<Entrance>) {
-        let (opened, entrances) = std::sync::mpsc::channel();
+    ) -> (Writers<'a>, std::sync::mpsc::Receiver<BatchQueue>) {
+        let (opened, queues) = std::sync::mpsc::channel();
         let (tasks, counts, stop) = (JoinSet::new(), Vec::new(), watch::channel(false).0);
-        (Lanes { client, args, tasks, counts, opened, stop }, entrances)
+        (Writers { client, args, tasks, counts, opened, stop }, queues)
     }
 
     /// Starts the writer of a partition, unless the input has ended.
     fn open(&mut self, partition: u32, begins_at: (u32, u64)) {
-        let (entrance, batches) = channel(BATCHES_WAITING_MAX);
-        if self.opened.send(entrance).is_err() {
+        let (queue, batches) = channel(BATCHES_WAITING_MAX);
+        if self.opened.send(queue).is_err() {
             return;
         }
         let producer = producer_for(self.client, self.args, partition);
@@ -183,7 +183,7 @@ impl<'a> Lanes<'a> {
         mut interrupted: oneshot::Receiver<()>,
         mut grown: Receiver<u32>,
     ) -> anyhow::Result<Option<Failure>> {
-        let patience = self.args.client.deadline;
+        let timeout_after = self.args.client.deadline;
         let mut failure: Option<Failure> = None;
         let mut until = None;
         loop {
@@ -196,8 +196,8 @@ impl<'a> Lanes<'a> {
                     }
                     _ = &mut interrupted => {
                         self.stop.send_replace(true);
-                        until = Some(Instant::now() + patience);
-                        failure = Some(Failure { error: None, is_in_doubt: false });
+                        until = Some(Instant::now() + timeout_after);
+                        failure = Some(Failure { error: None, is_outcome_unknown: false });
                         continue;
                     }
                 },
@@ -206,21 +206,23 @@ impl<'a> Lanes<'a> {
                     Err(_elapsed) => {
                         // Abandon the batches that are still in flight.
                         self.tasks.abort_all();
-                        return Ok(failure.map(|failure| Failure { is_in_doubt: true, ..failure }));
+                        return Ok(
+                            failure.map(|failure| Failure { is_outcome_unknown: true, ..failure })
+                        );
                     }
                 },
             };
-            let Some(lane) = next else { return Ok(failure) };
-            let Err(error) = lane.context("a writer task failed")? else { continue };
+            let Some(writer) = next else { return Ok(failure) };
+            let Err(error) = writer.context("a writer task failed")? else { continue };
             let is_unknown = matches!(
                 error,
                 ClientError::Unknown { .. } | ClientError::Data(DataError::Unknown)
             );
             self.stop.send_replace(true);
-            until.get_or_insert(Instant::now() + patience);
-            let failure = failure.get_or_insert(Failure { error: None, is_in_doubt: false });
+            until.get_or_insert(Instant::now() + timeout_after);
+            let failure = failure.get_or_insert(Failure { error: None, is_outcome_unknown: false });
             failure.error.get_or_insert(error);
-            failure.is_in_doubt |= is_unknown;
+            failure.is_outcome_unknown |= is_unknown;
         }
     }
 }
@@ -255,32 +257,32 @@ fn producer_for(client: &DataClient, args: &ProduceArgs, partition: u32) -> Prod
 }
 
 /// The rules for splitting the input into batches.
-struct Cutting {
+struct Batcher {
     framing: Framing,
     records_max: u32,
     /// The same input must produce the same batches, however slowly it arrives.
     is_repeatable: bool,
 }
 
-impl Cutting {
+impl Batcher {
     /// Splits the input into batches and passes them to the writers round-robin. Unless
     /// `is_repeatable` is set, a batch is sent as soon as no more input is buffered.
     fn read_batches(
         &self,
         input: impl Read,
-        opened: &std::sync::mpsc::Receiver<Entrance>,
+        opened: &std::sync::mpsc::Receiver<BatchQueue>,
     ) -> anyhow::Result<()> {
         let mut input = BufReader::new(input);
-        let mut lanes: Vec<Entrance> = opened.try_iter().collect();
+        let mut writers: Vec<BatchQueue> = opened.try_iter().collect();
         // Start at a random partition, so that many short runs do not all go to the first one.
-        let mut turn = if self.is_repeatable { 0 } else { fastrand::usize(..lanes.len()) };
+        let mut turn = if self.is_repeatable { 0 } else { fastrand::usize(..writers.len()) };
         // Returns `false` if the writer has failed. The writer reports its own error.
         let mut send = |batch: &mut RecordBatchBuilder| {
             let full = std::mem::replace(batch, new_batch());
-            lanes.extend(opened.try_iter());
-            let lane = &lanes[turn];
-            turn = (turn + 1) % lanes.len();
-            lane.blocking_send(full.finish()).is_ok()
+            writers.extend(opened.try_iter());
+            let writer = &writers[turn];
+            turn = (turn + 1) % writers.len();
+            writer.blocking_send(full.finish()).is_ok()
         };
         let mut batch = new_batch();
         let mut record = Vec::new();

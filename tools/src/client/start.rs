@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_way_to_say_where_is_understood() {
+    fn every_form_of_from_is_parsed() {
         assert_eq!("start".parse(), Ok(Start::Oldest));
         assert_eq!("end".parse(), Ok(Start::End));
         assert_eq!("17".parse(), Ok(Start::Offset(17)));

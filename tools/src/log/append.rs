@@ -31,7 +31,7 @@ const BATCHES_WAITING_MAX: usize = 4;
 const INPUT_BYTES: usize = 256 << 10;
 
 /// The next batch, or the reason why the next line cannot be appended.
-type Cut = anyhow::Result<RecordBatch>;
+type NextBatch = anyhow::Result<RecordBatch>;
 
 pub(crate) async fn run(args: &LogAppendArgs, json: bool) -> anyhow::Result<Outcome> {
     let name = super::parse_name(&args.partition)?;
@@ -47,12 +47,12 @@ pub(crate) async fn run(args: &LogAppendArgs, json: bool) -> anyhow::Result<Outc
     let (sender, batches) = channel(BATCHES_WAITING_MAX);
     let batch_records_max = args.batch;
     // Standard input may never end, so this thread is never joined.
-    std::thread::spawn(move || cut_lines(std::io::stdin(), batch_records_max, &sender));
+    std::thread::spawn(move || batch_lines(std::io::stdin(), batch_records_max, &sender));
     let appended = append_all(&partition, batches, interrupted).await;
     // Close the engine even after an error, so that the acknowledged records are left in a clean
     // state.
     let closed = super::close_engine(engine).await;
-    let (next, is_whole) = appended?;
+    let (next, is_complete) = appended?;
     closed?;
     let records = next.records_since(first);
     if json {
@@ -60,7 +60,7 @@ pub(crate) async fn run(args: &LogAppendArgs, json: bool) -> anyhow::Result<Outc
             "outcome": "done", "partition": name.to_string(), "records": records,
             "first_offset": first.0, "next_offset": next.0,
         });
-        if !is_whole {
+        if !is_complete {
             line["outcome"] = "failed".into();
             line["error"] = "interrupted".into();
         }
@@ -69,16 +69,20 @@ pub(crate) async fn run(args: &LogAppendArgs, json: bool) -> anyhow::Result<Outc
         let records = counted(records, "record");
         let line = format!("{name}: {records}, offsets {first} to {next} (exclusive)");
         super::print(|out| writeln!(out, "{line}"))?;
-        if !is_whole {
+        if !is_complete {
             eprintln!("palisade: interrupted; the unread input was not appended");
         }
     }
-    Ok(if is_whole { Outcome::Done } else { Outcome::Failed })
+    Ok(if is_complete { Outcome::Done } else { Outcome::Failed })
 }
 
 /// Splits lines into batches until the receiver is dropped. A batch is sent as soon as no more
 /// input is buffered.
-fn cut_lines(input: impl Read, batch_records_max: u32, batches: &Sender<Cut>) -> Option<()> {
+fn batch_lines(
+    input: impl Read,
+    batch_records_max: u32,
+    batches: &Sender<NextBatch>,
+) -> Option<()> {
     let mut input = BufReader::with_capacity(INPUT_BYTES, input);
     let mut batch = RecordBatch::builder();
     let mut line = Vec::new();
@@ -112,16 +116,16 @@ fn cut_lines(input: impl Read, batch_records_max: u32, batches: &Sender<Cut>) ->
 /// whether all input was appended.
 async fn append_all(
     partition: &Partition,
-    mut batches: Receiver<Cut>,
+    mut batches: Receiver<NextBatch>,
     mut interrupted: oneshot::Receiver<()>,
 ) -> anyhow::Result<(Offset, bool)> {
     let mut pipeline = Pipeline::new(partition);
     loop {
-        let cut = tokio::select! {
-            cut = batches.recv() => cut,
+        let next_batch = tokio::select! {
+            next_batch = batches.recv() => next_batch,
             _ = &mut interrupted => return Ok((pipeline.drain().await?, false)),
         };
-        match cut {
+        match next_batch {
             Some(Ok(batch)) => pipeline.push(batch).await?,
             Some(Err(error)) => {
                 let end = pipeline.drain().await?;
@@ -139,36 +143,36 @@ async fn append_all(
 /// the later ones fail too, and all of them are resent in order.
 struct Pipeline<'a> {
     partition: &'a Partition,
-    under_way: VecDeque<(RecordBatch, Offset, Append)>,
+    in_flight: VecDeque<(RecordBatch, Offset, Append)>,
     next: Offset,
 }
 
 impl<'a> Pipeline<'a> {
     fn new(partition: &'a Partition) -> Pipeline<'a> {
         let next = partition.watermarks().log_end;
-        Pipeline { partition, under_way: VecDeque::new(), next }
+        Pipeline { partition, in_flight: VecDeque::new(), next }
     }
 
     async fn push(&mut self, batch: RecordBatch) -> anyhow::Result<()> {
-        while self.under_way.len() >= BATCHES_IN_FLIGHT_MAX {
+        while self.in_flight.len() >= BATCHES_IN_FLIGHT_MAX {
             self.finish_oldest().await?;
         }
         let records = u64::from(batch.records());
         let append = self.send(&batch, self.next);
-        self.under_way.push_back((batch, self.next, append));
+        self.in_flight.push_back((batch, self.next, append));
         self.next = self.next.checked_add(records).context("the partition is full")?;
         Ok(())
     }
 
     async fn drain(mut self) -> anyhow::Result<Offset> {
-        while !self.under_way.is_empty() {
+        while !self.in_flight.is_empty() {
             self.finish_oldest().await?;
         }
         Ok(self.next)
     }
 
     async fn finish_oldest(&mut self) -> anyhow::Result<()> {
-        let Some((batch, expected, append)) = self.under_way.pop_front() else {
+        let Some((batch, expected, append)) = self.in_flight.pop_front() else {
             return Ok(());
         };
         match append.await {
@@ -188,7 +192,7 @@ impl<'a> Pipeline<'a> {
         retry_after: Duration,
     ) -> anyhow::Result<()> {
         let mut again = vec![(batch, expected)];
-        while let Some((batch, expected, append)) = self.under_way.pop_front() {
+        while let Some((batch, expected, append)) = self.in_flight.pop_front() {
             match append.await {
                 Err(AppendError::Busy { .. } | AppendError::OffsetMismatch { .. }) => {
                     again.push((batch, expected));
@@ -200,7 +204,7 @@ impl<'a> Pipeline<'a> {
         tokio::time::sleep(retry_after).await;
         for (batch, expected) in again {
             let append = self.send(&batch, expected);
-            self.under_way.push_back((batch, expected, append));
+            self.in_flight.push_back((batch, expected, append));
         }
         Ok(())
     }
@@ -232,14 +236,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_does_not_wait_for_input_that_is_not_there_yet() {
+    fn batch_does_not_wait_for_more_input() {
         let (sender, mut batches) = channel(8);
         let input = b"one\ntwo\n".as_slice().chain(b"three\n".as_slice());
 
-        cut_lines(input, 1000, &sender).unwrap();
+        batch_lines(input, 1000, &sender).unwrap();
 
-        let cut = std::iter::from_fn(|| batches.try_recv().ok());
-        let records: Vec<_> = cut.map(|batch| batch.unwrap().records()).collect();
+        let next_batch = std::iter::from_fn(|| batches.try_recv().ok());
+        let records: Vec<_> = next_batch.map(|batch| batch.unwrap().records()).collect();
         assert_eq!(records, [2, 1]);
     }
 }

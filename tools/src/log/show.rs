@@ -47,8 +47,8 @@ fn table_of(partitions: &[PartitionContents]) -> Table {
     table.set_header(["partition", "closed", "log start", "log end", "segments", "promise"]);
     for partition in partitions {
         match (&partition.checkpoint, partition.name()) {
-            (Ok(believed), Some(name)) => {
-                let checkpoint = &believed.checkpoint;
+            (Ok(loaded), Some(name)) => {
+                let checkpoint = &loaded.checkpoint;
                 table.add_row([
                     name.to_string(),
                     if checkpoint.clean { "orderly" } else { "no" }.to_owned(),
@@ -81,8 +81,8 @@ fn segments_of(checkpoint: &Checkpoint) -> usize {
 fn to_json(partition: &PartitionContents) -> Value {
     let path = partition.path.display().to_string();
     match (&partition.checkpoint, partition.name()) {
-        (Ok(believed), Some(name)) => {
-            let checkpoint = &believed.checkpoint;
+        (Ok(loaded), Some(name)) => {
+            let checkpoint = &loaded.checkpoint;
             let quarantined: Vec<Value> = checkpoint
                 .quarantined
                 .iter()

@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn port_defaults_to_the_one_that_is_bound() {
         let listen = "0.0.0.0:7410".parse().unwrap();
-        for (written, told) in [
+        for (written, published) in [
             ("n1.example.org", "n1.example.org:7410"),
             ("n1:9000", "n1:9000"),
             ("10.0.0.1", "10.0.0.1:7410"),
@@ -110,12 +110,12 @@ mod tests {
             ("[fd00::1]", "[fd00::1]:7410"),
             ("[fd00::1]:9000", "[fd00::1]:9000"),
         ] {
-            assert_eq!(written.parse::<Advertised>().unwrap().address(listen), told);
+            assert_eq!(written.parse::<Advertised>().unwrap().address(listen), published);
         }
     }
 
     #[test]
-    fn address_that_nobody_can_connect_to_is_refused() {
+    fn unreachable_address_is_refused() {
         for bad in ["", ":1", "n1:", "n1:http", "0.0.0.0:1", "::", "[::]:1", "http://n1:1", "a b"] {
             assert!(bad.parse::<Advertised>().is_err(), "{bad:?}");
         }
@@ -126,9 +126,9 @@ mod tests {
     #[test]
     fn admin_api_on_every_address_takes_the_advertised_host() {
         let data: Advertised = "n1:9000".parse().unwrap();
-        let told = |listen: &str| advertised_admin(listen.parse().unwrap(), None, Some(&data));
+        let published = |listen: &str| advertised_admin(listen.parse().unwrap(), None, Some(&data));
 
-        assert_eq!(told("0.0.0.0:7411").unwrap().as_deref(), Some("n1:7411"));
-        assert_eq!(told("127.0.0.1:7411").unwrap(), None);
+        assert_eq!(published("0.0.0.0:7411").unwrap().as_deref(), Some("n1:7411"));
+        assert_eq!(published("127.0.0.1:7411").unwrap(), None);
     }
 }

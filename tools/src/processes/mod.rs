@@ -41,7 +41,7 @@ fn configuration<T: DeserializeOwned + Default>(path: Option<&Path>) -> anyhow::
 }
 
 /// Returns the value of a required setting.
-fn needed<T>(value: Option<T>, flag: &str) -> Result<T, UsageError> {
+fn required<T>(value: Option<T>, flag: &str) -> Result<T, UsageError> {
     value.ok_or_else(|| {
         UsageError(format!(
             "--{flag} is required, as a flag or as `{flag}` in the configuration file"

@@ -10,7 +10,7 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 
 use super::advertised::{advertised, advertised_admin};
 use super::timings::timings_of;
-use super::{configuration, needed, sidecar, warn_if_open};
+use super::{configuration, required, sidecar, warn_if_open};
 use crate::cli::{Io, NodeRunArgs, SidecarRunArgs};
 use crate::outcome::{Outcome, Refusal, UsageError};
 use crate::signals::StopSignals;
@@ -47,7 +47,9 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
         None => None,
     };
     let start = async || {
-        let agent = NodeAgent::start_with(config.clone(), options.clone()).await.map_err(of_start);
+        let agent = NodeAgent::start_with(config.clone(), options.clone())
+            .await
+            .map_err(classify_start_error);
         agent.with_context(|| format!("starting node {name}"))
     };
     let mut agent = start().await?;
@@ -67,9 +69,9 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
         }
     }
     let failed = loop {
-        match until_over(&name, &agent, voter.as_ref(), &mut signals).await {
-            Over::Ended(failed) => break failed,
-            Over::DirectoryBehind => {
+        match wait_for_stop(&name, &agent, voter.as_ref(), &mut signals).await {
+            StopReason::Ended(failed) => break failed,
+            StopReason::DirectoryBehind => {
                 agent.stop().await.with_context(|| format!("stopping node {name}"))?;
                 drop(agent);
                 agent = start().await?;
@@ -84,12 +86,12 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
         }
         stopped
     };
-    signals.bound(stop_within, failed, stop).await
+    signals.shut_down(stop_within, failed, stop).await
 }
 
 /// Turns a directory that is in use or belongs to another node into a refusal, as `palisade log`
 /// does.
-fn of_start(error: NodeError) -> anyhow::Error {
+fn classify_start_error(error: NodeError) -> anyhow::Error {
     let is_refusal = match &error {
         NodeError::Identity(error) => {
             matches!(**error, IdentityError::Locked { .. } | IdentityError::OtherNode { .. })
@@ -101,7 +103,7 @@ fn of_start(error: NodeError) -> anyhow::Error {
 }
 
 /// The reason why a node stops running.
-enum Over {
+enum StopReason {
     /// The process should exit. There is an error unless a signal asked for it.
     Ended(Option<anyhow::Error>),
     /// The node stopped because its directory was rolled back to an older state. Restarting the
@@ -112,13 +114,13 @@ enum Over {
 /// Waits until the node has to restart or the process has to exit. If only the node or only its
 /// voter fails, the other keeps running: a node can serve without its voter, and a voter can vote
 /// without its node.
-async fn until_over(
+async fn wait_for_stop(
     name: &str,
     agent: &NodeAgent,
     voter: Option<&Voter>,
     signals: &mut StopSignals,
-) -> Over {
-    let of_voter = async {
+) -> StopReason {
+    let voter_failure = async {
         match voter {
             Some(voter) => match voter.role().ended().await {
                 Some(why) => anyhow::Error::msg(why).context(format!("voter {name} has stopped")),
@@ -128,14 +130,14 @@ async fn until_over(
         }
     };
     let failed = tokio::select! {
-        () = signals.next() => return Over::Ended(None),
+        () = signals.next() => return StopReason::Ended(None),
         error = agent.failed() => {
             if matches!(error, NodeError::DirectoryBehind { .. }) {
-                return Over::DirectoryBehind;
+                return StopReason::DirectoryBehind;
             }
             anyhow::Error::new(error).context(format!("node {name} gave up"))
         }
-        error = of_voter => error,
+        error = voter_failure => error,
     };
     if voter.is_some() {
         eprintln!(
@@ -143,7 +145,7 @@ async fn until_over(
         );
         signals.next().await;
     }
-    Over::Ended(Some(failed))
+    StopReason::Ended(Some(failed))
 }
 
 /// Returns the configuration of this node's voter, if the node is listed in `--voters`.
@@ -159,12 +161,12 @@ fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<(VoterConfig, VoterOpti
     }
     let own = voters.iter().find(|voter| Some(&voter.name) == args.name.as_ref());
     let Some(own) = own else { return Ok(None) };
-    let data_dir = needed(args.data_dir.clone(), "data-dir")?;
+    let data_dir = required(args.data_dir.clone(), "data-dir")?;
     let listen = args.voter_listen.or_else(|| own.address.parse().ok());
     let config = sidecar::config_of(SidecarRunArgs {
         name: args.name.clone(),
         data_dir: Some(data_dir.join("voter")),
-        listen: Some(needed(listen, "voter-listen")?),
+        listen: Some(required(listen, "voter-listen")?),
         admin_listen: args.voter_admin_listen,
         // An entry of 0.0.0.0 does not parse here, which is intended: others cannot connect to it.
         advertise: own.address.parse().ok(),
@@ -180,13 +182,13 @@ fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<(VoterConfig, VoterOpti
 }
 
 fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
-    let name = needed(args.name, "name")?;
-    let data_dir = needed(args.data_dir, "data-dir")?;
+    let name = required(args.name, "name")?;
+    let data_dir = required(args.data_dir, "data-dir")?;
     let mut sidecars = args.sidecars;
     if sidecars.is_empty() {
         sidecars = args.voters.into_iter().map(|voter| voter.address).collect();
     }
-    needed(sidecars.first(), "sidecars")?;
+    required(sidecars.first(), "sidecars")?;
     let mut config = NodeConfig::new(&name, data_dir, sidecars);
     config.listen = args.listen.unwrap_or_else(|| LISTEN.into());
     config.admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());

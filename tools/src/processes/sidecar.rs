@@ -8,7 +8,7 @@ use palisade_sidecar::voter::Voter;
 
 use super::advertised::{advertised, advertised_admin};
 use super::timings::timings_of;
-use super::{configuration, needed, warn_if_open};
+use super::{configuration, required, warn_if_open};
 use crate::cli::SidecarRunArgs;
 use crate::outcome::{Outcome, Refusal, UsageError};
 use crate::signals::StopSignals;
@@ -30,7 +30,7 @@ pub(crate) async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outc
     };
     let failed =
         failure.map(|why| anyhow::Error::msg(why).context(format!("voter {name} has stopped")));
-    signals.bound(stop_within, failed, stop(voter)).await
+    signals.shut_down(stop_within, failed, stop(voter)).await
 }
 
 /// Starts a voter and prints its addresses.
@@ -74,7 +74,7 @@ pub(super) async fn stop(voter: Voter) -> anyhow::Result<()> {
 }
 
 pub(super) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptions), UsageError> {
-    let name = needed(args.name, "name")?;
+    let name = required(args.name, "name")?;
     if args.join && !args.peers.is_empty() {
         let what =
             "use either --peers, to form a new cluster, or --join, to be added to a running one";
@@ -84,12 +84,12 @@ pub(super) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptio
         args.peers.into_iter().map(|peer| (peer.name, peer.address)).collect();
     let own = peers.iter().find(|(peer, _)| *peer == name).map(|(_, address)| address);
     if !args.join {
-        needed(peers.first(), "peers")?;
+        required(peers.first(), "peers")?;
         own.ok_or_else(|| UsageError(format!("{name:?} is not listed in --peers")))?;
     }
     // A host name in `--peers` does not say which local address to bind.
     let own = own.and_then(|address| address.parse().ok());
-    let listen = needed(args.listen.or(own), "listen")?;
+    let listen = required(args.listen.or(own), "listen")?;
     let admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
     let (advertise, advertise_admin) = (args.advertise.as_ref(), args.advertise_admin.as_ref());
     let mut options = VoterOptions::default();
@@ -100,7 +100,7 @@ pub(super) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptio
     }
     options.advertise_admin = advertised_admin(admin_listen, advertise_admin, advertise)?;
     let config = VoterConfig {
-        data_directory: needed(args.data_dir, "data-dir")?,
+        data_directory: required(args.data_dir, "data-dir")?,
         listen,
         admin_listen,
         failure_domain: args.failure_domain.unwrap_or_default(),

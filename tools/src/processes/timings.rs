@@ -11,10 +11,10 @@ use crate::cli::Profile;
 use crate::input::parse_duration;
 
 /// Selects one field of [`Timings`].
-type Place = fn(&mut Timings) -> &mut Duration;
+type Field = fn(&mut Timings) -> &mut Duration;
 
 /// The settable timings, by name.
-const PLACES: [(&str, Place); 10] = [
+const FIELDS: [(&str, Field); 10] = [
     ("heartbeat", |timings| &mut timings.heartbeat),
     ("election-min", |timings| &mut timings.election_min),
     ("election-max", |timings| &mut timings.election_max),
@@ -47,8 +47,8 @@ impl TimingChanges {
 
     fn insert(&mut self, name: &str, time: &str) -> Result<(), String> {
         let time = parse_duration(time)?;
-        if !PLACES.iter().any(|(known, _)| *known == name) {
-            let known = PLACES.map(|(known, _)| known).join(", ");
+        if !FIELDS.iter().any(|(known, _)| *known == name) {
+            let known = FIELDS.map(|(known, _)| known).join(", ");
             return Err(format!("unknown timing {name:?}; the valid names are {known}"));
         }
         self.0.insert(name.to_owned(), time);
@@ -89,9 +89,9 @@ pub(crate) fn timings_of(
         Profile::Fast => Timings::fast(),
     };
     for (name, time) in changes.iter().flat_map(|changes| &changes.0) {
-        let place = PLACES.iter().find(|(known, _)| known == name);
-        let (_, place) = place.expect("names are checked when they are read");
-        *place(&mut timings) = *time;
+        let field = FIELDS.iter().find(|(known, _)| known == name);
+        let (_, field) = field.expect("names are checked when they are read");
+        *field(&mut timings) = *time;
     }
     check(&timings)?;
     Ok(timings)
@@ -128,14 +128,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_profiles_can_work() {
+    fn both_profiles_are_valid() {
         for profile in [Profile::Default, Profile::Fast] {
             assert!(timings_of(Some(profile), None).is_ok());
         }
     }
 
     #[test]
-    fn a_single_value_replaces_the_profiles() {
+    fn override_replaces_one_value_of_the_profile() {
         let changes = "lease=9s, renew=1s".parse().unwrap();
 
         let timings = timings_of(Some(Profile::Fast), Some(&changes));

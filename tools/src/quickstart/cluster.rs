@@ -24,7 +24,7 @@ pub(crate) const NODES: usize = 3;
 /// The time limit for a node to register and open its directory, or to catch up after a failure.
 const NODE_READY: Duration = Duration::from_secs(30);
 /// How often a node's status is polled.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// All voters and nodes, running or stopped.
 pub(crate) struct Cluster {
@@ -61,19 +61,19 @@ impl Cluster {
             admin: AdminClient::new(urls),
         };
         cluster.start_voters(&[0, 1, 2]).await?;
-        for place in 0..NODES {
-            cluster.nodes[place].start()?;
+        for index in 0..NODES {
+            cluster.nodes[index].start()?;
         }
-        for place in 0..NODES {
-            cluster.wait_for(place, |node| node.is_serving && node.lease.is_usable).await?;
+        for index in 0..NODES {
+            cluster.wait_for(index, |node| node.is_serving && node.lease.is_usable).await?;
         }
         Ok(cluster)
     }
 
     /// Starts the voters with these indexes.
-    pub(crate) async fn start_voters(&mut self, places: &[usize]) -> anyhow::Result<()> {
-        for place in places {
-            let slot = &mut self.voters[*place];
+    pub(crate) async fn start_voters(&mut self, indexes: &[usize]) -> anyhow::Result<()> {
+        for index in indexes {
+            let slot = &mut self.voters[*index];
             ensure!(slot.running.is_none(), "voter {} is already running", slot.config.name);
             let voter = Voter::start(slot.config.clone())
                 .await
@@ -84,9 +84,9 @@ impl Cluster {
     }
 
     /// Stops the voters with these indexes, as if their processes had exited.
-    pub(crate) async fn stop_voters(&mut self, places: &[usize]) -> anyhow::Result<()> {
-        for place in places {
-            let slot = &mut self.voters[*place];
+    pub(crate) async fn stop_voters(&mut self, indexes: &[usize]) -> anyhow::Result<()> {
+        for index in indexes {
+            let slot = &mut self.voters[*index];
             let Some(voter) = slot.running.take() else {
                 bail!("voter {} is already stopped", slot.config.name);
             };
@@ -110,30 +110,30 @@ impl Cluster {
 
     /// Waits until a node is serving and its replicas have reached the committed offsets in `ends`,
     /// which is indexed by partition.
-    pub(crate) async fn wait_for_copies(
+    pub(crate) async fn wait_for_replicas(
         &self,
         name: &str,
         stream: &str,
         ends: &[u64],
     ) -> anyhow::Result<()> {
-        let place = self.nodes.iter().position(|node| node.name == name);
-        let place = place.with_context(|| format!("there is no node {name}"))?;
+        let index = self.nodes.iter().position(|node| node.name == name);
+        let index = index.with_context(|| format!("there is no node {name}"))?;
         let has_all = |node: &NodeStatus| {
             (0_u32..).zip(ends).all(|(partition, end)| {
                 let name = format!("{stream}/{partition}");
-                let mut copies = node.partitions.iter();
-                copies.any(|copy| copy.name == name && copy.watermarks.committed >= *end)
+                let mut replicas = node.partitions.iter();
+                replicas.any(|replica| replica.name == name && replica.watermarks.committed >= *end)
             })
         };
-        self.wait_for(place, |node| node.is_serving && has_all(node)).await
+        self.wait_for(index, |node| node.is_serving && has_all(node)).await
     }
 
     async fn wait_for(
         &self,
-        place: usize,
+        index: usize,
         is_met: impl Fn(&NodeStatus) -> bool,
     ) -> anyhow::Result<()> {
-        let node = &self.nodes[place];
+        let node = &self.nodes[index];
         let asked = AdminClient::new(vec![format!("http://{}", node.admin)]);
         let started = SystemClock.now();
         loop {
@@ -147,7 +147,7 @@ impl Cluster {
                 Err(error) => error.to_string(),
             };
             ensure!(waited < NODE_READY, "node {} is not ready: {why}", node.name);
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -10,7 +10,7 @@ use palisade_sidecar::client::{AppendOptions, DataClient, ProducerClient, Record
 
 use super::cluster::Cluster;
 use super::input::Input;
-use super::load::Ledger;
+use super::load::AckHistory;
 
 /// How an owner fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,12 +36,12 @@ pub(super) async fn fail_owner(
     stream: &str,
     failure: Failure,
     input: &Input,
-    ledger: &mut Ledger,
+    history: &mut AckHistory,
 ) -> anyhow::Result<Failed> {
     let owners = client.owners(stream).await.context("looking up the partition owners")?.owners;
     let first = owners.iter().find(|owner| owner.index == 0).context("partition 0 has no owner")?;
-    let of_it = owners.iter().filter(|owner| owner.address == first.address);
-    let partitions: Vec<u32> = of_it.map(|owner| owner.index).collect();
+    let same_node = owners.iter().filter(|owner| owner.address == first.address);
+    let partitions: Vec<u32> = same_node.map(|owner| owner.index).collect();
     let node = cluster.node_at(&first.address)?;
     let name = node.name.clone();
 
@@ -55,7 +55,7 @@ pub(super) async fn fail_owner(
     let gap = SystemClock.now().elapsed_for_holder(failed);
 
     for (partition, offset) in partitions.into_iter().zip(offsets) {
-        ledger.enter(partition, offset, vec![0]);
+        history.note_ack(partition, offset, vec![0]);
     }
     Ok(Failed { node: name, gap })
 }
@@ -84,12 +84,12 @@ pub(super) async fn bring_back(
     stream: &str,
     failed: &Failed,
     failure: Failure,
-    ledger: &mut Ledger,
+    history: &mut AckHistory,
 ) -> anyhow::Result<()> {
     let node = cluster.node(&failed.node)?;
     match failure {
         Failure::Closed => node.start()?,
         Failure::Silent => node.set_paused(false)?,
     }
-    cluster.wait_for_copies(&failed.node, stream, &ledger.ends()).await
+    cluster.wait_for_replicas(&failed.node, stream, &history.ends()).await
 }

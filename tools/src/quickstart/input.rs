@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_input_skips_binary_and_hidden_files_and_goes_round() {
+    fn directory_input_skips_binary_and_hidden_files_and_repeats() {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("one.txt"), "first\nsecond").unwrap();
         fs::write(directory.path().join("two.bin"), [0, 159, 146, 150]).unwrap();

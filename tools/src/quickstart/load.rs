@@ -30,7 +30,7 @@ const BATCHES_IN_FLIGHT_MAX: usize = 48;
 
 /// For each partition, the input record that was acknowledged at each offset.
 #[derive(Debug)]
-pub(crate) struct Ledger {
+pub(crate) struct AckHistory {
     partitions: Vec<Vec<Acknowledged>>,
 }
 
@@ -41,13 +41,13 @@ pub(crate) struct Acknowledged {
     pub(crate) record_numbers: Vec<u32>,
 }
 
-impl Ledger {
-    pub(crate) fn new(partitions: u32) -> Ledger {
-        Ledger { partitions: (0..partitions).map(|_| Vec::new()).collect() }
+impl AckHistory {
+    pub(crate) fn new(partitions: u32) -> AckHistory {
+        AckHistory { partitions: (0..partitions).map(|_| Vec::new()).collect() }
     }
 
     /// Notes that the records with these numbers were acknowledged from `base_offset` on.
-    pub(crate) fn enter(&mut self, partition: u32, base_offset: u64, record_numbers: Vec<u32>) {
+    pub(crate) fn note_ack(&mut self, partition: u32, base_offset: u64, record_numbers: Vec<u32>) {
         self.partitions[partition as usize].push(Acknowledged { base_offset, record_numbers });
     }
 
@@ -75,7 +75,7 @@ impl Ledger {
 
 /// The measurements of an append phase.
 #[derive(Debug)]
-pub(crate) struct AppendFigures {
+pub(crate) struct AppendStats {
     pub(crate) records: u64,
     pub(crate) bytes: u64,
     pub(crate) elapsed: Duration,
@@ -83,14 +83,14 @@ pub(crate) struct AppendFigures {
 }
 
 /// A batch that is being filled for one partition.
-struct Filling {
+struct OpenBatch {
     builder: RecordBatchBuilder,
     record_numbers: Vec<u32>,
 }
 
-impl Filling {
-    fn new() -> Filling {
-        Filling { builder: RecordBatch::builder(64 << 10), record_numbers: Vec::new() }
+impl OpenBatch {
+    fn new() -> OpenBatch {
+        OpenBatch { builder: RecordBatch::builder(64 << 10), record_numbers: Vec::new() }
     }
 }
 
@@ -107,56 +107,56 @@ pub(crate) async fn append(
     stream: &str,
     input: &Input,
     numbers: Range<usize>,
-    ledger: &mut Ledger,
+    history: &mut AckHistory,
     progress: &ProgressBar,
-) -> anyhow::Result<AppendFigures> {
-    let partitions = u32::try_from(ledger.partitions.len()).context("counting partitions")?;
-    let mut figures =
-        AppendFigures { records: 0, bytes: 0, elapsed: Duration::ZERO, ack_ns: latencies() };
+) -> anyhow::Result<AppendStats> {
+    let partitions = u32::try_from(history.partitions.len()).context("counting partitions")?;
+    let mut stats =
+        AppendStats { records: 0, bytes: 0, elapsed: Duration::ZERO, ack_ns: latencies() };
     let started = SystemClock.now();
     let mut sender = Sender::new(client, stream);
-    let mut filling: Vec<Filling> = (0..partitions).map(|_| Filling::new()).collect();
+    let mut open_batches: Vec<OpenBatch> = (0..partitions).map(|_| OpenBatch::new()).collect();
     for number in numbers {
         let bytes = input.record(number);
         let partition = partition_of(bytes, partitions);
-        let batch = &mut filling[partition as usize];
+        let batch = &mut open_batches[partition as usize];
         let is_full = batch.builder.records() == BATCH_RECORDS_MAX
             || batch.builder.payload_bytes() + bytes.len() > BATCH_BYTES_TARGET;
         if is_full && batch.builder.records() > 0 {
-            sender.send(partition, std::mem::replace(batch, Filling::new())).await?;
-            sender.collect_finished(ledger, &mut figures, progress)?;
+            sender.send(partition, std::mem::replace(batch, OpenBatch::new())).await?;
+            sender.collect_finished(history, &mut stats, progress)?;
         }
         batch.builder.push(bytes).with_context(|| format!("record {number} of the input"))?;
         batch.record_numbers.push(u32::try_from(number).context("numbering records")?);
-        figures.bytes += bytes.len() as u64;
+        stats.bytes += bytes.len() as u64;
     }
-    for (partition, batch) in (0..partitions).zip(filling) {
+    for (partition, batch) in (0..partitions).zip(open_batches) {
         if batch.builder.records() > 0 {
             sender.send(partition, batch).await?;
         }
     }
-    sender.collect_all(ledger, &mut figures, progress).await?;
-    figures.elapsed = SystemClock.now().elapsed_for_holder(started);
-    Ok(figures)
+    sender.collect_all(history, &mut stats, progress).await?;
+    stats.elapsed = SystemClock.now().elapsed_for_holder(started);
+    Ok(stats)
 }
 
 /// Sends batches, with a limit on how many are in flight.
 struct Sender<'a> {
     client: &'a DataClient,
     stream: &'a str,
-    room: Arc<Semaphore>,
-    under_way: JoinSet<anyhow::Result<Done>>,
+    permits: Arc<Semaphore>,
+    in_flight: JoinSet<anyhow::Result<Done>>,
 }
 
 impl<'a> Sender<'a> {
     fn new(client: &'a DataClient, stream: &'a str) -> Sender<'a> {
-        let room = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX));
-        Sender { client, stream, room, under_way: JoinSet::new() }
+        let permits = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX));
+        Sender { client, stream, permits, in_flight: JoinSet::new() }
     }
 
-    async fn send(&mut self, partition: u32, filled: Filling) -> anyhow::Result<()> {
-        let permit = self.room.clone().acquire_owned().await.context("sending a batch")?;
-        let Filling { builder, record_numbers } = filled;
+    async fn send(&mut self, partition: u32, filled: OpenBatch) -> anyhow::Result<()> {
+        let permit = self.permits.clone().acquire_owned().await.context("sending a batch")?;
+        let OpenBatch { builder, record_numbers } = filled;
         let sent: ClockReading = SystemClock.now();
         let pending = self
             .client
@@ -164,7 +164,7 @@ impl<'a> Sender<'a> {
             .await
             .with_context(|| format!("appending to {}/{partition}", self.stream))?;
         let name = format!("{}/{partition}", self.stream);
-        self.under_way.spawn(async move {
+        self.in_flight.spawn(async move {
             let appended =
                 pending.acknowledged().await.with_context(|| format!("appending to {name}"))?;
             let latency = SystemClock.now().elapsed_for_holder(sent);
@@ -177,33 +177,33 @@ impl<'a> Sender<'a> {
 
     fn collect_finished(
         &mut self,
-        ledger: &mut Ledger,
-        figures: &mut AppendFigures,
+        history: &mut AckHistory,
+        stats: &mut AppendStats,
         progress: &ProgressBar,
     ) -> anyhow::Result<()> {
-        while let Some(done) = self.under_way.try_join_next() {
-            enter(done.context("an append task failed")??, ledger, figures, progress);
+        while let Some(done) = self.in_flight.try_join_next() {
+            note_ack(done.context("an append task failed")??, history, stats, progress);
         }
         Ok(())
     }
 
     async fn collect_all(
         &mut self,
-        ledger: &mut Ledger,
-        figures: &mut AppendFigures,
+        history: &mut AckHistory,
+        stats: &mut AppendStats,
         progress: &ProgressBar,
     ) -> anyhow::Result<()> {
-        while let Some(done) = self.under_way.join_next().await {
-            enter(done.context("an append task failed")??, ledger, figures, progress);
+        while let Some(done) = self.in_flight.join_next().await {
+            note_ack(done.context("an append task failed")??, history, stats, progress);
         }
         Ok(())
     }
 }
 
-fn enter(done: Done, ledger: &mut Ledger, figures: &mut AppendFigures, progress: &ProgressBar) {
+fn note_ack(done: Done, history: &mut AckHistory, stats: &mut AppendStats, progress: &ProgressBar) {
     let records = done.batch.record_numbers.len() as u64;
-    record(&mut figures.ack_ns, done.latency);
-    figures.records += records;
+    record(&mut stats.ack_ns, done.latency);
+    stats.records += records;
     progress.inc(records);
-    ledger.partitions[done.partition as usize].push(done.batch);
+    history.partitions[done.partition as usize].push(done.batch);
 }

@@ -36,9 +36,9 @@ use crate::signals::StopSignals;
 use cluster::{Cluster, NODES};
 use failures::{Failure, bring_back, fail_owner};
 use input::Input;
-use load::{AppendFigures, Ledger};
+use load::{AckHistory, AppendStats};
 use report::{FailoverMs, Latency, MajorityBack, MajorityLost, Report, grouped};
-use verify::VerifyFigures;
+use verify::VerifyStats;
 
 const STREAM: &str = "quickstart";
 const PARTITIONS: u32 = 6;
@@ -79,7 +79,7 @@ pub(crate) async fn run(args: &QuickstartArgs, json: bool) -> anyhow::Result<Out
     let mut cluster = Cluster::start(scratch.path(), args.io).await?;
     let interrupted = StopSignals::listen()?.first();
     let outcome = tokio::select! {
-        outcome = tell(&mut cluster, &input, &say, Latency::of(&raw_ns)) => outcome,
+        outcome = run_demo(&mut cluster, &input, &say, Latency::of(&raw_ns)) => outcome,
         Ok(()) = interrupted => Err(anyhow!("interrupted")),
     };
     match outcome {
@@ -93,8 +93,8 @@ pub(crate) async fn run(args: &QuickstartArgs, json: bool) -> anyhow::Result<Out
                 hold(&cluster, scratch.path()).await?;
             }
             cluster.stop().await?;
-            let is_whole = report.lost == 0 && report.duplicated == 0;
-            Ok(if is_whole { Outcome::Done } else { Outcome::Failed })
+            let is_intact = report.lost == 0 && report.duplicated == 0;
+            Ok(if is_intact { Outcome::Done } else { Outcome::Failed })
         }
         Err(error) => {
             // The demo's own error is more useful than any error from stopping the cluster.
@@ -106,7 +106,7 @@ pub(crate) async fn run(args: &QuickstartArgs, json: bool) -> anyhow::Result<Out
     }
 }
 
-async fn tell(
+async fn run_demo(
     cluster: &mut Cluster,
     input: &Input,
     say: &impl Fn(&str),
@@ -123,56 +123,56 @@ async fn tell(
 
     let lost_records = (input.records() / LOST_SHARE).max(1);
     let all = input.records() + lost_records;
-    let mut ledger = Ledger::new(PARTITIONS);
+    let mut history = AckHistory::new(PARTITIONS);
     say(&format!(
         "Appending {} records to {PARTITIONS} partitions; a batch is acknowledged when \
          {ACK_QUORUM} of {REPLICAS} replicas have synced it.",
         grouped(input.records() as u64)
     ));
-    let figures = append(&client, input, 0..input.records(), &mut ledger).await?;
+    let stats = append(&client, input, 0..input.records(), &mut history).await?;
     let group_bytes_mean = cluster.group_bytes_mean().await?;
 
     say("Reading everything back and comparing it.");
-    let read_back = compare(&client, input, &mut ledger).await?;
+    let read_back = compare(&client, input, &mut history).await?;
     ensure!(
         (read_back.lost, read_back.duplicated) == (0, 0),
         "of {} acknowledged records, {} are missing; {} unacknowledged records were found",
-        figures.records,
+        stats.records,
         read_back.lost,
         read_back.duplicated
     );
 
-    let failover_ms = fail_over(cluster, &client, input, &mut ledger, say).await?;
+    let failover_ms = fail_over(cluster, &client, input, &mut history, say).await?;
 
     say("Stopping two of the three voters.");
-    let (majority_lost, lost) = lose_majority(cluster, &client, input, &mut ledger, all).await?;
-    tell_loss(&majority_lost, say);
+    let (majority_lost, lost) = lose_majority(cluster, &client, input, &mut history, all).await?;
+    print_majority_loss(&majority_lost, say);
     say("Killing an owner as well. The voters cannot replace it, so a replica elects itself.");
-    let last = fail_owner(cluster, &client, STREAM, Failure::Closed, input, &mut ledger).await?;
+    let last = fail_owner(cluster, &client, STREAM, Failure::Closed, input, &mut history).await?;
     say(&format!("  {} was killed; served again after {:.0} ms.", last.node, ms(last.gap)));
 
     say("Restarting everything and retrying the stream creation.");
     let majority_back = regain_majority(cluster).await?;
-    bring_back(cluster, STREAM, &last, Failure::Closed, &mut ledger).await?;
+    bring_back(cluster, STREAM, &last, Failure::Closed, &mut history).await?;
 
     say("Reading everything back again, including the records appended during the failures.");
-    let verified = compare(&client, input, &mut ledger).await?;
-    let seconds = figures.elapsed.as_secs_f64();
+    let verified = compare(&client, input, &mut history).await?;
+    let seconds = stats.elapsed.as_secs_f64();
     Ok(Report {
-        records_appended: ledger.records(),
+        records_appended: history.records(),
         records_verified: verified.records,
-        bytes: figures.bytes + lost.bytes,
-        records_per_s: figures.records as f64 / seconds,
-        mb_per_s: figures.bytes as f64 / seconds / 1e6,
+        bytes: stats.bytes + lost.bytes,
+        records_per_s: stats.records as f64 / seconds,
+        mb_per_s: stats.bytes as f64 / seconds / 1e6,
         read_records_per_s: read_back.records as f64 / read_back.elapsed.as_secs_f64(),
-        ack_us: Latency::of(&figures.ack_ns),
+        ack_us: Latency::of(&stats.ack_ns),
         group_bytes_mean,
         raw_write_us,
         majority_lost,
         majority_back,
         failover_ms,
         self_elect_ms: ms(last.gap),
-        acknowledged: ledger.records(),
+        acknowledged: history.records(),
         lost: verified.lost,
         duplicated: verified.duplicated,
         input: input.source.clone(),
@@ -184,7 +184,7 @@ async fn fail_over(
     cluster: &mut Cluster,
     client: &DataClient,
     input: &Input,
-    ledger: &mut Ledger,
+    history: &mut AckHistory,
     say: &impl Fn(&str),
 ) -> anyhow::Result<FailoverMs> {
     let mut gaps = [0.0; 2];
@@ -192,15 +192,15 @@ async fn fail_over(
         (Failure::Closed, "killed: its connections close"),
         (Failure::Silent, "paused: its connections stay open, but it does not respond"),
     ]) {
-        let failed = fail_owner(cluster, client, STREAM, failure, input, ledger).await?;
+        let failed = fail_owner(cluster, client, STREAM, failure, input, history).await?;
         *gap = ms(failed.gap);
         say(&format!("{} is {what}. Served again after {gap:.0} ms.", failed.node));
-        bring_back(cluster, STREAM, &failed, failure, ledger).await?;
+        bring_back(cluster, STREAM, &failed, failure, history).await?;
     }
     Ok(FailoverMs { closed: gaps[0], silent: gaps[1] })
 }
 
-fn tell_loss(lost: &MajorityLost, say: &impl Fn(&str)) {
+fn print_majority_loss(lost: &MajorityLost, say: &impl Fn(&str)) {
     say(&format!(
         "The majority is lost. {} more records were appended. Creating a stream was refused: live \
          {}, needed {}, missing {}.",
@@ -219,10 +219,10 @@ fn tell_loss(lost: &MajorityLost, say: &impl Fn(&str)) {
 async fn compare(
     client: &DataClient,
     input: &Input,
-    ledger: &mut Ledger,
-) -> anyhow::Result<VerifyFigures> {
-    let bar = progress(ledger.records(), "read back");
-    let verified = verify::verify(client, STREAM, input, ledger, &bar).await?;
+    history: &mut AckHistory,
+) -> anyhow::Result<VerifyStats> {
+    let bar = progress(history.records(), "read back");
+    let verified = verify::verify(client, STREAM, input, history, &bar).await?;
     bar.finish_and_clear();
     Ok(verified)
 }
@@ -231,12 +231,12 @@ async fn append(
     client: &DataClient,
     input: &Input,
     numbers: std::ops::Range<usize>,
-    ledger: &mut Ledger,
-) -> anyhow::Result<AppendFigures> {
+    history: &mut AckHistory,
+) -> anyhow::Result<AppendStats> {
     let bar = progress(numbers.len() as u64, "append");
-    let figures = load::append(client, STREAM, input, numbers, ledger, &bar).await?;
+    let stats = load::append(client, STREAM, input, numbers, history, &bar).await?;
     bar.finish_and_clear();
-    Ok(figures)
+    Ok(stats)
 }
 
 /// Stops two voters, requests a change that must be refused, and keeps appending.
@@ -244,9 +244,9 @@ async fn lose_majority(
     cluster: &mut Cluster,
     client: &DataClient,
     input: &Input,
-    ledger: &mut Ledger,
+    history: &mut AckHistory,
     all: usize,
-) -> anyhow::Result<(MajorityLost, AppendFigures)> {
+) -> anyhow::Result<(MajorityLost, AppendStats)> {
     cluster.stop_voters(&[1, 2]).await?;
     let asked = SystemClock.now();
     let answer = cluster.admin().create_stream(&request(SECOND_STREAM, 1), ADMIN_DEADLINE).await;
@@ -257,9 +257,9 @@ async fn lose_majority(
     };
     let status = cluster.admin().status(ADMIN_DEADLINE).await.context("asking for the status")?;
     ensure!(!status.majority.held, "the majority is lost, but the status says it is held");
-    let figures = append(client, input, input.records()..all, ledger).await?;
+    let stats = append(client, input, input.records()..all, history).await?;
     let lost = MajorityLost {
-        appended: figures.records,
+        appended: stats.records,
         create_refused_ms,
         live,
         needed,
@@ -267,7 +267,7 @@ async fn lose_majority(
         continues: status.continues,
         stops: status.stops,
     };
-    Ok((lost, figures))
+    Ok((lost, stats))
 }
 
 /// Restarts the voters and retries the refused change until it is admitted.

@@ -10,14 +10,14 @@ use palisade_engine::io::clock::Clock;
 use palisade_sidecar::client::DataClient;
 
 use super::input::Input;
-use super::load::{Acknowledged, Ledger};
+use super::load::{AckHistory, Acknowledged};
 
 /// The maximum size of one read.
 const READ_BYTES: usize = 1 << 20;
 
 /// The results of reading back.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct VerifyFigures {
+pub(crate) struct VerifyStats {
     /// Acknowledged records that were found at their offset with the same bytes.
     pub(crate) records: u64,
     /// Acknowledged records that are missing or changed.
@@ -34,14 +34,14 @@ pub(crate) async fn verify(
     client: &DataClient,
     stream: &str,
     input: &Input,
-    ledger: &mut Ledger,
+    history: &mut AckHistory,
     progress: &ProgressBar,
-) -> anyhow::Result<VerifyFigures> {
+) -> anyhow::Result<VerifyStats> {
     let started = SystemClock.now();
-    let reads = (0_u32..).zip(ledger.partitions()).map(|(partition, acknowledged)| {
+    let reads = (0_u32..).zip(history.partitions()).map(|(partition, acknowledged)| {
         verify_partition(client, stream, partition, input, acknowledged, progress)
     });
-    let mut all = VerifyFigures::default();
+    let mut all = VerifyStats::default();
     for found in futures_util::future::try_join_all(reads).await? {
         all.records += found.records;
         all.lost += found.lost;
@@ -58,7 +58,7 @@ async fn verify_partition(
     input: &Input,
     acknowledged: &[Acknowledged],
     progress: &ProgressBar,
-) -> anyhow::Result<VerifyFigures> {
+) -> anyhow::Result<VerifyStats> {
     let expected = acknowledged.iter().flat_map(|batch| {
         (batch.base_offset..).zip(&batch.record_numbers).map(|(offset, number)| (offset, *number))
     });
@@ -91,7 +91,7 @@ async fn verify_partition(
 /// Compares the acknowledged records with the stored ones. Both come in offset order.
 struct Comparison<E: Iterator<Item = (u64, u32)>> {
     expected: Peekable<E>,
-    found: VerifyFigures,
+    found: VerifyStats,
 }
 
 impl<E: Iterator<Item = (u64, u32)>> Comparison<E> {
@@ -108,7 +108,7 @@ impl<E: Iterator<Item = (u64, u32)>> Comparison<E> {
         }
     }
 
-    fn finish(mut self) -> VerifyFigures {
+    fn finish(mut self) -> VerifyStats {
         self.found.lost += self.expected.count() as u64;
         self.found
     }
@@ -119,14 +119,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_changed_or_there_twice_is_counted() {
+    fn missing_changed_and_duplicate_records_are_counted() {
         // Records 10 to 14 were acknowledged at offsets 0 to 4, and record 15 at offset 6.
         let expected = [(0, 10), (1, 11), (2, 12), (3, 13), (4, 14), (6, 15)];
         let compare = |there: &[(u64, u32)]| {
             let expected = expected.into_iter().peekable();
-            let mut comparison = Comparison { expected, found: VerifyFigures::default() };
+            let mut comparison = Comparison { expected, found: VerifyStats::default() };
             there.iter().for_each(|(offset, found)| comparison.take(*offset, |n| n == *found));
-            let VerifyFigures { records, lost, duplicated, .. } = comparison.finish();
+            let VerifyStats { records, lost, duplicated, .. } = comparison.finish();
             (records, lost, duplicated)
         };
 

@@ -1,5 +1,5 @@
-//! `produce` and `consume` while the cluster changes under them: nodes move, streams grow, the
-//! majority or the replicas go away.
+//! Tests `produce` and `consume` while the cluster changes: nodes move, streams grow, and the
+//! majority or the replicas are lost.
 
 use std::io::Write;
 use std::process::{Child, Output};
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::harness::Cluster;
 use crate::launch::{
-    Launched, admin_address, command, done, listen_flags, output_of, until_ready, voter_with_places,
+    Launched, admin_address, command, done, listen_flags, output_of, until_ready, voter_with_hosts,
 };
 
 /// A `produce` whose input the test writes. Dropping it kills it.
@@ -25,7 +25,7 @@ impl Producer {
         input.write_all(format!("{line}\n").as_bytes()).unwrap();
     }
 
-    /// Ends the input, and checks that all of it was acknowledged.
+    /// Closes the input, and checks that all of it was acknowledged.
     fn finish(mut self) {
         let output = self.0.take().unwrap().wait_with_output().unwrap();
         assert_eq!(output.status.code(), Some(0), "{output:?}");
@@ -35,7 +35,7 @@ impl Producer {
 impl Drop for Producer {
     fn drop(&mut self) {
         if let Some(child) = &mut self.0 {
-            // It may have ended by itself.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -50,8 +50,8 @@ fn stderr_of(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Starts a node at its host with another port: that of the unused place `spare` on a shared
-/// network.
+/// Starts a node on its host with a different port. If all processes share one host, it takes the
+/// port of the unused process `spare`.
 fn moved_node(cluster: &Cluster, name: &str, spare: &str) -> Launched {
     let (old, spare) = (cluster.address(name), cluster.address(spare));
     let host = old.rsplit_once(':').unwrap().0;
@@ -89,7 +89,7 @@ fn producer_without_an_admin_address_follows_a_rolling_move() {
 
 #[test]
 fn producers_find_the_cluster_again_after_every_node_has_moved() {
-    let cluster = voter_with_places(2);
+    let cluster = voter_with_hosts(2);
     let node = Launched::node(&cluster, "n1", &listen_flags(&cluster, "n1"), 1_024);
     until_ready(&cluster, "n1");
     done(&cluster, "stream create s --deadline 20s", "");
@@ -156,7 +156,7 @@ fn growing_warns_about_keys_and_a_running_producer_uses_the_new_partitions() {
 }
 
 #[test]
-fn owner_that_waits_for_its_replicas_is_not_called_silent() {
+fn owner_that_waits_for_its_replicas_is_not_reported_as_down() {
     let mut cluster = Cluster::formed(1, 2);
     done(&cluster, "stream create s --replicas 2 --deadline 20s", "");
     done(&cluster, "produce s --deadline 60s", "replicated\n");
@@ -165,9 +165,9 @@ fn owner_that_waits_for_its_replicas_is_not_called_silent() {
 
     let unknown = output_of(command(&cluster, "produce s --deadline 2s"), "alone\n");
 
-    let said = stderr_of(&unknown);
-    assert_eq!(unknown.status.code(), Some(4), "{said}");
-    assert!(said.contains("its replicas") && !said.contains("--producer"), "{said}");
+    let printed = stderr_of(&unknown);
+    assert_eq!(unknown.status.code(), Some(4), "{printed}");
+    assert!(printed.contains("its replicas") && !printed.contains("--producer"), "{printed}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Adding a node to a full cluster, with the commands that the manual gives for it.
+//! Adds a node to a loaded cluster, with the commands from the manual.
 
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ fn json(cluster: &Cluster, arguments: &str) -> Value {
     serde_json::from_str(&done(cluster, &format!("{arguments} --json --deadline 20s"), "")).unwrap()
 }
 
-/// The replicas and the owned partitions of each node.
+/// Returns each node's number of replicas and of owned partitions.
 fn loads(cluster: &Cluster) -> Vec<(u64, u64)> {
     let nodes = json(cluster, "node list");
     let load = |node: &Value| {

@@ -1,4 +1,5 @@
-//! Sizes, times, paths and lines as people write them, through the commands that take them.
+//! Tests that commands accept the usual notations for sizes, times and paths, and reject overlong
+//! lines.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -8,13 +9,14 @@ use crate::launch::{command, done, listen_flags, output_of};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_palisade");
 
-/// Feeds a command one line of 64 MiB. Returns whether it stopped reading early, and what it said.
+/// Feeds a command one line of 64 MiB. Returns whether it failed before reading all of it, and its
+/// standard error.
 fn is_refused_early(mut command: Command) -> (bool, String) {
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let written = child.stdin.take().unwrap().write_all(&vec![b'x'; 64 << 20]);
     let output = child.wait_with_output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    (written.is_err() && !output.status.success(), said)
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    (written.is_err() && !output.status.success(), printed)
 }
 
 #[test]
@@ -43,8 +45,8 @@ fn cluster_commands_take_sizes_and_times_with_units() {
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains(cause), "{output:?}");
     }
-    let (is_early, said) = is_refused_early(command(&cluster, "produce s"));
-    assert!(is_early && said.contains("line ends"), "{said}");
+    let (is_early, printed) = is_refused_early(command(&cluster, "produce s"));
+    assert!(is_early && printed.contains("line ends"), "{printed}");
 }
 
 #[test]
@@ -55,9 +57,9 @@ fn endless_line_is_refused_before_it_is_buffered() {
         let mut command = Command::new(BINARY);
         command.args(arguments.split(' ')).current_dir(scratch.path());
 
-        let (is_early, said) = is_refused_early(command);
+        let (is_early, printed) = is_refused_early(command);
 
-        assert!(is_early, "{arguments}: {said}");
+        assert!(is_early, "{arguments}: {printed}");
     }
 }
 

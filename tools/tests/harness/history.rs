@@ -1,8 +1,8 @@
-//! Load on a stream while things go wrong, and the judge of what came of it.
+//! Runs a workload on a stream during failures, and checks the resulting history.
 //!
-//! Each partition has a writer, whose records are numbered, and a reader that follows it. At the end the log itself is
-//! read and compared with both: nothing acknowledged may be missing, moved, doubled or out of order, and nothing that a
-//! reader was shown may ever have been taken back.
+//! Each partition has one writer of numbered records and one tailing reader. At the end, the log is
+//! compared with what both saw. No acknowledged record may be lost, moved, duplicated or reordered,
+//! and no record that was read may have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,12 +16,12 @@ use palisade_sidecar::client::{
 };
 use palisade_sidecar::wire::records::RecordBatch;
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 
-/// Between two appends of one writer: load, not a benchmark.
+/// The pause between two appends of one writer. This is background load, not a benchmark.
 const PACE: Duration = Duration::from_millis(2);
 
-/// Writers and readers of one stream, on a thread that stands in the test's network.
+/// The writers and readers of one stream. They run on a thread in the test's network namespace.
 pub struct Load {
     nodes: Vec<String>,
     stream: String,
@@ -36,19 +36,19 @@ struct Shared {
     histories: Mutex<BTreeMap<u32, History>>,
 }
 
-/// What was said about one partition.
+/// What the writer and reader of one partition observed.
 #[derive(Default)]
 struct History {
-    /// What each acknowledgement said: the epoch and the record by offset.
+    /// The epoch and record of each acknowledgement, by offset.
     acknowledged: BTreeMap<u64, (u64, String)>,
-    /// Records whose writer was told that nothing of them is in the log.
+    /// Records whose append was refused, so they must not be in the log.
     refused: BTreeSet<String>,
-    /// What the reader was shown.
+    /// The records that the reader received, by offset.
     read: BTreeMap<u64, String>,
 }
 
 impl Load {
-    /// Begins to write and to read; returns when every partition has taken a record.
+    /// Starts the workload, and returns once every partition has acknowledged a record.
     pub fn start(cluster: &Cluster, stream: &str, partitions: u32) -> Load {
         let names = cluster.names().into_iter().filter(|name| name.starts_with('n'));
         let nodes: Vec<String> = names.map(|name| cluster.address(&name)).collect();
@@ -65,34 +65,35 @@ impl Load {
             runtime.unwrap().block_on(futures_util::future::join_all(both));
         });
         let load = Load { nodes, stream, partitions, shared, thread: Some(thread) };
-        load.goes_on(cluster);
+        load.wait_for_progress(cluster);
         load
     }
 
-    /// Waits until every partition has acknowledged a record that was written after this was called, and returns how long
-    /// that took.
-    pub fn goes_on(&self, cluster: &Cluster) -> Duration {
+    /// Waits until every partition has acknowledged a record that was sent after this call, and
+    /// returns how long that took.
+    pub fn wait_for_progress(&self, cluster: &Cluster) -> Duration {
         let counts = || -> Vec<usize> {
             let histories = self.shared.histories.lock().unwrap();
             let count = |partition| histories.get(&partition).map_or(0, |h| h.acknowledged.len());
             (0..self.partitions).map(count).collect()
         };
         let before = counts();
-        // The first may have been under way.
-        cluster.until_within(PATIENCE, "every partition takes records", || {
+        // The first acknowledgement may be for a record that was already in flight.
+        cluster.until_within(TIMEOUT, "every partition accepts appends", || {
             counts().iter().zip(&before).all(|(now, before)| *now >= before + 2)
         })
     }
 
-    /// The offset and the record that the first partition acknowledged last.
+    /// Returns the offset and content of the last acknowledged record of the first partition.
     pub fn last_acknowledged(&self) -> (u64, String) {
         let histories = self.shared.histories.lock().unwrap();
         let (offset, (_, record)) = histories[&0].acknowledged.last_key_value().unwrap();
         (*offset, record.clone())
     }
 
-    /// Ends writers and readers, reads what is there, and judges. Returns the epochs in which it was written.
-    pub fn finish_and_judge(mut self) -> BTreeSet<Epoch> {
+    /// Stops the workload and checks the logs against the history. Returns the epochs that occur in
+    /// the logs.
+    pub fn finish_and_check(mut self) -> BTreeSet<Epoch> {
         self.shared.is_over.store(true, Ordering::Relaxed);
         self.thread.take().unwrap().join().unwrap();
         let histories = std::mem::take(&mut *self.shared.histories.lock().unwrap());
@@ -100,20 +101,20 @@ impl Load {
         let mut epochs = BTreeSet::new();
         for (partition, history) in histories {
             let log = log_of(&self.nodes, &self.stream, partition);
-            history.judge(&format!("{}/{partition}", self.stream), &log);
+            history.check(&format!("{}/{partition}", self.stream), &log);
             epochs.extend(log.values().map(|(epoch, _)| Epoch::from_packed(*epoch)));
         }
         epochs
     }
 }
 
-/// Epoch and record by offset, as a client reads them that knows nothing yet but these addresses.
+/// Reads a partition with a new client, and returns the epoch and record at each offset.
 pub fn log_of(nodes: &[String], stream: &str, partition: u32) -> BTreeMap<u64, (u64, String)> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(read_all(&client_of(nodes), stream, partition))
 }
 
-/// Appends one record to the first partition, whoever owns it, and returns its offset.
+/// Appends one record to the first partition and returns its offset.
 pub fn append_one(nodes: &[String], stream: &str, record: &str) -> u64 {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let mut producer = ProducerClient::new(client_of(nodes), stream, 0);
@@ -128,48 +129,53 @@ pub fn batch_of(record: &str) -> RecordBatch {
 }
 
 impl History {
-    fn judge(&self, partition: &str, log: &BTreeMap<u64, (u64, String)>) {
+    fn check(&self, partition: &str, log: &BTreeMap<u64, (u64, String)>) {
         eprintln!(
             "{partition}: {} acknowledged, {} read, {} there",
             self.acknowledged.len(),
             self.read.len(),
             log.len()
         );
-        for (offset, said) in &self.acknowledged {
+        for (offset, printed) in &self.acknowledged {
             let found = log.get(offset);
-            assert_eq!(found, Some(said), "{partition}: acknowledged at offset {offset} and lost");
+            assert_eq!(
+                found,
+                Some(printed),
+                "{partition}: acknowledged at offset {offset} and lost"
+            );
         }
         let is_without_gap =
             |offsets: Vec<u64>| offsets.iter().copied().eq(0..offsets.len() as u64);
         assert!(is_without_gap(log.keys().copied().collect()), "{partition}: offsets are missing");
         assert!(
             is_without_gap(self.read.keys().copied().collect()),
-            "{partition}: reads left some out"
+            "{partition}: reads skipped offsets"
         );
         for (offset, shown) in &self.read {
             let found = log.get(offset).map(|(_, record)| record);
             assert_eq!(found, Some(shown), "{partition}: read at {offset} and not committed");
         }
         let refused = log.values().find(|(_, record)| self.refused.contains(record));
-        assert_eq!(refused, None, "{partition}: refused, and there all the same");
+        assert_eq!(refused, None, "{partition}: a refused record is in the log");
         let number = |(_, record): &(u64, String)| {
-            record.parse().unwrap_or_else(|_| panic!("{partition}: {record:?} is of no writer"))
+            record.parse().unwrap_or_else(|_| panic!("{partition}: {record:?} came from no writer"))
         };
         let numbers: Vec<u64> = log.values().map(number).collect();
         let once: BTreeSet<u64> = numbers.iter().copied().collect();
-        assert_eq!(once.len(), numbers.len(), "{partition}: a record is there twice");
+        assert_eq!(once.len(), numbers.len(), "{partition}: a record is duplicated");
         assert!(numbers.is_sorted(), "{partition}: records are out of order");
         let epochs: Vec<u64> = log.values().map(|(epoch, _)| *epoch).collect();
-        assert!(epochs.is_sorted(), "{partition}: epochs fall along the log");
+        assert!(epochs.is_sorted(), "{partition}: epochs decrease along the log");
     }
 }
 
 fn client_of(nodes: &[String]) -> DataClient {
     let config = DataClientConfig::new(nodes.to_vec());
-    DataClient::new(DataClientConfig { deadline: PATIENCE, ..config })
+    DataClient::new(DataClientConfig { deadline: TIMEOUT, ..config })
 }
 
-/// Appends rising numbers, one at a time. One whose fate is not known is never sent again by another name.
+/// Appends increasing numbers, one at a time. A record with an unknown outcome is never resent as a
+/// new append.
 async fn write(client: &DataClient, stream: &str, partition: u32, shared: &Shared) {
     let mut producer = ProducerClient::new(client.clone(), stream, partition);
     for number in 0_u64.. {
@@ -179,21 +185,21 @@ async fn write(client: &DataClient, stream: &str, partition: u32, shared: &Share
         let record = number.to_string();
         match producer.append(batch_of(&record), AppendOptions::default()).await {
             Ok(appended) => {
-                let said = (appended.epoch, record);
+                let printed = (appended.epoch, record);
                 let mut histories = shared.histories.lock().unwrap();
                 let history = histories.entry(partition).or_default();
-                let before = history.acknowledged.insert(appended.base_offset, said);
+                let before = history.acknowledged.insert(appended.base_offset, printed);
                 assert!(before.is_none(), "one offset for two records: {before:?}, {number}");
             }
             Err(error) => {
                 eprintln!("{stream}/{partition}: record {number}: {error}");
-                let is_in_doubt = matches!(
+                let is_outcome_unknown = matches!(
                     error,
                     ClientError::Unknown { .. }
                         | ClientError::Wire(_)
                         | ClientError::Data(DataError::Unknown | DataError::AlreadyAppended { .. })
                 );
-                if !is_in_doubt {
+                if !is_outcome_unknown {
                     let mut histories = shared.histories.lock().unwrap();
                     histories.entry(partition).or_default().refused.insert(record);
                 }
@@ -219,7 +225,7 @@ async fn follow(client: &DataClient, stream: &str, partition: u32, shared: &Shar
                 }
                 next = read.next_offset;
             }
-            // The next owner is not ready, or its copy has a damaged place: that is no record.
+            // The new owner is not ready yet, or its replica has a corrupt range, so retry.
             Err(ClientError::Data(DataError::BeyondEnd { .. } | DataError::Corrupt { .. })) => {
                 tokio::time::sleep(PACE * 10).await;
             }
@@ -228,8 +234,8 @@ async fn follow(client: &DataClient, stream: &str, partition: u32, shared: &Shar
     }
 }
 
-/// Everything that is committed in a partition: epoch and record by offset. What is damaged where it is read has to come
-/// back from the other copies.
+/// Reads all committed records of a partition, with their epochs. Retries a corrupt range until it
+/// has been repaired from another replica.
 async fn read_all(
     client: &DataClient,
     stream: &str,
@@ -240,7 +246,7 @@ async fn read_all(
     let started = Instant::now();
     loop {
         let read = match client.read(stream, partition, next, 1 << 20, Duration::ZERO).await {
-            Err(ClientError::Data(DataError::Corrupt { .. })) if started.elapsed() < PATIENCE => {
+            Err(ClientError::Data(DataError::Corrupt { .. })) if started.elapsed() < TIMEOUT => {
                 tokio::time::sleep(PACE * 10).await;
                 continue;
             }

@@ -1,4 +1,5 @@
-//! One HTTP question, from the thread that stands in the test's network, with the time the answer took.
+//! A minimal HTTP client that runs on the test's thread, inside its network namespace, and times
+//! each request.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -6,16 +7,16 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-/// When a question is given up; far above what any answer may take.
-const GIVE_UP: Duration = Duration::from_secs(10);
+/// The request timeout, far above any response time that a test allows.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The answer to a question, or that there was none.
+/// The response to a request, or the lack of one.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// The status; 0 if nobody answered.
+    /// The status code, or 0 if there was no response.
     pub status: u16,
     pub text: String,
-    /// The body as JSON; null if it is none.
+    /// The body parsed as JSON, or null if it is not JSON.
     pub json: Value,
     pub took: Duration,
 }
@@ -34,9 +35,9 @@ fn exchange(
     path: &str,
     body: Option<&Value>,
 ) -> io::Result<(u16, String)> {
-    let mut stream = TcpStream::connect_timeout(&address, GIVE_UP)?;
-    stream.set_read_timeout(Some(GIVE_UP))?;
-    stream.set_write_timeout(Some(GIVE_UP))?;
+    let mut stream = TcpStream::connect_timeout(&address, REQUEST_TIMEOUT)?;
+    stream.set_read_timeout(Some(REQUEST_TIMEOUT))?;
+    stream.set_write_timeout(Some(REQUEST_TIMEOUT))?;
     let body = body.map(Value::to_string).unwrap_or_default();
     let request = format!(
         "{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\

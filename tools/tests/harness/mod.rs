@@ -1,16 +1,17 @@
-//! Real `palisade` processes, each at a place of its own in a network whose links can be cut.
+//! Runs real `palisade` processes, each on its own virtual host, in a network whose links can be
+//! cut.
 //!
 //! ```ignore
 //! let mut cluster = Cluster::formed(3, 1);       // v1 v2 v3 and n1, serving
-//! cluster.network.isolate("v2");                 // ask `network.can_cut_or_skips` first
+//! cluster.network.isolate("v2");                 // call `network.can_cut_or_skips` first
 //! cluster.kill("v1");                            // also: terminate, pause, resume, start
 //! let answer = cluster.post("n1", "/v1/streams", &json!({"name": "s"}));
 //! cluster.until("v3 leads", || cluster.status("v3")["majority"]["leader"] == "v3");
 //! ```
 //!
-//! To be used from the test's own thread: that thread stands in the network.
+//! Use it from the test's own thread, because only that thread is in the network namespace.
 
-#![allow(unreachable_pub, reason = "part of tests only")]
+#![allow(unreachable_pub, reason = "the harness is used only by these tests")]
 
 pub mod history;
 mod http;
@@ -32,26 +33,26 @@ pub use http::Answer;
 pub use network::Network;
 use process::{Process, Role};
 
-/// How long any condition may take on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
-/// The deadline for an answer without a majority.
+/// The timeout for any condition, generous enough for a busy machine.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+/// The time within which a process must respond when there is no majority.
 pub const TWO_SECONDS: Duration = Duration::from_secs(2);
 
 /// Voters `v1`, `v2` .. and nodes `n1`, `n2` .., running or not. Dropping it kills them.
 pub struct Cluster {
-    // Fields are dropped in this order: processes, then their network, then their files.
+    // Fields are dropped in this order: the processes, then their network, then their files.
     processes: BTreeMap<String, Process>,
     pub network: Network,
     _scratch: tempfile::TempDir,
-    /// Whether nodes are let in without a word.
+    /// Whether `admission` has been set to `open`.
     is_open: Cell<bool>,
 }
 
-/// How a command ended.
+/// The result of a command.
 #[derive(Debug)]
 pub struct Finished {
     pub code: i32,
-    /// What it printed, as JSON; null if that is none.
+    /// Standard output parsed as JSON, or null if it is not JSON.
     pub json: Value,
     pub stderr: String,
     #[expect(dead_code, reason = "shown when an assertion about this command fails")]
@@ -59,7 +60,7 @@ pub struct Finished {
 }
 
 impl Cluster {
-    /// Makes places for so many voters and nodes; starts nothing.
+    /// Reserves hosts for the voters and nodes, without starting them.
     pub fn new(voters: usize, nodes: usize) -> Cluster {
         let mut network = Network::new();
         let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
@@ -80,14 +81,14 @@ impl Cluster {
             .map(|(name, process)| (name.clone(), process.listen.to_string()))
             .collect();
         cluster.set_peers(&peers);
-        // Quick enough to wait for, and slow enough for a machine that others use.
+        // These timings are short enough for tests, and long enough for a shared machine.
         cluster.set_environment("PALISADE_PROFILE", "fast");
         let slower = "lease=2s,node-silent=1s,election-min=250ms,election-max=400ms";
         cluster.set_environment("PALISADE_TIMINGS", slower);
         cluster
     }
 
-    /// Starts everything and waits until the majority is held and every node serves.
+    /// Starts all processes, and waits until there is a majority and every node is serving.
     pub fn formed(voters: usize, nodes: usize) -> Cluster {
         let mut cluster = Cluster::new(voters, nodes);
         cluster.start_all();
@@ -96,7 +97,7 @@ impl Cluster {
         cluster
     }
 
-    /// Says where processes that start from now on look for the voters: (name, `host:port`).
+    /// Sets the voters' names and addresses for processes that start from now on.
     pub fn set_peers(&mut self, peers: &[(String, String)]) {
         self.processes.values_mut().for_each(|process| process.set_peers(peers));
     }
@@ -114,14 +115,14 @@ impl Cluster {
         process.flags.extend([flag.to_owned(), value.to_owned()]);
     }
 
-    /// Starts a process; it may take a while until it answers.
+    /// Starts a process, without waiting for it to respond.
     pub fn start(&mut self, name: &str) {
         let binary = env!("CARGO_BIN_EXE_palisade");
         let command = self.network.command_at(name, binary);
         self.processes.get_mut(name).unwrap().start(name, command);
     }
 
-    /// Starts whatever does not run.
+    /// Starts every process that is not running.
     pub fn start_all(&mut self) {
         for name in self.names() {
             if !self.is_running(&name) {
@@ -130,28 +131,28 @@ impl Cluster {
         }
     }
 
-    /// Ends a process at once, as a crash does.
+    /// Kills a process with SIGKILL.
     pub fn kill(&mut self, name: &str) {
         self.processes.get_mut(name).unwrap().kill();
     }
 
-    /// Asks a process to end, and waits until it has.
+    /// Sends SIGTERM to a process and waits for it to exit.
     pub fn terminate(&mut self, name: &str) -> ExitStatus {
         self.processes.get_mut(name).unwrap().terminate(name)
     }
 
-    /// Waits until a process has ended by itself; returns how, and the last it said.
+    /// Waits until a process exits by itself. Returns its status and the end of its output.
     pub fn until_ended(&mut self, name: &str) -> (ExitStatus, String) {
         let process = self.processes.get_mut(name).unwrap();
-        (process.until_ended(name), process.last_words())
+        (process.until_ended(name), process.output_tail())
     }
 
-    /// Stops a process where it stands; its connections stay open.
+    /// Pauses a process with SIGSTOP. Its connections stay open.
     pub fn pause(&self, name: &str) {
         self.processes[name].signal(rustix::process::Signal::STOP);
     }
 
-    /// Lets a paused process go on.
+    /// Resumes a paused process.
     pub fn resume(&self, name: &str) {
         self.processes[name].signal(rustix::process::Signal::CONT);
     }
@@ -160,27 +161,27 @@ impl Cluster {
         self.processes[name].is_started()
     }
 
-    /// All processes, running or not.
+    /// Returns the names of all processes, running or not.
     pub fn names(&self) -> Vec<String> {
         self.processes.keys().cloned().collect()
     }
 
-    /// Those that run.
+    /// Returns the names of the running processes.
     pub fn running(&self) -> Vec<String> {
         self.names().into_iter().filter(|name| self.is_running(name)).collect()
     }
 
-    /// Where a process keeps its files.
+    /// Returns the data directory of a process.
     pub fn directory(&self, name: &str) -> PathBuf {
         self.processes[name].directory.clone()
     }
 
-    /// The data port of a node, or where a voter is reached by voters and nodes.
+    /// Returns the `--listen` address of a process.
     pub fn address(&self, name: &str) -> String {
         self.processes[name].listen.to_string()
     }
 
-    /// The admin API of a process, as `--admin` takes it.
+    /// Returns the admin URL of a process.
     pub fn admin(&self, name: &str) -> String {
         format!("http://{}", self.processes[name].admin)
     }
@@ -197,18 +198,18 @@ impl Cluster {
         http::ask(self.processes[name].admin, "DELETE", path, None)
     }
 
-    /// What `GET /v1/status` answers; null if there is no answer.
+    /// Returns the body of `GET /v1/status`, or null if there is no response.
     pub fn status(&self, name: &str) -> Value {
         self.get(name, "/v1/status").json
     }
 
-    /// A number of `/metrics`, by its name without `palisade_`; `None` if there is no answer.
+    /// Returns a value from `/metrics`, by its name without the `palisade_` prefix.
     pub fn metric(&self, name: &str, metric: &str) -> Option<u64> {
         let (text, begins) = (self.get(name, "/metrics").text, format!("palisade_{metric} "));
         text.lines().find_map(|line| line.strip_prefix(&begins)?.parse().ok())
     }
 
-    /// Runs a command of `palisade` that asks the named processes in turn.
+    /// Runs a `palisade` command against the admin APIs of the named processes.
     pub fn palisade(&self, asked: &[&str], arguments: &[&str]) -> Finished {
         let admin: Vec<String> = asked.iter().map(|name| self.admin(name)).collect();
         let started = Instant::now();
@@ -229,7 +230,7 @@ impl Cluster {
 
     /// Waits for a condition.
     pub fn until(&self, what: &str, condition: impl Fn() -> bool) {
-        self.until_within(PATIENCE, what, condition);
+        self.until_within(TIMEOUT, what, condition);
     }
 
     /// Waits for a condition that must come true within `limit`, and returns how long it took.
@@ -247,7 +248,7 @@ impl Cluster {
         started.elapsed()
     }
 
-    /// Waits until every running voter sees the majority held, by the same leader.
+    /// Waits until all running voters see a majority with the same leader, and returns the leader.
     pub fn until_held(&self) -> String {
         let voters: Vec<String> =
             self.running().into_iter().filter(|name| name.starts_with('v')).collect();
@@ -255,7 +256,8 @@ impl Cluster {
         self.until_led(&voters)
     }
 
-    /// Waits until all of these voters see the majority held by the same leader, one of them, and returns it.
+    /// Waits until these voters all see a majority with the same leader, which must be one of them.
+    /// Returns the leader.
     pub fn until_led(&self, voters: &[&str]) -> String {
         let leader = std::cell::RefCell::new(String::new());
         self.until("one leader is seen by all", || {
@@ -270,7 +272,8 @@ impl Cluster {
         leader.into_inner()
     }
 
-    /// Lets nodes in without a word, once: other machines could reach the voters of most tests.
+    /// Sets `admission` to `open`, once. Most tests run voters on non-loopback addresses, where
+    /// nodes are not admitted automatically.
     fn open_admission(&self) {
         if self.is_open.replace(true) {
             return;
@@ -281,7 +284,7 @@ impl Cluster {
         let set = ["config", "set", "admission", "open", "--deadline", "20s"];
         let finished = self.palisade(&asked, &set);
         assert_eq!(finished.code, 0, "{}", finished.stderr);
-        // Those that came before wait until they are admitted.
+        // Nodes that registered before this change still have to be admitted.
         let nodes = self.names().into_iter().filter(|name| name.starts_with('n'));
         for name in nodes.filter(|name| self.is_running(name)) {
             self.until(&format!("{name} is admitted"), || {
@@ -306,13 +309,13 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for (name, process) in &self.processes {
-                eprintln!("== the end of what {name} said\n{}", process.last_words());
+                eprintln!("== the end of the output of {name}\n{}", process.output_tail());
             }
         }
     }
 }
 
-/// Tells whether processes write around the page cache here, or prints that `what` is skipped.
+/// Returns whether io_uring with `O_DIRECT` is available. If not, reports `what` as skipped.
 pub fn writes_directly_or_skips(what: &str) -> bool {
     use rustix::fs::{AtFlags, StatxFlags, statx};
 

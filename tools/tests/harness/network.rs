@@ -1,8 +1,9 @@
-//! The network of one test: a namespace for each process on a bridge of its own, or plain loopback where that is not allowed.
+//! The network of one test. Each process gets a network namespace on a private bridge. Without the
+//! permission for that, all processes share loopback.
 //!
-//! The test's own thread stands on the bridge as well, so it reaches every process, and so does whatever it starts. Names,
-//! addresses and ports are the same in every test: nothing of it is seen outside. Dropping it removes everything; what a
-//! killed test left behind goes when the next one starts.
+//! The test's thread joins the bridge too, so it and its child processes can reach every process.
+//! Names, addresses and ports are the same in every test and are invisible from outside. Dropping
+//! the network removes everything. The next test removes whatever a killed test left behind.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -14,15 +15,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-/// Where a process finds its hosts, by namespace. Source: ip-netns(8).
+/// The directory with each namespace's hosts file. Source: ip-netns(8).
 const NAMES: &str = "/etc/netns";
-/// What the namespaces of tests are called, before the process id of the test.
+/// The prefix of the tests' namespace names. The test's process ID follows it.
 const PREFIX: &str = "palisade-";
 
-/// Where processes of one test run.
+/// The virtual hosts that the processes of one test run on.
 pub struct Network {
     kind: Kind,
-    /// Each place's number on the network, from 1. The test itself is 0.
+    /// The number of each host, starting at 1. The test itself is 0.
     places: BTreeMap<String, u8>,
 }
 
@@ -32,30 +33,30 @@ enum Kind {
 }
 
 struct Bridge {
-    /// The namespace of the bridge, where the test stands.
+    /// The namespace of the bridge, which the test's thread joins.
     name: String,
-    /// Where the test's thread was before.
+    /// The original namespace of the test's thread.
     home: File,
 }
 
 impl Network {
-    /// Makes namespaces where that is allowed; otherwise says why not and uses loopback.
+    /// Creates the bridge if that is permitted. Otherwise, prints the reason and uses loopback.
     pub fn new() -> Network {
         let kind = match Bridge::new() {
             Ok(bridge) => Kind::Bridge(bridge),
             Err(reason) => {
-                eprintln!("no network of its own: {reason}; processes share loopback");
+                eprintln!("no private network: {reason}; processes share loopback");
                 Kind::Loopback { reason }
             }
         };
         Network { kind, places: BTreeMap::new() }
     }
 
-    /// Tells whether links can be cut and names given, or prints that `what` is skipped. Root under `CI=true` skips nothing
-    /// and fails: nobody reads what a green run prints.
+    /// Returns whether links can be cut and host names set. If not, reports `what` as skipped. As
+    /// root with `CI=true` it panics instead, because a skip in a green run would go unnoticed.
     pub fn can_cut_or_skips(&self, what: &str) -> bool {
         let tried = match &self.kind {
-            // The program may be there, and the kernel without its tables.
+            // `nft` may be installed even though the kernel lacks nftables.
             Kind::Bridge(bridge) => filter(&bridge.name, 0, "accept"),
             Kind::Loopback { reason } => Err(reason.clone()),
         };
@@ -67,7 +68,7 @@ impl Network {
         false
     }
 
-    /// Makes a place for one process and returns `ports` addresses there, each free.
+    /// Adds a host for one process, and returns `ports` free addresses on it.
     pub fn add(&mut self, place: &str, ports: u8) -> Vec<SocketAddr> {
         let number = u8::try_from(self.places.len() + 1).unwrap();
         self.places.insert(place.to_owned(), number);
@@ -81,7 +82,7 @@ impl Network {
         }
     }
 
-    /// A command that runs `program` at a place, and dies with this test.
+    /// Builds a command that runs `program` on a host and is killed when the test exits.
     pub fn command_at(&self, place: &str, program: &str) -> Command {
         let mut command = match &self.kind {
             Kind::Bridge(bridge) => {
@@ -95,38 +96,38 @@ impl Network {
         command
     }
 
-    /// Loses everything that `from` sends to `to`. The other way is left as it is.
+    /// Drops all packets from `from` to `to`. The other direction is unaffected.
     pub fn cut_one_way(&self, from: &str, to: &str) {
         filter(&self.bridge().space_of(to), self.places[from], "drop").unwrap();
     }
 
-    /// Loses everything between two places, both ways.
+    /// Drops all packets between two hosts, in both directions.
     pub fn cut(&self, one: &str, other: &str) {
         self.cut_one_way(one, other);
         self.cut_one_way(other, one);
     }
 
-    /// Mends both ways between two places.
-    pub fn mend(&self, one: &str, other: &str) {
+    /// Restores both directions between two hosts.
+    pub fn restore_link(&self, one: &str, other: &str) {
         for (from, to) in [(one, other), (other, one)] {
             filter(&self.bridge().space_of(to), self.places[from], "accept").unwrap();
         }
     }
 
-    /// Cuts a place off from all others. The test still reaches it.
+    /// Cuts a host off from all others. The test can still reach it.
     pub fn isolate(&self, place: &str) {
         self.places.keys().filter(|other| *other != place).for_each(|other| self.cut(place, other));
     }
 
-    /// Mends everything between a place and all others.
+    /// Restores the links between a host and all others.
     pub fn rejoin(&self, place: &str) {
         self.places
             .keys()
             .filter(|other| *other != place)
-            .for_each(|other| self.mend(place, other));
+            .for_each(|other| self.restore_link(place, other));
     }
 
-    /// Pulls a place's cable, or plugs it in again: not even the test reaches it.
+    /// Takes a host's link down or up. While it is down, not even the test can reach the host.
     pub fn set_link(&self, place: &str, is_up: bool) {
         let state = if is_up { "up" } else { "down" };
         let bridge = self.bridge();
@@ -134,20 +135,21 @@ impl Network {
         run("ip", &["-n", &bridge.name, "link", "set", &port, state]).unwrap();
     }
 
-    /// Says which hosts the processes at a place know; what is not named does not resolve. Known from the next question on.
+    /// Sets the names that resolve on a host, with effect from the next lookup. No other name
+    /// resolves.
     pub fn set_hosts(&self, place: &str, hosts: &[(&str, &str)]) {
         let mut text = "127.0.0.1 localhost\n".to_owned();
         for (host, at) in hosts {
             text += &format!("{} {host}\n", address_of(self.places[*at]));
         }
-        // The file itself is mounted over /etc/hosts, so it is written in place.
+        // The file is bind-mounted over /etc/hosts, so it must be written in place.
         fs::write(names_of(&self.bridge().space_of(place)).join("hosts"), text).unwrap();
     }
 
     fn bridge(&self) -> &Bridge {
         match &self.kind {
             Kind::Bridge(bridge) => bridge,
-            Kind::Loopback { reason } => panic!("ask can_cut_or_skips first: {reason}"),
+            Kind::Loopback { reason } => panic!("call can_cut_or_skips first: {reason}"),
         }
     }
 }
@@ -188,7 +190,7 @@ impl Bridge {
         let names = names_of(&space);
         fs::create_dir_all(&names).unwrap();
         fs::write(names.join("hosts"), "127.0.0.1 localhost\n").unwrap();
-        // Nobody answers there: an unknown name is refused at once.
+        // No DNS server listens there, so an unknown name fails at once.
         fs::write(names.join("resolv.conf"), "nameserver 127.0.0.1\n").unwrap();
         let (port, ethernet) = (format!("port{number}"), ethernet_of(number));
         let address = format!("{}/24", address_of(number));
@@ -216,8 +218,9 @@ impl Drop for Bridge {
     }
 }
 
-/// Says what becomes of packets from one place in a namespace. They are dropped where they arrive: a sender whose own rules
-/// drop them is told so, and one behind a broken link is not.
+/// Sets the verdict for packets that arrive in a namespace from one host. They are dropped at the
+/// receiver, because a sender gets an error when its own rules drop a packet, and a broken link
+/// gives none.
 fn filter(space: &str, from: u8, verdict: &str) -> Result<(), String> {
     let (chain, address) = (format!("ip cuts from{from}"), address_of(from));
     let rules = format!(
@@ -243,7 +246,7 @@ fn names_of(space: &str) -> PathBuf {
     Path::new(NAMES).join(space)
 }
 
-/// Removes what tests left behind whose process is gone.
+/// Removes the namespaces of test processes that no longer exist.
 fn remove_leftovers() -> Result<(), String> {
     if run("ip", &["-V"]).is_err() {
         return Err("iproute2 is not installed".to_owned());
@@ -278,12 +281,12 @@ fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    Err(format!("{program} {}: {}", arguments.join(" "), said.trim()))
+    let printed = String::from_utf8_lossy(&output.stderr);
+    Err(format!("{program} {}: {}", arguments.join(" "), printed.trim()))
 }
 
-/// Finds a loopback port below those the system gives to connections: a process that is stopped would otherwise find its
-/// port taken by somebody's connection when it comes back.
+/// Finds a free loopback port below the ephemeral range, so that an outgoing connection cannot take
+/// the port of a stopped process.
 fn free_address() -> SocketAddr {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     loop {

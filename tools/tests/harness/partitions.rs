@@ -1,4 +1,4 @@
-//! Streams with three copies in a cluster of three voters, and what voters and nodes say of their first partition.
+//! Creates streams with three replicas, and queries voters and nodes about their first partition.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ pub fn create(cluster: &Cluster, name: &str, partitions: u32, policy: &str) {
     assert_eq!(answer.json["outcome"], "admitted", "{answer:?}");
 }
 
-/// What a voter knows of the first partition of a stream.
+/// Returns a voter's entry for the first partition of a stream.
 pub fn partition(cluster: &Cluster, asked: &str, stream: &str) -> Value {
     cluster.get(asked, &format!("/v1/partitions?stream={stream}&index=0")).json[0].clone()
 }
@@ -34,7 +34,7 @@ pub fn owner(cluster: &Cluster, asked: &str, stream: &str) -> String {
     named.into_inner().as_str().unwrap().to_owned()
 }
 
-/// The epoch of a stream's first partition that a node says it owns.
+/// Returns the epoch in which a node claims to own a stream's first partition, or null.
 pub fn owned(cluster: &Cluster, node: &str, stream: &str) -> Value {
     let status = cluster.get(node, "/v1/node").json;
     let mut partitions = status["partitions"].as_array().into_iter().flatten();
@@ -42,7 +42,8 @@ pub fn owned(cluster: &Cluster, node: &str, stream: &str) -> Value {
     partitions.find(|found| found["name"] == name).map_or(Value::Null, |it| it["epoch"].clone())
 }
 
-/// Runs a command until it is admitted: a leader that has just begun, or a change under way, refuses for a moment.
+/// Retries a command until it is admitted. A new leader or a change in progress can cause a brief
+/// refusal.
 pub fn change(cluster: &Cluster, asked: &[&str], arguments: &[&str]) {
     cluster.until(&arguments.join(" "), || {
         let finished = cluster.palisade(asked, arguments);
@@ -53,15 +54,17 @@ pub fn change(cluster: &Cluster, asked: &[&str], arguments: &[&str]) {
     });
 }
 
-/// Waits until another node says that it owns the first partition: the copies have promised a higher epoch by then.
+/// Waits until another node claims the first partition. By then, the replicas have promised a
+/// higher epoch.
 pub fn until_replaced(cluster: &Cluster, stream: &str, old: &str) {
     cluster.until("another node owns the partition", || {
         NODES.iter().any(|node| *node != old && owned(cluster, node, stream).is_string())
     });
 }
 
-/// The history of a stream's first partition explains every epoch in which it was written, by one of these reasons and
-/// with evidence, as far as it is kept ("What the history tells" in docs/FENCING.md).
+/// Checks that the election history of a stream's first partition has an entry for every epoch in
+/// `written`, unless that entry has aged out. Each entry must have evidence and one of `reasons`.
+/// See docs/FENCING.md.
 pub fn assert_explained(
     cluster: &Cluster,
     stream: &str,
@@ -72,7 +75,7 @@ pub fn assert_explained(
     let epoch_of = |entry: &Value| numbers(entry["epoch"].as_str().unwrap_or_default());
     let written: Vec<Vec<u64>> = written.iter().map(|epoch| numbers(&epoch.to_string())).collect();
     for epoch in written {
-        // Successors that nobody saw are recorded a moment after the next owner serves.
+        // A successor that no voter saw is recorded shortly after the next owner starts serving.
         cluster.until(&format!("the history says why {epoch:?} came about"), || {
             let shown = partition(cluster, "v1", stream);
             let told = shown["history"].as_array().into_iter().flatten();
@@ -85,7 +88,7 @@ pub fn assert_explained(
     let elections = history.as_array().unwrap();
     for election in elections {
         let reason = election["reason"].as_str().unwrap_or_default();
-        assert!(reasons.contains(&reason), "{reason:?} is no reason here: {history}");
+        assert!(reasons.contains(&reason), "{reason:?} is not a valid reason here: {history}");
         assert_eq!(election["owner"].is_string(), epoch_of(election)[2] > 0, "{history}");
         assert!(election["evidence"].as_str().is_some_and(|text| !text.is_empty()), "{history}");
     }

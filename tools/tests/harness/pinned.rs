@@ -1,5 +1,5 @@
-//! One connection to one node. Unlike the client it looks for no other owner, repeats nothing and never leaves a silent
-//! node, so every answer of that node is seen.
+//! A raw connection to one node. Unlike the real client, it never looks for another owner, retries
+//! or gives up on a silent node, so the test sees every response of that node.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -11,15 +11,16 @@ use palisade_sidecar::wire::hello::{Hello, HelloAnswer};
 use palisade_sidecar::wire::session::PartitionKey;
 
 use crate::harness::history::batch_of;
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 
-/// Appends that are sent at a time; the socket of a stopped process holds them.
+/// The number of appends sent at a time. They fit into the socket buffer of a paused process.
 const APPENDS: usize = 16;
-/// The number of every append, and that of every other request.
+/// The request number of all appends, and that of all other requests.
 const APPEND: u64 = 1;
-const QUESTION: u64 = 2;
+const OTHER_REQUEST: u64 = 2;
 
-/// Appends to the first partition of a stream what must never be in it: the judge of a load takes none of these records.
+/// Sends appends that must never reach the log. The history check fails if it finds one of these
+/// records.
 pub struct Pinned {
     socket: TcpStream,
     partition: PartitionKey,
@@ -28,24 +29,25 @@ pub struct Pinned {
 }
 
 impl Pinned {
-    /// Connects to a node that has a copy.
+    /// Connects to a node that has a replica of the stream's first partition.
     pub fn to(cluster: &Cluster, node: &str, stream: &str) -> Pinned {
         let status = cluster.get(node, "/v1/node").json;
-        let mut copies = status["partitions"].as_array().into_iter().flatten();
-        let copy = copies.find(|copy| copy["name"] == format!("{stream}/0")).expect("a copy");
-        let stream = uuid::Uuid::parse_str(copy["stream"].as_str().unwrap()).unwrap().as_u128();
+        let mut replicas = status["partitions"].as_array().into_iter().flatten();
+        let replica =
+            replicas.find(|replica| replica["name"] == format!("{stream}/0")).expect("a replica");
+        let stream = uuid::Uuid::parse_str(replica["stream"].as_str().unwrap()).unwrap().as_u128();
         let socket = TcpStream::connect(cluster.address(node)).unwrap();
         socket.set_nodelay(true).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         let partition = PartitionKey { stream, index: 0 };
         let mut pinned = Pinned { socket, partition, unanswered: 0, refusals: Vec::new() };
-        pinned.send(QUESTION, &Request::Hello(Hello::of_client("pinned", None)), &[]);
+        pinned.send(OTHER_REQUEST, &Request::Hello(Hello::of_client("pinned", None)), &[]);
         let answer = pinned.receive();
         assert!(matches!(answer, Some(Response::Hello(HelloAnswer::Welcome(_)))), "{answer:?}");
         pinned
     }
 
-    /// Sends some appends and waits for no answer.
+    /// Sends some appends without waiting for the responses.
     pub fn send_appends(&mut self) {
         let batch = batch_of("pinned");
         let request = Request::Append(AppendRequest {
@@ -62,13 +64,15 @@ impl Pinned {
         self.unanswered += APPENDS;
     }
 
-    /// Waits until the node has taken all that was sent: it takes the requests of a connection in order.
-    pub fn until_taken(&mut self) {
-        self.send(QUESTION, &Request::Watermarks(self.partition), &[]);
+    /// Waits until the node has read all requests so far. It handles the requests of a connection
+    /// in order.
+    pub fn until_received(&mut self) {
+        self.send(OTHER_REQUEST, &Request::Watermarks(self.partition), &[]);
         while self.receive().is_none() {}
     }
 
-    /// Waits for the answers to all appends and returns each different one once. An acknowledgement fails the test.
+    /// Waits for the responses to all appends, and returns the distinct errors. An acknowledgement
+    /// fails the test.
     pub fn refusals(&mut self) -> Vec<DataError> {
         while self.unanswered > 0 {
             self.receive();
@@ -82,14 +86,14 @@ impl Pinned {
         self.socket.write_all(&[&length[..], &head, payload].concat()).unwrap();
     }
 
-    /// Reads one answer. That to an append is kept, any other returned.
+    /// Reads one response. Stores it if it belongs to an append, and returns it otherwise.
     fn receive(&mut self) -> Option<Response> {
         let mut length = [0; 4];
         self.socket.read_exact(&mut length).expect("every request is answered");
         let mut frame = vec![0; u32::from_le_bytes(length) as usize];
         self.socket.read_exact(&mut frame).unwrap();
         let (number, response, _) = split(frame.into()).unwrap();
-        if number == QUESTION {
+        if number == OTHER_REQUEST {
             return Some(response);
         }
         let Response::Failed(refusal) = response else { panic!("acknowledged: {response:?}") };

@@ -1,4 +1,4 @@
-//! One `palisade` process: how it is started, its signals, its end.
+//! Starts, signals and stops one `palisade` process.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::PATIENCE;
+use super::TIMEOUT;
 
-/// How much of its output a failed test repeats.
-const LAST_WORDS_BYTES: usize = 4000;
+/// How much of a process's output a failed test prints.
+const OUTPUT_TAIL_BYTES: usize = 4000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -60,12 +60,12 @@ impl Process {
     }
 
     pub fn start(&mut self, name: &str, mut command: Command) {
-        assert!(self.child.is_none(), "{name} runs already");
+        assert!(self.child.is_none(), "{name} is already running");
         let (kind, voters) = match self.role {
             Role::Voter => ("sidecar", "--peers"),
             Role::Node => ("node", "--sidecars"),
         };
-        let said = File::options().create(true).append(true).open(self.said_path()).unwrap();
+        let printed = File::options().create(true).append(true).open(self.output_path()).unwrap();
         command
             .args([kind, "run", "--name", name, voters, &self.voters, "--data-dir"])
             .arg(&self.directory)
@@ -74,8 +74,8 @@ impl Process {
             .args(&self.flags)
             .envs(&self.environment)
             .stdin(Stdio::null())
-            .stdout(said.try_clone().unwrap())
-            .stderr(said);
+            .stdout(printed.try_clone().unwrap())
+            .stderr(printed);
         if self.role == Role::Node {
             command.args(["--shards", "1"]);
         }
@@ -106,18 +106,19 @@ impl Process {
                 self.child = None;
                 return status;
             }
-            assert!(started.elapsed() < PATIENCE, "{name} does not end");
+            assert!(started.elapsed() < TIMEOUT, "{name} does not exit");
             sleep(Duration::from_millis(10));
         }
     }
 
-    pub fn last_words(&self) -> String {
-        let said = std::fs::read(self.said_path()).unwrap_or_default();
-        String::from_utf8_lossy(&said[said.len().saturating_sub(LAST_WORDS_BYTES)..]).into_owned()
+    pub fn output_tail(&self) -> String {
+        let printed = std::fs::read(self.output_path()).unwrap_or_default();
+        String::from_utf8_lossy(&printed[printed.len().saturating_sub(OUTPUT_TAIL_BYTES)..])
+            .into_owned()
     }
 
-    /// Beside the directory: what it says is none of its data.
-    fn said_path(&self) -> PathBuf {
+    /// The output file is next to the data directory, not inside it.
+    fn output_path(&self) -> PathBuf {
         self.directory.with_extension("said")
     }
 }
@@ -125,7 +126,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if let Some(child) = &mut self.child {
-            // It may have ended by itself; a test that minds has asked.
+            // The process may have exited already. Tests that care check for that themselves.
             let _ = child.kill();
             let _ = child.wait();
         }

@@ -8,7 +8,7 @@ use crate::harness::history::append_one;
 use crate::harness::partitions::{NODES, VOTERS, change, create, owner, partition};
 
 #[test]
-fn a_replica_that_returns_after_a_recovery_keeps_the_records_that_were_given_up() {
+fn replica_that_returns_after_a_recovery_saves_the_dropped_records() {
     let mut cluster = Cluster::formed(3, 3);
     create(&cluster, "orders", 1, "serve-settled");
     let nodes = NODES.map(|node| cluster.address(node));
@@ -51,7 +51,7 @@ fn a_replica_that_returns_after_a_recovery_keeps_the_records_that_were_given_up(
 }
 
 #[test]
-fn what_holds_no_kept_records_is_not_shown_as_empty() {
+fn invalid_path_is_an_error_not_an_empty_list() {
     let scratch = scratch();
     let code = |name: &str, content: Option<&str>| {
         let path = scratch.path().join(name);

@@ -1,8 +1,8 @@
-//! Replays the bytes that the released `produce` and `consume` sent, against today's processes.
+//! Replays the bytes that the released `produce` and `consume` sent against the current processes.
 //!
-//! The answers must be of wire version 9, whose layout the golden bytes of the sidecar pin, and say
-//! what the released client needs to go on. A line of `client.txt` holds all that was sent on one
-//! connection.
+//! The responses must use wire version 9, whose layout is pinned by the sidecar's golden files, and
+//! must contain what the released client needs. Each line of `client.txt` holds all bytes sent on
+//! one connection.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::{fixture, lines, until_read, upgraded_cluster};
 use crate::harness::partitions::{NODES, owned};
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 
 /// The only version that the released client reads.
 const RELEASED_VERSION: u8 = 9;
@@ -24,7 +24,7 @@ const RECORDED_HOST: &str = "10.9.0.1:7002";
 
 fn connect(address: &str) -> TcpStream {
     let socket = TcpStream::connect(address).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket
 }
 
@@ -36,7 +36,8 @@ fn read_frame(from: &mut impl Read) -> Bytes {
     frame.into()
 }
 
-/// The client asks a voter for the nodes, and needs every key that the release answered with.
+/// The client asks a voter for the nodes. The response must have every key that the release
+/// returned.
 fn replay_admin(cluster: &Cluster, sent: &[u8]) {
     let address = cluster.admin("v1").replace("http://", "");
     let request = str::from_utf8(sent).unwrap().replace(RECORDED_HOST, &address);
@@ -117,7 +118,7 @@ fn produce_and_consume_of_the_release_are_served() {
         }
     }
 
-    // One read may end at a segment's end; the released client would go on from there.
+    // A read may stop at the end of a segment. The released client would continue from there.
     assert!(!read.is_empty() && lines(1..=205).starts_with(&read), "{read}");
     until_read(&cluster, "orders", "0", &lines(1..=205));
 }

@@ -1,4 +1,4 @@
-//! The directories of the release open with every record, and take more.
+//! Checks that directories written by the release open with all their records and accept new ones.
 
 use serde_json::Value;
 
@@ -7,7 +7,7 @@ use crate::harness::partitions::{NODES, partition};
 use crate::log_commands::{palisade, scratch};
 
 /// Reads each partition offline, opens the engine to append to it, and reads it again.
-fn assert_opens_whole(archive: &str, partitions: &[&str]) {
+fn assert_opens_with_all_records(archive: &str, partitions: &[&str]) {
     for io in ["auto", "blocking"] {
         let scratch = scratch();
         unpack(archive, scratch.path());
@@ -37,17 +37,20 @@ fn assert_opens_whole(archive: &str, partitions: &[&str]) {
 }
 
 #[test]
-fn standalone_directory_that_was_closed_opens_whole() {
-    assert_opens_whole("clean.tar.gz", &["orders/0", "orders/1", "wide/0"]);
+fn cleanly_closed_standalone_directory_opens_with_all_records() {
+    assert_opens_with_all_records("clean.tar.gz", &["orders/0", "orders/1", "wide/0"]);
 }
 
 #[test]
-fn standalone_directory_with_records_only_in_its_journal_opens_whole() {
-    assert_opens_whole("journaled.tar.gz", &["bench/0", "bench/1", "bench/2", "bench/3"]);
+fn standalone_directory_opens_with_its_journal_only_records() {
+    assert_opens_with_all_records(
+        "journaled.tar.gz",
+        &["bench/0", "bench/1", "bench/2", "bench/3"],
+    );
 }
 
 #[test]
-fn voters_and_nodes_that_were_killed_open_whole() {
+fn killed_voters_and_nodes_open_with_all_records() {
     let cluster = upgraded_cluster();
 
     let partitions =

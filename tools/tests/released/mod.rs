@@ -1,8 +1,8 @@
-//! Every build opens the directories that the release wrote, and serves the release's `produce` and
-//! `consume`.
+//! Checks that this build opens the directories that the release wrote, and serves the released
+//! `produce` and `consume`.
 //!
-//! `.ci/freeze/directories` made the files beside this one with the released binary. They never
-//! change.
+//! `.ci/freeze/directories` created the fixtures in this folder with the released binary. They
+//! never change.
 
 mod client;
 mod directories;
@@ -47,7 +47,7 @@ fn client(cluster: &Cluster, arguments: &[&str], input: &str) -> Output {
 
 /// Waits until a partition is served with exactly these records.
 fn until_read(cluster: &Cluster, stream: &str, index: &str, expected: &str) {
-    cluster.until(&format!("{stream}/{index} is served whole"), || {
+    cluster.until(&format!("{stream}/{index} is served with all records"), || {
         let output = client(cluster, &["consume", stream, "--partition", index], "");
         output.status.success() && output.stdout == expected.as_bytes()
     });

@@ -1,4 +1,4 @@
-//! Voter processes on a loopback address of their own, started and asked as an operator would.
+//! Runs voter processes on a private loopback address, and drives them through the command line.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,24 +11,24 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::link::Link;
-use crate::harness::PATIENCE;
+use crate::harness::TIMEOUT;
 
-/// Quick enough to wait for, and slow enough for a machine that others use.
+/// These timings are short enough for tests, and long enough for a shared machine.
 const TIMINGS: &str = "lease=3s,election-min=250ms,election-max=400ms,voter-silent=1s";
 
-/// Each process has a number, which gives it the ports 7100 + N and 7200 + N and the directory
+/// A set of numbered processes. Process N has the ports 7100 + N and 7200 + N, and the directory
 /// `dN`.
 pub(super) struct Group {
     running: BTreeMap<u16, Child>,
     scratch: tempfile::TempDir,
     pub(super) host: String,
-    /// `--peers` of the founders that start from now on.
+    /// The `--peers` value for initial voters that start from now on.
     pub(super) peers: String,
     pub(super) has_default_timings: bool,
 }
 
 impl Group {
-    /// Starts nothing.
+    /// Creates an empty group.
     pub(super) fn new() -> Group {
         static NEXT: AtomicU8 = AtomicU8::new(2);
         let [low, high, ..] = std::process::id().to_le_bytes();
@@ -46,7 +46,8 @@ impl Group {
         group
     }
 
-    /// Puts a link before each founder; they reach each other through these.
+    /// Puts a proxy in front of each initial voter. The voters reach each other through the
+    /// proxies.
     pub(super) fn link(&mut self) -> [Link; 3] {
         let links = [1, 2, 3].map(|number| Link::before(self.address(number)));
         self.set_peers(links.each_ref().map(|link| link.address.clone()));
@@ -69,7 +70,7 @@ impl Group {
         self.scratch.path().join(format!("d{number}"))
     }
 
-    /// Replaces the directory of one number by a copy of another's.
+    /// Replaces the directory of process `to` with a copy of that of process `from`.
     pub(super) fn copy(&self, from: u16, to: u16) {
         if self.directory(to).exists() {
             std::fs::remove_dir_all(self.directory(to)).unwrap();
@@ -79,13 +80,13 @@ impl Group {
         assert!(copy.status().unwrap().success());
     }
 
-    /// Starts the three founders, and waits until they hold the majority.
+    /// Starts the three initial voters, and waits until they have a majority.
     pub(super) fn start_all(&mut self) {
         (1..=3).for_each(|number| self.start(number));
         self.until_held(&[1, 2, 3], 3);
     }
 
-    /// Starts the founder of that number.
+    /// Starts the initial voter with this number.
     pub(super) fn start(&mut self, number: u16) {
         self.start_as(number, &format!("v{number}"), &["--peers", &self.peers.clone()]);
     }
@@ -111,12 +112,12 @@ impl Group {
         assert!(self.running.insert(number, command.spawn().unwrap()).is_none());
     }
 
-    /// Ends processes at once, as a crash does.
+    /// Kills processes with SIGKILL.
     pub(super) fn kill(&mut self, numbers: &[u16]) {
         self.end(numbers, Signal::KILL);
     }
 
-    /// Stops processes in order.
+    /// Stops processes gracefully.
     pub(super) fn stop(&mut self, numbers: &[u16]) {
         self.end(numbers, Signal::TERM);
     }
@@ -134,7 +135,8 @@ impl Group {
         std::fs::read_to_string(self.directory(number).with_extension("log")).unwrap()
     }
 
-    /// Runs a command, given as words, that asks one process; the exit code and the JSON answer.
+    /// Runs a space-separated command against one process, and returns its exit code and JSON
+    /// output.
     pub(super) fn ask(&self, number: u16, words: &str) -> (i32, Value) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
         command.env("PALISADE_ADMIN", self.admin(number)).arg("--json").args(words.split(' '));
@@ -142,14 +144,15 @@ impl Group {
         (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap_or_default())
     }
 
-    /// Repeats a command until it succeeds: on a busy machine a voter may not count for a moment.
-    pub(super) fn persist(&self, number: u16, words: &str) {
+    /// Retries a command until it succeeds. On a busy machine, a voter may briefly not count as
+    /// live.
+    pub(super) fn retry(&self, number: u16, words: &str) {
         self.until(words, || self.ask(number, words).0 == 0);
     }
 
-    /// Has the cluster admit a value that [`Group::has`] looks for.
+    /// Commits a setting value that [`Group::has`] can look for.
     pub(super) fn admit(&self, number: u16, value: &str) {
-        self.persist(number, &format!("config set owners.return {value}"));
+        self.retry(number, &format!("config set owners.return {value}"));
     }
 
     pub(super) fn has(&self, number: u16, value: &str) -> bool {
@@ -193,7 +196,7 @@ impl Group {
     pub(super) fn until(&self, what: &str, condition: impl Fn() -> bool) {
         let began = Instant::now();
         while !condition() {
-            assert!(began.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
+            assert!(began.elapsed() < TIMEOUT, "not within {TIMEOUT:?}: {what}");
             std::thread::sleep(Duration::from_millis(100));
         }
     }

@@ -1,4 +1,4 @@
-//! Stands before one voter's port and passes on the frames of other voters: late or changed.
+//! A proxy in front of one voter's port that can delay or modify the frames from other voters.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -7,16 +7,18 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-/// What happens to the frames on their way to the voter.
+/// What the proxy does to the frames that it forwards to the voter.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) enum Fault {
     #[default]
     None,
-    /// Each question takes so long. A connection has one at a time, so this is the round trip.
+    /// Delays each request. A connection has one request in flight at a time, so this is the
+    /// round-trip time.
     Delay(Duration),
-    /// The first bytes are replaced by the second, under a valid checksum.
+    /// Replaces the first byte string with the second, and recomputes the checksum.
     Rewrite(&'static [u8], &'static [u8]),
-    /// A hello loses what protocol version 6 does not have, so both ends speak that version.
+    /// Strips the hello of the fields that protocol version 6 lacks, so that both ends use that
+    /// version.
     Version6,
 }
 
@@ -35,7 +37,7 @@ impl Link {
         thread::spawn(move || {
             for near in listener.incoming().take_while(|_| !is_over.load(Ordering::Relaxed)) {
                 let (near, voter, fault) = (near.unwrap(), voter.clone(), Arc::clone(&fault));
-                // An error is the end of that connection, which the voters see for themselves.
+                // An error closes the connection, which the voters notice themselves.
                 thread::spawn(move || carry(&near, &voter, &fault));
             }
         });
@@ -94,9 +96,11 @@ fn pass_frames(mut near: &TcpStream, mut far: &TcpStream, fault: &Mutex<Fault>) 
     }
 }
 
-/// The length of a founder's hello in version 6, for names of two bytes and small numbers.
+/// Returns the length of an initial voter's hello in version 6, assuming two-byte names and small
+/// numbers.
 fn hello_bytes(payload: &[u8]) -> usize {
-    // Version, two names, id and storage; then an optional cluster, the lineage and the membership.
+    // The layout is: version, two names, ID and storage, then an optional cluster, the lineage and
+    // the membership.
     let cluster_at = 1 + 3 + 3 + 1 + 17;
     cluster_at + 1 + 17 * usize::from(payload[cluster_at]) + 2
 }

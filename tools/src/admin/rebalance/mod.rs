@@ -14,7 +14,7 @@ use palisade_sidecar::admin::{AdminClient, AdminError, PartitionEntry};
 use palisade_sidecar::state::Duty;
 use serde::Serialize;
 
-use super::{client, explained, show};
+use super::{classify, client, show};
 use crate::cli::RebalanceArgs;
 use crate::outcome::{AnsweredRefusal, Outcome};
 use crate::output::counted;
@@ -53,13 +53,13 @@ enum State {
 
 pub(crate) async fn run(args: &RebalanceArgs, json: bool) -> anyhow::Result<Outcome> {
     let (admin, deadline) = (client(&args.admin), args.admin.deadline);
-    let Plan { moves, nodes, skipped } = make_plan(&admin, deadline).await.map_err(explained)?;
+    let Plan { moves, nodes, skipped } = make_plan(&admin, deadline).await.map_err(classify)?;
     let planned = |change| MoveReport { change, state: State::Planned, error: None };
     let moves = moves.into_iter().map(planned).collect();
     let mut report = Report { outcome: "done", dry_run: args.dry_run, moves, nodes, skipped };
     if !args.dry_run && !report.moves.is_empty() {
         let mover = Mover::new(admin, deadline, args.move_within);
-        carry_out(&mover, &mut report.moves, args, json).await;
+        execute(&mover, &mut report.moves, args, json).await;
         let failed = report.moves.iter().find_map(|one| Some((&one.change, one.error.as_ref()?)));
         if let Some((change, error)) = failed {
             if !mover.has_changed() {
@@ -102,7 +102,7 @@ fn partition_of(stream: &str, entry: PartitionEntry) -> Partition {
 }
 
 /// Runs the moves in order, `--parallel` at a time, and records the result of each.
-async fn carry_out(mover: &Mover, moves: &mut [MoveReport], args: &RebalanceArgs, json: bool) {
+async fn execute(mover: &Mover, moves: &mut [MoveReport], args: &RebalanceArgs, json: bool) {
     let (all, started, ended) = (moves.len(), &Cell::new(0), &Cell::new(0));
     let is_stuck = &Cell::new(false);
     stream::iter(moves)
@@ -111,7 +111,7 @@ async fn carry_out(mover: &Mover, moves: &mut [MoveReport], args: &RebalanceArgs
                 return;
             }
             started.set(started.get() + 1);
-            let moved = mover.carry_out(&one.change).await;
+            let moved = mover.execute(&one.change).await;
             is_stuck.set(is_stuck.get() || matches!(moved, Err(MoveError::Stuck(_))));
             (one.state, one.error) = match moved {
                 Ok(()) => (State::Done, None),

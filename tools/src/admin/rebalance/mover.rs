@@ -51,7 +51,7 @@ impl Mover {
         self.has_changed.get()
     }
 
-    pub(super) async fn carry_out(&self, change: &Move) -> Result<(), MoveError> {
+    pub(super) async fn execute(&self, change: &Move) -> Result<(), MoveError> {
         let moving = async {
             if change.replicas != change.replicas_before {
                 let operation = self.change_replicas(change).await?;
@@ -86,13 +86,13 @@ impl Mover {
     async fn until_copied(&self, change: &Move, operation: OperationId) -> Result<(), MoveError> {
         loop {
             // A lagging voter may not know the operation yet.
-            let entry = patiently(|| self.admin.operation(operation, self.deadline)).await?;
+            let entry = with_retries(|| self.admin.operation(operation, self.deadline)).await?;
             match entry.and_then(|entry| entry.progress).map(|progress| progress.stage) {
                 Some(Stage::Finished) => return Ok(()),
                 Some(Stage::Replaced) => return Err(changed_meanwhile()),
                 Some(Stage::UnderWay) | None => {}
             }
-            let nodes = patiently(|| self.admin.nodes(self.deadline)).await?;
+            let nodes = with_retries(|| self.admin.nodes(self.deadline)).await?;
             if let Some(node) =
                 nodes.iter().find(|node| node.gone && change.replicas.contains(&node.name))
             {
@@ -141,31 +141,31 @@ impl Mover {
         request: impl Fn(PartitionEntry) -> Result<AdminChange, MoveError>,
     ) -> Result<OperationId, MoveError> {
         let give_up_at = Instant::now() + FAULT_WAIT;
-        let mut in_doubt = None;
+        let mut unresolved = None;
         loop {
             // A request with an unknown outcome is repeated with the same ID, which returns the
             // original result.
-            let asked = match in_doubt.take() {
-                Some(asked) => asked,
+            let attempt = match unresolved.take() {
+                Some(attempt) => attempt,
                 None => ChangeRequest {
                     operation_id: Some(OperationId::random()),
                     ..ChangeRequest::new(request(self.partition(change).await?)?)
                 },
             };
-            let fault = match patiently(|| self.admin.change(&asked, self.deadline)).await? {
+            let fault = match with_retries(|| self.admin.change(&attempt, self.deadline)).await? {
                 AdminAnswer::Admitted { operation_id, .. } => {
                     self.has_changed.set(true);
                     return Ok(operation_id);
                 }
                 AdminAnswer::Unknown { operation_id } => {
                     self.has_changed.set(true);
-                    in_doubt = Some(asked);
+                    unresolved = Some(attempt);
                     format!("the outcome is unknown; see `palisade op show {operation_id}`")
                 }
                 AdminAnswer::Refused { reason, message, retry_after_ms, .. } => {
-                    let is_passing =
+                    let is_transient =
                         matches!(reason.as_str(), "epoch_mismatch" | "change_under_way");
-                    if retry_after_ms == 0 && !is_passing {
+                    if retry_after_ms == 0 && !is_transient {
                         return Err(MoveError::Refused(message));
                     }
                     message
@@ -179,13 +179,14 @@ impl Mover {
     }
 
     async fn partition(&self, change: &Move) -> Result<PartitionEntry, MoveError> {
-        let found = patiently(|| self.admin.partition(&change.stream, change.index, self.deadline));
+        let found =
+            with_retries(|| self.admin.partition(&change.stream, change.index, self.deadline));
         found.await?.ok_or_else(|| MoveError::Refused("its stream was deleted".to_owned()))
     }
 }
 
 /// Retries a failed request for up to [`FAULT_WAIT`].
-async fn patiently<T, F: Future<Output = Result<T, AdminError>>>(
+async fn with_retries<T, F: Future<Output = Result<T, AdminError>>>(
     request: impl Fn() -> F,
 ) -> Result<T, MoveError> {
     let give_up_at = Instant::now() + FAULT_WAIT;
@@ -195,7 +196,7 @@ async fn patiently<T, F: Future<Output = Result<T, AdminError>>>(
             Err(error) if Instant::now() >= give_up_at => {
                 return Err(MoveError::Stuck(error.to_string()));
             }
-            Err(_passing) => sleep(POLL_EVERY).await,
+            Err(_transient) => sleep(POLL_EVERY).await,
         }
     }
 }

@@ -162,8 +162,8 @@ impl Loads<'_> {
         placement: &mut Placement,
         is_wanted: impl Fn(&Loads, &Placement, usize, usize) -> bool,
     ) -> bool {
-        let givers = placement.replicas.iter().copied().filter(|node| self.is_available(*node));
-        let pairs = givers.flat_map(|from| self.available().map(move |to| (from, to)));
+        let sources = placement.replicas.iter().copied().filter(|node| self.is_available(*node));
+        let pairs = sources.flat_map(|from| self.available().map(move |to| (from, to)));
         let allowed = pairs.filter(|(from, to)| {
             !placement.replicas.contains(to) && is_wanted(self, placement, *from, *to)
         });
@@ -230,9 +230,9 @@ impl Loads<'_> {
             }
         }
         loop {
-            let mut givers: Vec<usize> = self.available().collect();
-            givers.sort_by_key(|node| usize::MAX - self.owned[*node]);
-            let Some(chain) = givers.into_iter().find_map(|from| self.chain_from(from, &offers))
+            let mut sources: Vec<usize> = self.available().collect();
+            sources.sort_by_key(|node| usize::MAX - self.owned[*node]);
+            let Some(chain) = sources.into_iter().find_map(|from| self.chain_from(from, &offers))
             else {
                 return;
             };
@@ -269,8 +269,8 @@ impl Loads<'_> {
                 }
             }
         }
-        let takers = reached.into_iter().filter(|to| self.owned[*to] + 2 <= self.owned[start]);
-        let mut to = takers.min_by_key(|to| self.owned[*to])?;
+        let targets = reached.into_iter().filter(|to| self.owned[*to] + 2 <= self.owned[start]);
+        let mut to = targets.min_by_key(|to| self.owned[*to])?;
         let mut chain = Vec::new();
         while let Some((from, partition)) = reached_by.get(&to) {
             chain.push((*partition, to));

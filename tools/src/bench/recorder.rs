@@ -48,7 +48,7 @@ impl Sample {
     }
 
     /// Adds one call that took `latency`.
-    pub(crate) fn note(&mut self, latency: Duration, records: u64, record_bytes: u64) {
+    pub(crate) fn record(&mut self, latency: Duration, records: u64, record_bytes: u64) {
         self.latency_ns.saturating_record(u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX));
         self.records += records;
         self.record_bytes += record_bytes;
@@ -64,22 +64,22 @@ impl Sample {
 /// A [`Sample`] that a load thread fills and the meter drains. The lock is contended only while the
 /// meter drains it.
 #[derive(Debug)]
-pub(crate) struct Lane(Mutex<Sample>);
+pub(crate) struct Recorder(Mutex<Sample>);
 
-impl Lane {
-    pub(crate) fn new() -> Lane {
-        Lane(Mutex::new(Sample::new()))
+impl Recorder {
+    pub(crate) fn new() -> Recorder {
+        Recorder(Mutex::new(Sample::new()))
     }
 
-    pub(crate) fn note(&self, latency: Duration, records: u64, record_bytes: u64) {
-        self.with(|sample| sample.note(latency, records, record_bytes));
+    pub(crate) fn record(&self, latency: Duration, records: u64, record_bytes: u64) {
+        self.with(|sample| sample.record(latency, records, record_bytes));
     }
 
-    pub(crate) fn note_busy(&self) {
+    pub(crate) fn record_busy(&self) {
         self.with(|sample| sample.busy += 1);
     }
 
-    pub(crate) fn note_error(&self, error: impl std::fmt::Display) {
+    pub(crate) fn record_error(&self, error: impl std::fmt::Display) {
         self.with(|sample| {
             sample.errors += 1;
             sample.first_error.get_or_insert_with(|| error.to_string());
@@ -104,16 +104,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lanes_merge_without_counting_twice() {
-        let lanes = [Lane::new(), Lane::new()];
-        lanes[0].note(Duration::from_micros(10), 1, 100);
-        lanes[1].note(Duration::from_micros(90), 2, 200);
-        lanes[1].note_error("first");
-        lanes[1].note_error("second");
+    fn recorders_merge_without_counting_twice() {
+        let recorders = [Recorder::new(), Recorder::new()];
+        recorders[0].record(Duration::from_micros(10), 1, 100);
+        recorders[1].record(Duration::from_micros(90), 2, 200);
+        recorders[1].record_error("first");
+        recorders[1].record_error("second");
         let mut total = Sample::new();
 
-        for lane in lanes.iter().chain(&lanes) {
-            lane.move_into(&mut total);
+        for recorder in recorders.iter().chain(&recorders) {
+            recorder.move_into(&mut total);
         }
 
         assert_eq!((total.records, total.record_bytes, total.errors), (3, 300, 2));

@@ -1,4 +1,5 @@
-//! Copies that are damaged, given up or taken out of the cluster, with real nodes and three real voters.
+//! Tests replicas that are damaged, abandoned or removed from the cluster, with real node and voter
+//! processes.
 
 mod restored_nodes;
 
@@ -13,59 +14,64 @@ use crate::harness::partitions::{
 };
 use crate::harness::{Cluster, Finished, writes_directly_or_skips};
 
-/// Why owners change where nodes are killed and started again.
+/// The election reasons that are valid when nodes are killed and restarted.
 const REASONS: [&str; 6] =
     ["created", "requested", "new-incarnation", "owner-gone", "owner-failed", "returned"];
 
-/// A cluster under load whose owner is dead, and in which one other copy has the last records.
-struct LastCopy {
+/// A cluster under load whose owner is dead, and in which only one other replica has the latest
+/// records.
+struct LastReplica {
     load: Load,
     cluster: Cluster,
     owner: String,
-    /// It runs.
+    /// The running node that has the latest records.
     holder: &'static str,
-    /// It was killed before `record` was written.
+    /// The node that was killed before `record` was written.
     behind: &'static str,
-    /// An acknowledged record with more behind it, and its offset.
+    /// The offset and content of an acknowledged record that is not the last one.
     record: (u64, String),
 }
 
-impl LastCopy {
-    fn new() -> LastCopy {
+impl LastReplica {
+    fn new() -> LastReplica {
         let mut cluster = Cluster::formed(3, 3);
         create(&cluster, "orders", 1, "serve-settled");
         let load = Load::start(&cluster, "orders", 1);
-        // Shorter records are found by chance in headers.
+        // Shorter records could match bytes in a header by chance.
         cluster.until("records have three digits", || load.last_acknowledged().0 >= 100);
         let owner = owner(&cluster, "v1", "orders");
         let [holder, behind] = followers(&owner);
         cluster.kill(behind);
-        load.goes_on(&cluster);
+        load.wait_for_progress(&cluster);
         let record = load.last_acknowledged();
         cluster.until("more records follow", || load.last_acknowledged().0 > record.0 + 20);
         cluster.kill(&owner);
-        LastCopy { load, cluster, owner, holder, behind, record }
+        LastReplica { load, cluster, owner, holder, behind, record }
     }
 
-    /// Brings the owner back, and reads everything from the copy that was damaged.
-    fn restore_and_judge(self) -> Cluster {
-        let LastCopy { load, mut cluster, owner, holder, .. } = self;
+    /// Restarts the owner, and reads everything from the replica that was damaged.
+    fn restore_and_check(self) -> Cluster {
+        let LastReplica { load, mut cluster, owner, holder, .. } = self;
         cluster.start(&owner);
-        eprintln!("L25: {owner} is back; served again after {:?}", load.goes_on(&cluster));
+        eprintln!(
+            "L25: {owner} is back; served again after {:?}",
+            load.wait_for_progress(&cluster)
+        );
         cluster.until_serving();
         change(&cluster, &VOTERS, &["partition", "move", "orders/0", "--to", holder]);
         cluster.until("it has moved", || owned(&cluster, holder, "orders").is_string());
-        load.goes_on(&cluster);
-        assert_explained(&cluster, "orders", &load.finish_and_judge(), &REASONS);
+        load.wait_for_progress(&cluster);
+        assert_explained(&cluster, "orders", &load.finish_and_check(), &REASONS);
         cluster
     }
 }
 
-// L25: the copy knows where its log ends, and cannot supply a record below that. Whoever is named owner waits for it.
+// L25: the replica knows where its log ends, but cannot read one record before that. Any new owner
+// has to wait for that record.
 #[test]
-fn a_record_that_no_live_copy_can_read_is_not_cut() {
-    let mut last = LastCopy::new();
-    let LastCopy { cluster, load, holder, behind, record: (offset, record), .. } = &mut last;
+fn record_that_no_live_replica_can_read_is_not_truncated() {
+    let mut last = LastReplica::new();
+    let LastReplica { cluster, load, holder, behind, record: (offset, record), .. } = &mut last;
     cluster.kill(holder);
     let files = damage(&cluster.directory(holder), record, |bytes, at| bytes[at] ^= 0x10);
     assert!(files > 0, "the record is somewhere on the disk of {holder}");
@@ -74,52 +80,59 @@ fn a_record_that_no_live_copy_can_read_is_not_cut() {
     cluster.start(behind);
     cluster.until_serving();
     let acknowledged = load.last_acknowledged();
-    // The one that lacks the record is made owner: it has to ask the damaged copy for it.
+    // Make the replica that lacks the record the owner, so that it has to fetch the record from the
+    // damaged one.
     change(cluster, &VOTERS, &["partition", "move", "orders/0", "--to", behind]);
     cluster.until("a new owner has given up", || {
         let history = partition(cluster, "v1", "orders")["history"].clone();
         let reasons = history.as_array().into_iter().flatten().map(|past| &past["reason"]);
         reasons.skip_while(|reason| *reason != "requested").any(|reason| reason == "owner-failed")
     });
-    cluster.until("the damaged copy is tried", || owned(cluster, holder, "orders").is_string());
+    cluster
+        .until("the damaged replica is elected", || owned(cluster, holder, "orders").is_string());
 
-    assert_eq!(load.last_acknowledged(), acknowledged, "nobody goes on without the record");
-    assert!(log_end(cluster, holder) > acknowledged.0, "nothing is cut");
+    assert_eq!(
+        load.last_acknowledged(),
+        acknowledged,
+        "nothing is acknowledged without the record"
+    );
+    assert!(log_end(cluster, holder) > acknowledged.0, "nothing is truncated");
     assert!(log_end(cluster, behind) <= *offset, "nothing is skipped");
     let holder = *holder;
-    let cluster = last.restore_and_judge();
-    cluster.until("it says that it mended a segment", || {
+    let cluster = last.restore_and_check();
+    cluster.until("it reports a repaired segment", || {
         cluster.get(holder, "/v1/node").json["shards"][0]["repaired_segments"].as_u64() > Some(0)
     });
 }
 
-// L25: the damage takes the end of the log along. Had the copy answered with what is left, two of three would seal without
-// the acknowledged records.
+// L25: the damage includes the end of the log. If the replica reported what is left, two of three
+// replicas would seal the log without the acknowledged records.
 #[test]
-fn a_copy_that_lost_its_end_answers_unknown_and_nobody_is_elected() {
-    let mut last = LastCopy::new();
+fn replica_with_a_lost_tail_answers_unknown_and_no_owner_is_elected() {
+    let mut last = LastReplica::new();
     last.cluster.terminate(last.holder);
-    nobody_is_elected_after(last, Vec::truncate);
+    no_owner_is_elected_after(last, Vec::truncate);
 }
 
-// L25: the same where nothing behind the damage says that it had been durable, as if a power cut had torn it.
+// L25: the same, but nothing after the damage shows that the record was durable, so it looks like a
+// torn write.
 #[test]
-fn a_killed_copy_whose_last_write_is_damaged_answers_unknown() {
+fn killed_replica_with_a_damaged_last_write_answers_unknown() {
     if !writes_directly_or_skips("a damaged last write") {
         return;
     }
-    let mut last = LastCopy::new();
+    let mut last = LastReplica::new();
     last.cluster.kill(last.holder);
     last.record = last.load.last_acknowledged();
-    // What followed the last acknowledged record had not landed.
-    nobody_is_elected_after(last, |bytes, at| {
+    // Nothing after the last acknowledged record reached the disk.
+    no_owner_is_elected_after(last, |bytes, at| {
         bytes[at] ^= 0x10;
         bytes[(at + 1).next_multiple_of(BLOCK_BYTES)..].fill(0);
     });
 }
 
-fn nobody_is_elected_after(mut last: LastCopy, harm: fn(&mut Vec<u8>, usize)) {
-    let LastCopy { cluster, load, holder, behind, record: (offset, record), .. } = &mut last;
+fn no_owner_is_elected_after(mut last: LastReplica, harm: fn(&mut Vec<u8>, usize)) {
+    let LastReplica { cluster, load, holder, behind, record: (offset, record), .. } = &mut last;
     let files = damage(&cluster.directory(holder), record, harm);
     assert!(files > 0, "the record is somewhere on the disk of {holder}");
 
@@ -127,19 +140,19 @@ fn nobody_is_elected_after(mut last: LastCopy, harm: fn(&mut Vec<u8>, usize)) {
     cluster.start(behind);
     cluster.until_serving();
     let acknowledged = load.last_acknowledged();
-    cluster.until("the election waits for another copy", || {
+    cluster.until("the election waits for another replica", || {
         VOTERS.iter().any(|voter| cluster.metric(voter, "partitions_stranded") == Some(1))
     });
 
     assert!(log_end(cluster, holder) <= *offset, "acknowledged records are missing");
     assert_eq!(partition(cluster, &cluster.until_held(), "orders")["owner"], Value::Null);
-    assert_eq!(load.last_acknowledged(), acknowledged, "nobody goes on without them");
-    last.restore_and_judge();
+    assert_eq!(load.last_acknowledged(), acknowledged, "nothing is acknowledged without them");
+    last.restore_and_check();
 }
 
-// Two of three copies are gone with a record that the third lacks. Later they turn up after all.
+// Two of three replicas are lost, with a record that the third lacks. They return later.
 #[test]
-fn partition_recover_gives_up_what_only_the_lost_copies_had_and_says_so() {
+fn partition_recover_drops_the_records_of_lost_replicas_and_reports_it() {
     let mut cluster = Cluster::formed(3, 3);
     create(&cluster, "orders", 1, "serve-settled");
     let nodes = NODES.map(|node| cluster.address(node));
@@ -169,7 +182,7 @@ fn partition_recover_gives_up_what_only_the_lost_copies_had_and_says_so() {
     cluster.start_all();
     cluster.until_serving();
     change(&cluster, &VOTERS, &["partition", "replicas", "orders/0", "--nodes", "n1,n2,n3"]);
-    cluster.until("it has three copies again", || {
+    cluster.until("it has three replicas again", || {
         partition(&cluster, "v1", "orders")["replicas"] == json!(NODES)
     });
     change(&cluster, &VOTERS, &["partition", "move", "orders/0", "--to", &first]);
@@ -195,21 +208,22 @@ fn a_node_is_retired_only_when_emptied_and_never_comes_back() {
     change(&cluster, &VOTERS, &["node", "drain", &leaving, "--replicas"]);
     change(&cluster, &VOTERS, &retire);
     cluster.kill(&leaving);
-    load.goes_on(&cluster);
+    load.wait_for_progress(&cluster);
     cluster.start(&leaving);
 
-    let (status, said) = cluster.until_ended(&leaving);
-    assert_eq!(status.code(), Some(1), "{said}");
-    assert!(said.contains("retired"), "{said}");
+    let (status, printed) = cluster.until_ended(&leaving);
+    assert_eq!(status.code(), Some(1), "{printed}");
+    assert!(printed.contains("retired"), "{printed}");
     let admit = ["node", "admit", &leaving];
     assert_refused(&cluster, "node_retired", || cluster.palisade(&VOTERS, &admit));
-    // There are three copies without it: one more may fail.
+    // There are three replicas without the retired node, so one more may fail.
     cluster.kill(&owner(&cluster, "v1", "orders"));
-    load.goes_on(&cluster);
-    load.finish_and_judge();
+    load.wait_for_progress(&cluster);
+    load.finish_and_check();
 }
 
-/// A command is never admitted, and refused for this reason: on a busy machine its deadline may pass first.
+/// Retries a command until it is refused for `reason`. It must never be admitted, but on a busy
+/// machine it may time out.
 fn assert_refused(cluster: &Cluster, reason: &str, command: impl Fn() -> Finished) {
     cluster.until(&format!("it is refused with {reason}"), || {
         let finished = command();
@@ -223,15 +237,16 @@ fn followers(owner: &str) -> [&'static str; 2] {
     others.try_into().unwrap()
 }
 
-/// Where the synced log of a node's only copy ends.
+/// Returns the durable end offset of a node's only replica.
 fn log_end(cluster: &Cluster, node: &str) -> u64 {
     let status = cluster.get(node, "/v1/node").json;
     status["partitions"][0]["watermarks"]["durable"].as_u64().unwrap_or_default()
 }
 
-/// Does harm wherever a record begins in the files below `directory`, and returns how many files that were.
+/// Applies `harm` at every occurrence of `record` in the files below `directory`, and returns the
+/// number of files changed.
 fn damage(directory: &Path, record: &str, harm: fn(&mut Vec<u8>, usize)) -> usize {
-    // As it lies in a batch: its length before it.
+    // In a batch, a record follows its length.
     let length = u32::try_from(record.len()).unwrap().to_le_bytes();
     let wanted = [&length[..], record.as_bytes()].concat();
     let mut files = 0;

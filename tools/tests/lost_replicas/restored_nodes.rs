@@ -1,4 +1,5 @@
-//! Real nodes that start from a backup, from a clone of a running node, or on an empty disk.
+//! Tests node processes that start from a backup, from a clone of a running node, or on an empty
+//! disk.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -8,9 +9,9 @@ use serde_json::json;
 
 use crate::harness::history::{append_one, log_of};
 use crate::harness::partitions::{NODES, VOTERS, change, create, owned, owner, partition};
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 
-/// Long enough for an election that must not happen.
+/// Long enough for a forbidden election to show up.
 const AN_ELECTION: Duration = Duration::from_secs(3);
 
 fn copy(from: &Path, to: &Path) {
@@ -24,7 +25,8 @@ fn back_up(cluster: &Cluster, name: &str) -> PathBuf {
     backup
 }
 
-/// Copies the directory of a running node, and waits until the voters and its peers know better.
+/// Copies the directory of a running node, and waits until the voters and its peers have seen a
+/// later generation.
 fn snapshot(cluster: &Cluster, name: &str) -> PathBuf {
     cluster.pause(name);
     let backup = back_up(cluster, name);
@@ -59,9 +61,9 @@ fn is_found(cluster: &Cluster, code: &str) -> bool {
     cluster.palisade(&VOTERS, &["doctor"]).json.to_string().contains(&format!("\"{code}\""))
 }
 
-fn has_said(cluster: &Cluster, name: &str, words: &str) -> bool {
-    let said = std::fs::read(cluster.directory(name).with_extension("said")).unwrap();
-    String::from_utf8_lossy(&said).contains(words)
+fn has_logged(cluster: &Cluster, name: &str, words: &str) -> bool {
+    let printed = std::fs::read(cluster.directory(name).with_extension("said")).unwrap();
+    String::from_utf8_lossy(&printed).contains(words)
 }
 
 fn move_to(cluster: &Cluster, node: &str) {
@@ -71,7 +73,8 @@ fn move_to(cluster: &Cluster, node: &str) {
     });
 }
 
-/// Waits until `node` has joined the set again, and checks that it serves these records as owner.
+/// Waits until `node` has rejoined the replica set, and checks that it serves these records as the
+/// owner.
 fn assert_rejoins_with(cluster: &Cluster, node: &str, expected: &[&str]) {
     cluster.until("the set has changed", || {
         partition(cluster, "v1", "s")["history"].to_string().contains("replicas-changed")
@@ -115,7 +118,7 @@ fn owner_restored_after_a_power_cut_loses_nothing_and_serves_again() {
     cluster.running().iter().for_each(|name| cluster.kill(name));
     restore(&cluster, "n1", &backup);
 
-    // Alone at first, so that it finds out only after its engine has opened.
+    // Start it alone, so that it detects the rollback only after its engine has opened.
     cluster.start("n1");
     cluster
         .until("n1 has opened", || cluster.get("n1", "/v1/node").json["data_address"].is_string());
@@ -124,7 +127,7 @@ fn owner_restored_after_a_power_cut_loses_nothing_and_serves_again() {
     append(&cluster, "third");
 
     assert_rejoins_with(&cluster, "n1", &["first", "second", "third"]);
-    assert!(has_said(&cluster, "n1", "is an old copy"));
+    assert!(has_logged(&cluster, "n1", "is an old copy"));
 }
 
 /// Leaves the last record on the owner alone, which is down. Returns the owner, the node whose
@@ -167,7 +170,7 @@ fn peers_detect_a_rollback_while_no_voter_runs() {
     cluster.start(&rolled_back);
     cluster.start(&lagging);
 
-    cluster.until("it finds out", || has_said(&cluster, &rolled_back, "is an old copy"));
+    cluster.until("it finds out", || has_logged(&cluster, &rolled_back, "is an old copy"));
     assert_nobody_owns(&cluster);
     cluster.start(&owner);
     cluster.until("a successor elects itself", || {
@@ -228,7 +231,7 @@ fn lone_replica_serves_again_when_its_own_disk_is_mounted_again() {
 fn clone_never_displaces_the_running_node() {
     let mut cluster = with_one_replica(2);
     let epoch = owned(&cluster, "n1", "s");
-    // As young as a copy can be: nobody has a later stamp yet.
+    // This is the freshest possible clone: no process has seen a later generation yet.
     cluster.pause("n1");
     let clone = back_up(&cluster, "n1");
     cluster.resume("n1");
@@ -237,14 +240,14 @@ fn clone_never_displaces_the_running_node() {
     let voters = VOTERS.map(|voter| cluster.address(voter)).join(",");
     let admin = cluster.admin("n2").replace("http://", "");
     let mut command = cluster.network.command_at("n2", "timeout");
-    command.args([&PATIENCE.as_secs().to_string(), env!("CARGO_BIN_EXE_palisade"), "node", "run"]);
+    command.args([&TIMEOUT.as_secs().to_string(), env!("CARGO_BIN_EXE_palisade"), "node", "run"]);
     command.args(["--name", "n1", "--shards", "1", "--profile", "fast", "--sidecars", &voters]);
     command.args(["--listen", &cluster.address("n2"), "--admin-listen", &admin, "--data-dir"]);
     let ended = command.arg(clone).stdin(Stdio::null()).output().unwrap();
 
-    let said = String::from_utf8_lossy(&ended.stderr);
-    assert_eq!(ended.status.code(), Some(1), "{said}");
-    assert!(said.contains(&format!("is running at {}", cluster.address("n1"))), "{said}");
+    let printed = String::from_utf8_lossy(&ended.stderr);
+    assert_eq!(ended.status.code(), Some(1), "{printed}");
+    assert!(printed.contains(&format!("is running at {}", cluster.address("n1"))), "{printed}");
     assert_eq!(owned(&cluster, "n1", "s"), epoch);
     cluster.kill("n1");
     cluster.start("n1");
@@ -285,5 +288,5 @@ fn whole_cluster_returns_from_one_cold_backup() {
 
     append(&cluster, "second");
     assert_eq!(records(&cluster), ["first", "second"]);
-    assert!(NODES.iter().all(|node| !has_said(&cluster, node, "is an old copy")));
+    assert!(NODES.iter().all(|node| !has_logged(&cluster, node, "is an old copy")));
 }

@@ -18,19 +18,19 @@ use crate::outcome::Refusal;
 
 /// How many partitions are created concurrently. This is well below the limits of a shard.
 const CREATED_AT_ONCE: u64 = 64;
-const SEGMENT_BYTES_LEAST: u64 = 64 << 10;
-const SEGMENT_BYTES_MOST: u64 = 64 << 20;
+const SEGMENT_BYTES_MIN: u64 = 64 << 10;
+const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
 
 /// A temporary directory that is removed with its contents when dropped.
 #[derive(Debug)]
-pub(crate) struct Site {
+pub(crate) struct Scratch {
     directory: tempfile::TempDir,
 }
 
-impl Site {
+impl Scratch {
     /// Creates a directory in `--data-dir`, if the disk has free space for `bytes` plus a quarter.
-    pub(crate) fn new(common: &CommonArgs, bytes: u64) -> anyhow::Result<Site> {
+    pub(crate) fn new(common: &CommonArgs, bytes: u64) -> anyhow::Result<Scratch> {
         let parent = &common.data_dir;
         std::fs::create_dir_all(parent).with_context(|| parent.display().to_string())?;
         let space = DiskSpace::of(parent).with_context(|| parent.display().to_string())?;
@@ -49,7 +49,7 @@ impl Site {
             .prefix("palisade-bench-")
             .tempdir_in(parent)
             .with_context(|| format!("creating a scratch directory in {}", parent.display()))?;
-        Ok(Site { directory })
+        Ok(Scratch { directory })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -81,7 +81,7 @@ impl Site {
 /// Many partitions get small segments, because segments are filled with zeros before use.
 pub(crate) fn settings_of(partitions: u64, keep_bytes: u64) -> PartitionSettings {
     let each = keep_bytes / partitions.max(1);
-    let segment_bytes = (each / 4).clamp(SEGMENT_BYTES_LEAST, SEGMENT_BYTES_MOST);
+    let segment_bytes = (each / 4).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
     PartitionSettings {
         segment_bytes,
         first_segment_bytes: segment_bytes.min(FIRST_SEGMENT_BYTES),
@@ -131,7 +131,7 @@ async fn create_one(
 
 /// Appends one record to each partition. The first append allocates a segment, which would
 /// otherwise dominate a short run over thousands of partitions.
-pub(crate) fn begin(partitions: &[Partition]) -> anyhow::Result<()> {
+pub(crate) fn allocate_first_segments(partitions: &[Partition]) -> anyhow::Result<()> {
     let record = make_batch(1, 1)?;
     for some in partitions.chunks(usize::try_from(CREATED_AT_ONCE)?) {
         let appends = some.iter().map(|it| it.append(record.clone(), AppendOptions::default()));
@@ -149,8 +149,8 @@ pub(crate) struct Trimmer {
 }
 
 impl Trimmer {
-    pub(crate) fn new(partitions: u64, keep_bytes: u64, stored_bytes_a_record: u64) -> Trimmer {
-        let records = keep_bytes / partitions.max(1) / stored_bytes_a_record.max(1);
+    pub(crate) fn new(partitions: u64, keep_bytes: u64, stored_bytes_per_record: u64) -> Trimmer {
+        let records = keep_bytes / partitions.max(1) / stored_bytes_per_record.max(1);
         Trimmer { records_max: records.max(1) }
     }
 

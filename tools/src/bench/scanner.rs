@@ -8,10 +8,10 @@ use palisade_engine::{Partition, Read, ReadError};
 use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::calls::Calls;
-use super::lane::Lane;
 use super::meter::Stop;
+use super::recorder::Recorder;
 
-const PATIENCE: Duration = Duration::from_millis(20);
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The range of offsets that one reader loops over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(crate) struct Scanner<'a> {
     pub(crate) record_bytes: u64,
 }
 
-struct Answer {
+struct Completion {
     next: Offset,
     records: u64,
     latency: Duration,
@@ -49,26 +49,26 @@ struct Answer {
 
 impl Scanner<'_> {
     /// Reads until `stop` is set, then waits for the reads in flight.
-    pub(crate) fn run(&self, lane: &Lane, stop: &Stop) {
+    pub(crate) fn run(&self, recorder: &Recorder, stop: &Stop) {
         let clock = Stopwatch::start();
         let mut calls = Calls::new();
         // Reads that hit backpressure. They are retried when another read completes, or after a
         // timeout.
-        let mut again: Vec<(usize, Offset)> = Vec::new();
+        let mut retries: Vec<(usize, Offset)> = Vec::new();
         for (reader, span) in self.spans.iter().enumerate() {
             calls.push(self.read(reader, span.from, &clock));
         }
-        while calls.len() > 0 || !(again.is_empty() || stop.is_set()) {
-            let answer = calls.wait(PATIENCE);
+        while calls.len() > 0 || !(retries.is_empty() || stop.is_set()) {
+            let answer = calls.wait(STOP_CHECK_INTERVAL);
             if !stop.is_set() {
-                for (reader, from) in again.drain(..) {
+                for (reader, from) in retries.drain(..) {
                     calls.push(self.read(reader, from, &clock));
                 }
             }
             let Some((reader, from, result)) = answer else { continue };
             match result {
                 Ok(done) => {
-                    lane.note(done.latency, done.records, done.records * self.record_bytes);
+                    recorder.record(done.latency, done.records, done.records * self.record_bytes);
                     let span = self.spans[reader];
                     let from = if done.next < span.end { done.next } else { span.from };
                     if !stop.is_set() {
@@ -76,10 +76,10 @@ impl Scanner<'_> {
                     }
                 }
                 Err(ReadError::Busy { .. }) => {
-                    lane.note_busy();
-                    again.push((reader, from));
+                    recorder.record_busy();
+                    retries.push((reader, from));
                 }
-                Err(error) => lane.note_error(error),
+                Err(error) => recorder.record_error(error),
             }
         }
     }
@@ -89,10 +89,10 @@ impl Scanner<'_> {
         reader: usize,
         from: Offset,
         clock: &Stopwatch,
-    ) -> (usize, Offset, Result<Answer, ReadError>) {
+    ) -> (usize, Offset, Result<Completion, ReadError>) {
         let started = clock.elapsed();
         let read = Read { bytes_max: self.bytes_max, ..Read::from(from) };
-        let result = self.partition.read(read).await.map(|answer| Answer {
+        let result = self.partition.read(read).await.map(|answer| Completion {
             next: answer.next_offset,
             records: answer.next_offset.0.saturating_sub(from.0),
             latency: clock.elapsed().saturating_sub(started),

@@ -8,12 +8,12 @@ use palisade_engine::{AppendError, AppendOptions, Appended, Durability, Partitio
 use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::calls::Calls;
-use super::lane::Lane;
 use super::meter::Stop;
 use super::pace::Pace;
+use super::recorder::Recorder;
 
 /// The longest wait between two checks of the stop flag.
-const PATIENCE: Duration = Duration::from_millis(20);
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The append workload of one thread.
 pub(crate) struct Appender<'a> {
@@ -29,13 +29,13 @@ pub(crate) struct Appender<'a> {
 }
 
 /// A batch that hit backpressure and will be retried.
-struct Again {
+struct Retry {
     partition: usize,
     started: Duration,
     not_before: Duration,
 }
 
-struct Answer {
+struct Completion {
     partition: usize,
     started: Duration,
     result: Result<Appended, AppendError>,
@@ -44,20 +44,21 @@ struct Answer {
 impl Appender<'_> {
     /// Appends until `stop` is set, then waits for the batches in flight. Latency runs from the
     /// scheduled start to the acknowledgement, including retries.
-    pub(crate) fn run(&self, lane: &Lane, stop: &Stop) {
+    pub(crate) fn run(&self, recorder: &Recorder, stop: &Stop) {
         let clock = Stopwatch::start();
         let mut calls = Calls::new();
-        let mut again: VecDeque<Again> = VecDeque::new();
+        let mut retries: VecDeque<Retry> = VecDeque::new();
         let mut begun: u64 = 0;
         let mut partition = self.first;
         while !stop.is_set() {
             let now = clock.elapsed();
-            while again.front().is_some_and(|again| again.not_before <= now) {
-                let Some(Again { partition, started, .. }) = again.pop_front() else { break };
+            while retries.front().is_some_and(|retry| retry.not_before <= now) {
+                let Some(Retry { partition, started, .. }) = retries.pop_front() else { break };
                 calls.push(self.append(partition, started));
             }
-            let mut wait = again.front().map_or(PATIENCE, |next| next.not_before - now);
-            while calls.len() + again.len() < self.depth {
+            let mut wait =
+                retries.front().map_or(STOP_CHECK_INTERVAL, |next| next.not_before - now);
+            while calls.len() + retries.len() < self.depth {
                 let started =
                     self.pace.map_or_else(|| clock.elapsed(), |pace| pace.start_of(begun));
                 if started > now && self.pace.is_some() {
@@ -68,50 +69,56 @@ impl Appender<'_> {
                 partition = (partition + self.step) % self.partitions.len();
                 begun += 1;
             }
-            let mut answer = calls.wait(wait.min(PATIENCE));
+            let mut answer = calls.wait(wait.min(STOP_CHECK_INTERVAL));
             while let Some(done) = answer {
-                self.note(&done, &clock, &mut again, lane);
+                self.record(&done, &clock, &mut retries, recorder);
                 answer = calls.poll();
             }
         }
-        self.drain(calls, &clock, lane);
+        self.drain(calls, &clock, recorder);
     }
 
-    async fn append(&self, partition: usize, started: Duration) -> Answer {
+    async fn append(&self, partition: usize, started: Duration) -> Completion {
         let options = AppendOptions { durability: self.durability, ..AppendOptions::default() };
         let result = self.partitions[partition].append(self.batch.clone(), options).await;
-        Answer { partition, started, result }
+        Completion { partition, started, result }
     }
 
-    fn note(&self, done: &Answer, clock: &Stopwatch, again: &mut VecDeque<Again>, lane: &Lane) {
+    fn record(
+        &self,
+        done: &Completion,
+        clock: &Stopwatch,
+        retries: &mut VecDeque<Retry>,
+        recorder: &Recorder,
+    ) {
         let now = clock.elapsed();
         match &done.result {
             Ok(appended) => {
                 let latency = now.saturating_sub(done.started);
-                lane.note(latency, u64::from(appended.records), self.record_bytes);
+                recorder.record(latency, u64::from(appended.records), self.record_bytes);
             }
             Err(AppendError::Busy { retry_after }) => {
-                lane.note_busy();
-                again.push_back(Again {
+                recorder.record_busy();
+                retries.push_back(Retry {
                     partition: done.partition,
                     started: done.started,
                     not_before: now + *retry_after,
                 });
             }
-            Err(error) => lane.note_error(error),
+            Err(error) => recorder.record_error(error),
         }
     }
 
     /// Waits for the batches in flight and counts them. Batches that hit backpressure are not
     /// retried.
-    fn drain<F>(&self, mut calls: Calls<F>, clock: &Stopwatch, lane: &Lane)
+    fn drain<F>(&self, mut calls: Calls<F>, clock: &Stopwatch, recorder: &Recorder)
     where
-        F: Future<Output = Answer>,
+        F: Future<Output = Completion>,
     {
-        let mut given_up = VecDeque::new();
+        let mut abandoned = VecDeque::new();
         while calls.len() > 0 {
-            if let Some(done) = calls.wait(PATIENCE) {
-                self.note(&done, clock, &mut given_up, lane);
+            if let Some(done) = calls.wait(STOP_CHECK_INTERVAL) {
+                self.record(&done, clock, &mut abandoned, recorder);
             }
         }
     }

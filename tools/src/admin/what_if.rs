@@ -7,7 +7,7 @@ use palisade_sidecar::admin::{AdminAnswer, CanStop, Outlook};
 use palisade_sidecar::role::Finding;
 use tokio::time::{Instant, sleep};
 
-use super::{client, explained, print_answer, show, word_of};
+use super::{api_name, classify, client, print_answer, show};
 use crate::cli::{AdminArgs, CanStopArgs, DrillCommand, ExplainArgs};
 use crate::outcome::Outcome;
 
@@ -16,12 +16,13 @@ const REPORTS_WITHIN: Duration = Duration::from_secs(3);
 
 pub(crate) async fn can_stop(args: &CanStopArgs, json: bool) -> anyhow::Result<Outcome> {
     let (client, deadline) = (client(&args.admin), args.admin.deadline);
-    let (started, patience) = (Instant::now(), REPORTS_WITHIN.min(deadline / 2));
+    let (started, wait_max) = (Instant::now(), REPORTS_WITHIN.min(deadline / 2));
     loop {
-        let asked = client.can_stop(&args.name, deadline.saturating_sub(started.elapsed())).await;
-        match asked.map_err(explained)? {
+        let response =
+            client.can_stop(&args.name, deadline.saturating_sub(started.elapsed())).await;
+        match response.map_err(classify)? {
             CanStop::No(AdminAnswer::Refused { retry_after_ms: pause_ms @ 1.., .. })
-                if started.elapsed() + Duration::from_millis(pause_ms) <= patience =>
+                if started.elapsed() + Duration::from_millis(pause_ms) <= wait_max =>
             {
                 sleep(Duration::from_millis(pause_ms)).await;
             }
@@ -35,8 +36,8 @@ pub(crate) async fn can_stop(args: &CanStopArgs, json: bool) -> anyhow::Result<O
 }
 
 pub(crate) async fn explain(args: &ExplainArgs, json: bool) -> anyhow::Result<Outcome> {
-    let asked = client(&args.admin).explain(&args.if_lost, args.admin.deadline).await;
-    show(&asked.map_err(explained)?, json, text_of)
+    let response = client(&args.admin).explain(&args.if_lost, args.admin.deadline).await;
+    show(&response.map_err(classify)?, json, text_of)
 }
 
 fn text_of(outlook: &Outlook) -> String {
@@ -56,9 +57,9 @@ fn text_of(outlook: &Outlook) -> String {
     for stream in &outlook.streams {
         let fates = stream.partitions.iter();
         let fates: Vec<_> = fates
-            .map(|(fate, count)| format!("{count} {}", word_of(fate).replace('_', " ")))
+            .map(|(fate, count)| format!("{count} {}", api_name(fate).replace('_', " ")))
             .collect();
-        let (name, policy) = (&stream.stream, word_of(&stream.policy));
+        let (name, policy) = (&stream.stream, api_name(&stream.policy));
         text += &format!("stream {name} ({policy}): {}\n", fates.join(", "));
     }
     text + &format!("as of {} ms ago\n", outlook.age_ms)
@@ -66,7 +67,7 @@ fn text_of(outlook: &Outlook) -> String {
 
 /// Prints the findings. The exit code is 1 if there are any.
 pub(crate) async fn doctor(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let findings = client(args).doctor(args.deadline).await.map_err(explained)?;
+    let findings = client(args).doctor(args.deadline).await.map_err(classify)?;
     show(&findings, json, |findings| {
         let line = |f: &Finding| format!("{}: {}\n  {}\n", f.code, f.what, f.advice);
         match findings.is_empty() {
@@ -79,7 +80,7 @@ pub(crate) async fn doctor(args: &AdminArgs, json: bool) -> anyhow::Result<Outco
 
 pub(crate) async fn drill(command: &DrillCommand, json: bool) -> anyhow::Result<Outcome> {
     let DrillCommand::LoseMajority { lasts, admin } = command;
-    let answer = client(admin).drill(*lasts, admin.deadline).await.map_err(explained)?;
+    let answer = client(admin).drill(*lasts, admin.deadline).await.map_err(classify)?;
     show(&answer, json, |answer| {
         let mut text = match lasts.is_zero() {
             true => "the drill has ended\n".to_owned(),
