@@ -1,10 +1,15 @@
-//! Question: how close does a durable append come to the device?
+//! Question: how close does a durable append come to the speed of the device?
 //!
-//! Workload: one partition on one shard, every append acknowledged after its sync: batches that fill a 64 KiB group, a
-//! lone 1 KiB record, 1,000 records of 100 B, 64 single records in flight. Beside it a raw ring that writes blocks of
-//! the same size with `RWF_DSYNC`. A good answer: ≥ 0.9 of the ring at the group size and depth the log chose, synced or not, copied or
-//! filled where the shard lends memory;
-//! a lone append within 30 us of a write; 64 callers at ≥ 5 times one write a record.
+//! Workload: one partition on one shard, with every append acknowledged after its sync. The cases
+//! are batches that fill a 64 KiB group, a single 1 KiB record, 1,000 records of 100 B, and 64
+//! single records in flight. The baseline is a raw ring that writes blocks of the same size with
+//! `RWF_DSYNC`.
+//!
+//! Goals:
+//! - At least 0.9 of the ring's throughput at the group size and depth that the log chose, with or
+//!   without syncs, and with copied or reserved buffers.
+//! - A single append takes at most 30 us longer than a raw write.
+//! - 64 callers reach at least 5 times the rate of one write per record.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -28,26 +33,26 @@ use palisade_engine::format::RecordBatch;
 use palisade_engine::id::BLOCK_BYTES;
 use palisade_engine::partition::{AppendOptions, Durability, PartitionSettings, ShardLimits};
 
-/// As long as the engine's segments here, so that both sides stay within pre-written blocks.
+/// The same size as the engine's segments here, so that both sides stay within pre-written blocks.
 const FILE_BYTES: u64 = 256 << 20;
 const LONE_APPENDS: u64 = 400;
 
-/// One kind of batch, and the blocks a raw ring writes in its stead.
+/// One kind of batch, and the equivalent work for the raw ring.
 struct Case {
     name: &'static str,
     batch: RecordBatch,
     append: AppendWork,
     raw: RawWork,
     unit: &'static str,
-    /// What one batch counts for in `unit` times seconds, and what one raw block does.
+    /// The amount that one batch adds to the numerator of `unit`.
     batch_units: f64,
-    /// What one of the ring's blocks counts for; `None`: the ring does as much as the log's own groups hold, in blocks as
-    /// long as those were on average and as many in flight.
+    /// The same for one block of the ring. With `None`, the ring copies the log's behaviour: the
+    /// same total bytes, mean group size and number in flight.
     block_units: Option<f64>,
     options: AppendOptions,
-    /// Whether the callers fill memory that the shard lends them.
+    /// Whether the callers write directly into buffers reserved from the shard.
     is_reserved: bool,
-    /// Whether the ring syncs as the log does: not every write, but before much is at risk.
+    /// Whether the ring syncs in the background like the log, to bound the unsynced bytes.
     is_bounded: bool,
     goal: Option<Goal>,
 }
@@ -58,11 +63,11 @@ fn durable(bytes: usize, depth: u32, count: u64) -> RawWork {
 
 const GROUP_BYTES: usize = 64 << 10;
 const GROUP_MB: f64 = 0.065_536;
-/// The longest block of the ring here.
+/// The largest block that the ring writes here.
 const RING_BYTES_MAX: usize = 512 << 10;
-/// What goes over rolls in a round.
+/// The bytes per round in the cases that roll segments.
 const ROLLED_BYTES: u64 = 512 << 20;
-/// Blocks of that size in flight; smaller ones go up to [`DEPTH_MAX`].
+/// The queue depth for large blocks. Small blocks go up to [`DEPTH_MAX`].
 const GROUP_DEPTH: u32 = 16;
 
 fn large_groups(count: u64) -> Case {
@@ -81,8 +86,8 @@ fn large_groups(count: u64) -> Case {
     }
 }
 
-/// The same bytes, acknowledged from memory; measured until the last group has been written. The log syncs them in the
-/// background, so that a power cut takes a bounded part; the ring does the same.
+/// The same bytes, acknowledged from memory and timed until the last group is written. The log
+/// syncs in the background to bound the loss in a power cut, and so does the ring.
 fn accepted_groups(count: u64) -> Case {
     let mut case = large_groups(count);
     case.name = "not synced, 64 KiB groups, as much at risk";
@@ -92,7 +97,7 @@ fn accepted_groups(count: u64) -> Case {
     case
 }
 
-/// The same beside a ring whose bytes may stay in the device's cache for ever.
+/// The same, but compared with a ring that never syncs.
 fn unsynced_groups(count: u64) -> Case {
     let mut case = accepted_groups(count);
     case.name = "not synced, 64 KiB groups";
@@ -100,7 +105,7 @@ fn unsynced_groups(count: u64) -> Case {
     case
 }
 
-/// The same groups, filled by the callers where they are written from.
+/// The same groups, written by the callers directly into reserved buffers.
 fn reserved(mut case: Case, name: &'static str) -> Case {
     case.name = name;
     case.is_reserved = true;
@@ -139,9 +144,9 @@ fn many_singles(count: u64) -> Case {
     }
 }
 
-/// The raw side: one ring, one pre-written file.
+/// The raw side: two rings and one pre-written file.
 struct Raw {
-    /// For many small blocks in flight, and for fewer long ones.
+    /// `small` is for many small blocks in flight, and `large` for fewer large ones.
     small: RawRing,
     large: RawRing,
     file: RawFile,
@@ -153,7 +158,7 @@ impl Raw {
         Raw {
             small: RawRing::new(64 << 10, DEPTH_MAX).expect("a ring with 4 MiB of buffers"),
             large: RawRing::new(RING_BYTES_MAX, GROUP_DEPTH).expect("a ring with 8 MiB of buffers"),
-            file: file.expect("room for the raw file"),
+            file: file.expect("free space for the raw file"),
         }
     }
 
@@ -185,7 +190,7 @@ fn append(log: &OpenLog, caller: Caller, case: &Case) -> Duration {
         true => log.run(caller, move |partition| append_reserved(partition, batch, work, options)),
         false => log.run(caller, move |partition| append_many_as(partition, batch, work, options)),
     };
-    // What was acknowledged from memory is on its way still.
+    // Appends that were acknowledged from memory may still be in flight.
     let is_writing = || log.engine.metrics().shards.iter().any(|shard| shard.groups_in_flight > 0);
     while options.durability == Durability::Accepted && is_writing() {
         pause(Duration::from_micros(100));
@@ -193,10 +198,10 @@ fn append(log: &OpenLog, caller: Caller, case: &Case) -> Duration {
     clock.elapsed()
 }
 
-/// The ring's work beside `case`, and what one of its blocks counts for: as the case says, or like the log's own groups,
-/// which a first run shows.
-#[expect(clippy::cast_precision_loss, reason = "bytes of blocks, for a rate for people")]
-fn work_beside(log: &OpenLog, caller: Caller, case: &Case) -> (RawWork, f64) {
+/// Returns the ring's work for `case`, and the units that one of its blocks counts for. Unless the
+/// case fixes them, a calibration run measures the log's groups.
+#[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
+fn baseline_work(log: &OpenLog, caller: Caller, case: &Case) -> (RawWork, f64) {
     if let Some(units) = case.block_units {
         return (case.raw, units);
     }
@@ -215,7 +220,7 @@ fn work_beside(log: &OpenLog, caller: Caller, case: &Case) -> (RawWork, f64) {
     (RawWork { bytes: block, depth, count, ..case.raw }, units)
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+#[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
 fn rate(count: u64, units: f64, elapsed: Duration) -> f64 {
     count as f64 * units / elapsed.as_secs_f64()
 }
@@ -225,7 +230,7 @@ fn compare(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw, case: &Case) {
         if !is_wanted(&format!("{}, {}", case.name, caller.name())) {
             continue;
         }
-        let (raw_work, block_units) = work_beside(log, caller, case);
+        let (raw_work, block_units) = baseline_work(log, caller, case);
         let before = groups_of(log);
         let comparison = Comparison {
             work: format!("{}, {}", case.name, caller.name()),
@@ -260,15 +265,17 @@ fn compare(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw, case: &Case) {
     }
 }
 
-/// Small appends in the segments that large groups have left, which may be only allocated (ADR-0035).
-fn compare_behind_large(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
+/// Measures small appends into the segments that large groups left behind, which may be allocated
+/// but not zero-filled. See docs/design/segment-allocation.md.
+fn compare_after_large_groups(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
     let name = "durable, single records of 1 KiB, 64 in flight, behind large groups";
     let allocated = log.engine.metrics().shards[0].allocated_segments;
-    table.note(format!("large groups have left {allocated} segments without zeros"));
+    table
+        .note(format!("large groups have left {allocated} segments allocated but not zero-filled"));
     compare(table, log, raw, &Case { name, goal: None, ..many_singles(scaled(16_384)) });
 }
 
-/// How many groups the engine has handed to the device, and their bytes.
+/// Returns the number and total bytes of the groups that the engine has written.
 fn groups_of(log: &OpenLog) -> (u64, u64) {
     let metrics = log.engine.metrics();
     let sum = |of: fn(&ShardMetrics) -> u64| metrics.shards.iter().map(of).sum();
@@ -288,7 +295,7 @@ fn compare_lone(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
         let engine = || {
             log.reset();
             let batch = batch.clone();
-            // A lone caller does best where the scheduler puts it, beside the shard.
+            // A single caller is fastest where the scheduler puts it, on the shard's core.
             let mut latencies = log
                 .run(caller, move |partition| append_alone(partition, batch, scaled(LONE_APPENDS)));
             quantile(&mut latencies, 0.5).as_secs_f64() * 1e6
@@ -301,8 +308,9 @@ fn compare_lone(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
     }
 }
 
-/// What no log can pass on this machine. One thread has to copy each byte before the device can have it; and 64 callers that
-/// wait for their answers have at most 64 records in the time of a write that holds them all.
+/// Measures upper bounds for any log on this machine. One thread has to copy each byte before it is
+/// written. And 64 callers that wait for their acknowledgements complete at most 64 records per
+/// write.
 fn show_limits(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
     let _placed = Placed::beside_the_shard(&log.engine);
     let limit = |work: &str, unit| Comparison {
@@ -327,8 +335,9 @@ fn show_limits(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
     table.alternate(comparison, || run(all, f64::from(DEPTH_MAX) / 1e3), || run(many, 1e-3));
 }
 
-/// The ring's work through the engine's `Disk` seam, without a log: what is left is the log's own cost.
-fn compare_seam(table: &mut RatioTable, raw: &mut Raw) {
+/// Runs the ring's work through the engine's `Disk` trait without a log. The remaining gap is the
+/// cost of the log itself.
+fn compare_disk_trait(table: &mut RatioTable, raw: &mut Raw) {
     let work = durable(GROUP_BYTES, 16, scaled(2_048));
     let comparison = Comparison {
         work: "durable 64 KiB writes, 16 in flight, through the Disk seam alone".into(),
@@ -342,8 +351,8 @@ fn compare_seam(table: &mut RatioTable, raw: &mut Raw) {
     table.alternate(comparison, engine, || rate(work.count, GROUP_MB, raw.elapsed(work)));
 }
 
-/// The same through the default segments of 64 MiB, half a GiB a round: what rolls and the making of segments cost, and
-/// what is left of that when segments are made of those that the round before was trimmed of.
+/// Writes 512 MiB per round through the default 64 MiB segments. This shows the cost of rolling and
+/// allocating segments, and how much of it remains when trimmed segments are recycled.
 fn compare_over_rolls(table: &mut RatioTable, scratch: &Scratch, raw: &mut Raw) {
     let mut case = large_groups(scaled(8_192));
     case.goal = None;
@@ -357,7 +366,7 @@ fn compare_over_rolls(table: &mut RatioTable, scratch: &Scratch, raw: &mut Raw) 
         let engine = Engine::builder(&directory).shards(1).limits(limits).open();
         let engine = engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
         let log = OpenLog::first_partition_of(engine, &directory);
-        // The first round makes what the others recycle.
+        // The first round allocates the segments that later rounds recycle.
         log.run(Caller::Shard, {
             let (batch, work) = (case.batch.clone(), case.append);
             move |partition| append_many(partition, batch, work)
@@ -375,7 +384,7 @@ fn one_segment_a_round() -> PartitionSettings {
     }
 }
 
-/// The criterion side: the same loads, so that a change shows against the run before.
+/// Runs the same workloads under criterion, which compares them with the previous run.
 fn track(criterion: &mut Criterion, log: &OpenLog, raw: &mut Raw) {
     let mut group = criterion.benchmark_group("append");
     for (name, case) in [
@@ -420,9 +429,9 @@ fn main() {
             reserved(unsynced_groups(scaled(2_048)), "not synced, 64 KiB groups, reserved");
         compare(&mut table, &log, &mut raw, &unsynced);
         compare(&mut table, &log, &mut raw, &small_records(scaled(1_024)));
-        compare_behind_large(&mut table, &log, &mut raw);
+        compare_after_large_groups(&mut table, &log, &mut raw);
         compare_over_rolls(&mut table, &scratch, &mut raw);
-        compare_seam(&mut table, &mut raw);
+        compare_disk_trait(&mut table, &mut raw);
         table.finish();
     }
 

@@ -1,9 +1,11 @@
-//! Question: what does the gate cost an append?
+//! Question: what does the fencing gate add to an append?
 //!
-//! Workload: the decision alone (promise, epoch, lease against both clocks as read in this tick), and appends of 100 B on
-//! the shard under a `fail-closed` lease beside the same appends in a standalone engine, whose epochs have no deadline.
-//! Beside the decision: a fresh reading of both clocks, which the second check, once a group, cannot do without. A good
-//! answer: ≤ 60 ns a decision.
+//! Workload: first the admission check alone (promise, epoch, and the lease against the cached
+//! clock readings). It is compared with reading both clocks afresh, which the second check does
+//! once per group. Then 100 B appends on the shard under a `fail-closed` lease, compared with a
+//! standalone engine, whose epochs never expire.
+//!
+//! Goal: at most 60 ns per check.
 
 use std::hint::black_box;
 use std::path::Path;
@@ -31,7 +33,7 @@ const DECISIONS: u64 = 1_000_000;
 const APPENDS: u64 = 50_000;
 const LEASE: Duration = Duration::from_secs(3_600);
 
-/// The gate as an append meets it: this node owns an epoch until its lease ends.
+/// The state that the admission check reads: this node owns an epoch until its lease expires.
 struct Decision {
     clock: SystemClock,
     admission_clock: AdmissionClock,
@@ -76,12 +78,13 @@ fn read_clocks(clock: &SystemClock, count: u64) -> Duration {
     watch.elapsed()
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a time for people")]
+#[expect(clippy::cast_precision_loss, reason = "the time is only displayed")]
 fn nanoseconds_each(elapsed: Duration, count: u64) -> f64 {
     elapsed.as_secs_f64() * 1e9 / count as f64
 }
 
-/// A log whose one partition is granted by a coordinator, this bench, under the strictest policy.
+/// Opens a log with one partition under the strictest policy. The benchmark acts as the coordinator
+/// that grants it.
 fn open_under_a_lease(directory: &Path) -> OpenLog {
     let node = NodeId::new(7).expect("a node id");
     let settings = settings();

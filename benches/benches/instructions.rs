@@ -1,9 +1,12 @@
-//! Question: how many instructions does an append cost the shard, and has that grown?
+//! Question: how many instructions does an append cost the shard, and has that number grown?
 //!
-//! Workload: the whole append path, handle to acknowledgement, on the simulated device (one thread, no system calls), under
-//! callgrind. Each case runs twice with different numbers of appends; the difference is what one append costs, without the
-//! start and the end. Counts do not depend on how busy the machine is. A good answer: within the tolerance of the baseline
-//! in `benches/instructions.json`; `PALISADE_RENEW_BASELINE=1` writes that file anew.
+//! Workload: the whole append path, from the handle to the acknowledgement, on the simulated disk
+//! (one thread, no system calls) under callgrind. Each case runs twice with different numbers of
+//! appends, and the difference cancels out startup and shutdown. The counts do not depend on the
+//! machine's load.
+//!
+//! Goal: within the tolerance of the baseline in `benches/instructions.json`.
+//! `PALISADE_RENEW_BASELINE=1` rewrites that file.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,12 +23,13 @@ use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{SimulatedMachine, SimulatedRuntime};
 use palisade_engine::partition::PartitionSettings;
 
-/// Set for the process that runs under callgrind: `case:appends`.
+/// Set to `case:appends` for the process that runs under callgrind.
 const CHILD: &str = "PALISADE_INSTRUCTIONS_CHILD";
 const RENEW: &str = "PALISADE_RENEW_BASELINE";
 const ARENA_BYTES: usize = 64 << 20;
-/// What the simulated device does to hold and order what it was given is no part of an append: counting stops on entry and
-/// goes on at the exit. Behind `--toggle-collect`, `--collect-atstart` must be said again. Source: the Callgrind manual.
+/// The simulated disk's bookkeeping is not part of an append, so counting is off inside this
+/// function. `--collect-atstart` must be repeated after `--toggle-collect`. Source: the Callgrind
+/// manual.
 const SIMULATED_DEVICE: &str = "*simulated::disk_state::DiskState::complete*";
 /// Larger than everything a case appends, so that no roll is counted.
 const SEGMENT_BYTES: u64 = 64 << 20;
@@ -56,7 +60,7 @@ fn main() -> anyhow::Result<ExitCode> {
     if !is_bench || is_filtered || arguments.iter().any(|argument| argument == "--list") {
         return Ok(ExitCode::SUCCESS);
     }
-    if let Some(reason) = why_not() {
+    if let Some(reason) = unavailable_reason() {
         println!("instructions: not counted: {reason}");
         return Ok(ExitCode::SUCCESS);
     }
@@ -65,11 +69,11 @@ fn main() -> anyhow::Result<ExitCode> {
     for case in &CASES {
         counted.insert(case.name.to_owned(), per_append(case, scratch.path())?);
     }
-    judge(counted)
+    compare(counted)
 }
 
-/// Why nothing can be counted here, if so.
-fn why_not() -> Option<String> {
+/// Returns the reason if instructions cannot be counted on this machine.
+fn unavailable_reason() -> Option<String> {
     let version = Command::new("valgrind").arg("--version").output();
     match version {
         Ok(output) if output.status.success() => None,
@@ -78,7 +82,7 @@ fn why_not() -> Option<String> {
     }
 }
 
-fn judge(counted: BTreeMap<String, u64>) -> anyhow::Result<ExitCode> {
+fn compare(counted: BTreeMap<String, u64>) -> anyhow::Result<ExitCode> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("instructions.json");
     if std::env::var_os(RENEW).is_some() {
         for (case, instructions) in &counted {
@@ -92,7 +96,7 @@ fn judge(counted: BTreeMap<String, u64>) -> anyhow::Result<ExitCode> {
         Baseline::load(&path).with_context(|| format!("{}: set {RENEW}=1", path.display()))?;
     let mut exit = ExitCode::SUCCESS;
     for (case, instructions) in &counted {
-        let verdict = baseline.judge(case, *instructions);
+        let verdict = baseline.compare(case, *instructions);
         println!("instructions per append: {case}: {instructions} ({verdict})");
         if matches!(verdict, Verdict::More { .. } | Verdict::Unknown) {
             exit = ExitCode::FAILURE;
@@ -100,7 +104,8 @@ fn judge(counted: BTreeMap<String, u64>) -> anyhow::Result<ExitCode> {
     }
     if exit == ExitCode::FAILURE {
         println!(
-            "instructions: the append path has grown; if that is meant, {RENEW}=1 renews the baseline"
+            "instructions: the append path has grown; if that is intended, {RENEW}=1 renews the \
+             baseline"
         );
     }
     Ok(exit)
@@ -151,11 +156,11 @@ fn run_child(child: &str) -> anyhow::Result<()> {
         let partition = engine.open_partition(&"bench/0".parse::<PartitionName>()?).await?;
         let work = AppendWork { count: 1, window: 1 };
         append_many(partition.clone(), batch.clone(), work).await;
-        // What is made ahead is made before anything is counted, in both runs alike.
+        // Let preallocation finish first, so that it costs the same in both runs.
         runtime.sleep(Duration::from_secs(60)).await;
         append_many(partition, batch, AppendWork { count: appends, window: case.window }).await;
         engine.close().await?;
-        // Freeing what the simulated device holds would count for each append.
+        // Exit now, because freeing the simulated disk's data would be counted per append.
         std::process::exit(0)
     })
 }

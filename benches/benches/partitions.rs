@@ -1,7 +1,9 @@
-//! Question: does the log stay as fast when its partitions are many?
+//! Question: does the log stay fast with many partitions?
 //!
-//! Workload: 100 B records, a batch each, 64 callers, every append acknowledged after its sync: in turn to 10,000 partitions
-//! of one shard, beside the same to the one partition of another engine. A good answer: ≥ 0.7 of one partition.
+//! Workload: 64 callers append single 100 B records, each acknowledged after its sync. They go
+//! round-robin to 10,000 partitions of one shard, compared with one partition of another engine.
+//!
+//! Goal: at least 0.7 of the single partition's throughput.
 
 use std::path::Path;
 use std::time::Duration;
@@ -21,11 +23,11 @@ use palisade_engine::partition::{PartitionSettings, RetentionLimits};
 const PARTITIONS: u64 = 10_000;
 const CALLERS: usize = 64;
 const RECORD_BYTES: usize = 100;
-/// Enough that every round takes groups out of the journal to their segments, too.
+/// Enough appends that every round includes write-back from the journal to the segments.
 const APPENDS: u64 = 300_000;
-/// Room for a group of each partition.
+/// Enough memory for one group per partition.
 const ARENA_BYTES: usize = 256 << 20;
-/// Partitions created at once: well below every limit of a shard.
+/// How many partitions are created concurrently. This is well below the limits of a shard.
 const CREATED_AT_ONCE: usize = 50;
 
 fn small_settings() -> PartitionSettings {
@@ -39,7 +41,8 @@ fn small_settings() -> PartitionSettings {
 struct Logs {
     engine: Engine,
     many: Vec<Partition>,
-    /// On the shard of the many it would share the device with what they have left in the journal, and look slower than it is.
+    /// This has its own engine. On the same shard, it would compete with the write-back of the many
+    /// partitions and look slower than it is.
     one: OpenLog,
 }
 
@@ -57,8 +60,8 @@ impl Logs {
         std::slice::from_ref(&self.one.partition)
     }
 
-    /// Runs the load and returns records a second, in thousands.
-    #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+    /// Runs the workload and returns thousands of records per second.
+    #[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
     fn append(&self, caller: Caller, partitions: &[Partition]) -> f64 {
         let count = scaled(APPENDS);
         count as f64 / 1e3 / self.elapsed(caller, partitions, count).as_secs_f64()
@@ -89,7 +92,7 @@ fn create(engine: &Engine, stream: &str, count: u64) -> Vec<Partition> {
     partitions
 }
 
-/// Frames, groups in them, and writes that took groups to their segments.
+/// Returns the counts of journal frames, of groups in them, and of write-backs to segments.
 fn journal_counts(engine: &Engine) -> [u64; 3] {
     let metrics = engine.metrics();
     let shard = &metrics.shards[0];
@@ -115,7 +118,7 @@ fn compare(table: &mut RatioTable, logs: &Logs) {
         let after = journal_counts(&logs.engine);
         let [frames, groups, stored] = [0, 1, 2].map(|at| after[at] - before[at]);
         table.note(format!(
-            "{}: {frames} frames of {} groups on average; {stored} writes took them to segments",
+            "{}: {frames} frames of {} groups on average; {stored} write-backs to segments",
             caller.name(),
             groups / frames.max(1),
         ));
@@ -155,5 +158,5 @@ fn main() {
     }
     drop(placed);
     logs.one.close();
-    block_on(logs.engine.close()).expect("an orderly close");
+    block_on(logs.engine.close()).expect("a clean close");
 }

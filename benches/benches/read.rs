@@ -1,11 +1,17 @@
-//! Question: what does a reader get from memory, how close does a cold scan come to the device, and what does it cost
-//! the appends beside it?
+//! Question: how fast are reads from memory, how close does a cold scan come to the device, and how
+//! much does a scan slow down appends?
 //!
-//! Workload: one partition of 64 KiB batches. At the tail: what was just appended, beside a plain copy of as many bytes.
-//! Cold: 256 MiB after a fresh open, by the shard and by maps, checked and unchecked, beside a raw ring reading the very
-//! same files with `O_DIRECT` at the size and depth of the read-ahead. Random: single batches. Hot: lone durable appends
-//! to a second partition of the same shard, with and without a scan that never ends. A good answer: ≥ 10 GB/s at the
-//! tail, ≥ 0.9 cold, p99 of appends at most twice as long beside a scan.
+//! Workload: one partition of 64 KiB batches.
+//! - Tail: recently appended data, compared with a plain memory copy.
+//! - Cold: 256 MiB after reopening, read through the shard or through memory maps, with and without
+//!   checksum verification. The baseline is a raw ring that reads the same files with `O_DIRECT`,
+//!   at the size and depth of the read-ahead.
+//! - Random: single batches.
+//! - Hot: single durable appends to a second partition of the same shard, with and without a
+//!   continuous scan.
+//!
+//! Goals: at least 10 GB/s at the tail, at least 0.9 of the ring when cold, and a scan at most
+//! doubles the p99 of appends.
 
 use std::hint::black_box;
 use std::os::unix::fs::FileExt;
@@ -32,16 +38,16 @@ use palisade_engine::partition::{PartitionSettings, PartitionSpec, Read, Verific
 
 const READ_BYTES: usize = 1 << 20;
 const GROUP_BYTES: usize = 64 << 10;
-/// Less than a shard keeps in memory for tail readers.
+/// This fits into a shard's tail cache.
 const TAIL_BATCHES: u64 = 128;
 const READERS: u64 = 4;
-/// What the engine reads ahead in, and how much of it is in flight. Source: ADR-0011.
-const PIECE_BYTES: usize = 512 << 10;
-const PIECES_IN_FLIGHT: u32 = 4;
+/// The chunk size and depth of the engine's read-ahead. Source: docs/design/read-path.md.
+const CHUNK_BYTES: usize = 512 << 10;
+const CHUNKS_IN_FLIGHT: u32 = 4;
 const RANDOM_READS: u64 = 2_000;
 const HOT_APPENDS: u64 = 3_000;
 
-/// 256 MiB, or little in a trial.
+/// The number of batches in 256 MiB, or fewer in a trial run.
 fn cold_batches() -> u64 {
     scaled(4_096)
 }
@@ -56,7 +62,7 @@ fn fill(log: &OpenLog, count: u64) {
     log.run(Caller::OtherThread, move |partition| append_many(partition, batch, work));
 }
 
-/// The last batches, all of them still in the arena.
+/// Returns the range of the last batches, which are all still in memory.
 fn tail_of(log: &OpenLog) -> ScanWork {
     let end = log.partition.watermarks().committed;
     let from = Offset(end.0 - TAIL_BATCHES * records_per_batch());
@@ -72,7 +78,7 @@ async fn scan_repeatedly(partition: Partition, work: ScanWork, rounds: u64) -> (
     (bytes, clock.elapsed())
 }
 
-/// Scans the log with `readers` readers, each of its own part, all at once.
+/// Scans the log with `readers` concurrent readers, each of which reads its own part.
 async fn scan_in_parts(partition: Partition, whole: ScanWork, readers: u64) -> (u64, Duration) {
     let batches = (whole.end.0 - whole.from.0) / records_per_batch();
     let part = batches.div_ceil(readers) * records_per_batch();
@@ -86,7 +92,7 @@ async fn scan_in_parts(partition: Partition, whole: ScanWork, readers: u64) -> (
     (bytes, clock.elapsed())
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+#[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
 fn gb_per_s((bytes, elapsed): (u64, Duration)) -> f64 {
     bytes as f64 / 1e9 / elapsed.as_secs_f64()
 }
@@ -116,7 +122,7 @@ fn compare_tail(table: &mut RatioTable, log: &OpenLog) {
     }
 }
 
-/// The segments a scan reads, to read them raw.
+/// The segment files of the log, and a raw ring to read them.
 struct RawSegments {
     ring: RawRing,
     files: Vec<PathBuf>,
@@ -157,7 +163,8 @@ impl RawSegments {
     }
 }
 
-/// Tells whether a segment holds some of the log. One made ahead may be only allocated, and is read without the device then.
+/// Returns whether a segment holds any records. A preallocated segment may be unwritten, and
+/// reading it would not touch the device.
 fn has_groups(segment: &std::path::Path) -> bool {
     let mut first = [0; GROUP_HEADER_BYTES];
     let file = std::fs::File::open(segment).expect("a segment to read");
@@ -180,7 +187,7 @@ fn compare_cold(table: &mut RatioTable, log: &OpenLog, raw: &mut RawSegments, wh
                 gb_per_s(log.run(caller, load))
             };
             let bytes = cold_batches() * GROUP_BYTES as u64;
-            let beside = || gb_per_s(raw.read(bytes, PIECE_BYTES, PIECES_IN_FLIGHT));
+            let beside = || gb_per_s(raw.read(bytes, CHUNK_BYTES, CHUNKS_IN_FLIGHT));
             table.alternate(comparison, engine, beside);
         }
     }
@@ -221,12 +228,12 @@ fn compare_readers(table: &mut RatioTable, log: &OpenLog, raw: &mut RawSegments)
         };
         let load = move |partition| read_all(partition, is_mapped, verification);
         let engine = || gb_per_s(log.run(Caller::OtherThread, load));
-        let beside = || gb_per_s(raw.read(bytes, PIECE_BYTES, PIECES_IN_FLIGHT));
+        let beside = || gb_per_s(raw.read(bytes, CHUNK_BYTES, CHUNKS_IN_FLIGHT));
         table.alternate(comparison, engine, beside);
     }
 }
 
-/// Reads single batches from everywhere in the log.
+/// Reads single batches at random offsets.
 async fn read_randomly(partition: Partition, whole: ScanWork, seed: u64) -> (u64, Duration) {
     let clock = Stopwatch::start();
     let mut state = seed;
@@ -260,13 +267,14 @@ fn compare_random(table: &mut RatioTable, log: &OpenLog, raw: &mut RawSegments, 
     table.alternate(comparison, engine, beside);
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+#[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
 fn per_s((count, elapsed): (u64, Duration)) -> f64 {
     count as f64 / elapsed.as_secs_f64()
 }
 
-/// The p99 of lone durable 1 KiB appends, in microseconds; with a scan of the same shard's cold log that starts again
-/// until they are done, and what that read in GB/s.
+/// Returns the p99 latency of single durable 1 KiB appends, in microseconds, and the rate of the
+/// optional background scan, in GB/s. The scan reads a cold log on the same shard and repeats until
+/// the appends are done.
 fn hot_p99(log: &OpenLog, hot: &Partition, scanned: Option<ScanWork>) -> (f64, f64) {
     let clock = Stopwatch::start();
     let is_done = Arc::new(AtomicBool::new(false));
@@ -284,15 +292,15 @@ fn hot_p99(log: &OpenLog, hot: &Partition, scanned: Option<ScanWork>) -> (f64, f
     let batch = batch_of(1, 1024);
     let mut latencies = block_on(append_alone(hot.clone(), batch, scaled(HOT_APPENDS)));
     is_done.store(true, Ordering::Relaxed);
-    let bytes =
-        scanner.map_or(0, |it| it.join().expect("the scan goes on until it is told to end"));
+    let bytes = scanner.map_or(0, |it| it.join().expect("the scan runs until it is stopped"));
     latencies.sort();
     (latencies[latencies.len() * 99 / 100].as_secs_f64() * 1e6, gb_per_s((bytes, clock.elapsed())))
 }
 
 fn compare_hot(table: &mut RatioTable, log: &OpenLog, whole: ScanWork) {
     let name = "bench/1".parse().expect("a valid name");
-    // No next segment is made in any round: its zeros would be the p99 of whichever side they meet.
+    // Size the segment so that no round allocates another. Zero-filling it would dominate the p99
+    // of whichever side was running.
     let segment_bytes = 13 * (rounds() as u64 + 1) * scaled(HOT_APPENDS) * BLOCK_BYTES as u64;
     let settings = PartitionSettings {
         segment_bytes,
@@ -342,14 +350,14 @@ fn main() {
     let settings = PartitionSettings::default();
     let hot = OpenLog::open(&scratch.join("hot"), settings);
     fill(&hot, TAIL_BATCHES);
-    // Who reads at the tail is what a shard keeps more of it for.
+    // A shard caches more of a partition's tail once the partition has a tail reader.
     let last = ScanWork { from: Offset(tail_of(&hot).end.0 - 1), ..tail_of(&hot) };
     hot.run(Caller::OtherThread, move |partition| scan(partition, last));
     fill(&hot, TAIL_BATCHES);
     let filled = OpenLog::open(&scratch.join("cold"), settings);
     let from = filled.partition.watermarks().log_start;
     fill(&filled, cold_batches());
-    // Closed, a file ends with its groups: the ring reads what a scan does.
+    // A closed segment ends with its last group, so the ring reads the same bytes as a scan.
     block_on(filled.partition.roll()).expect("a roll");
     filled.settle();
     filled.close();

@@ -1,10 +1,13 @@
-//! Question: how long does an open take, after a crash and after a clean stop?
+//! Question: how long does opening take after a crash, and after a clean stop?
 //!
-//! Workload: a crash image (a copy of the directory, made while the log is open, that is on the device and not in the
-//! page cache) with 40 MiB behind the last checkpoint in each of 12 partitions, walked and checked at open, beside a raw
-//! ring reading as many bytes. And 10,000 partitions, after a crash and after they were closed in order,
-//! with the bytes the open read, beside the bytes of their checkpoints. A good answer: ≤ 1 s per GiB walked; after a
-//! clean stop no log data is read, so no more than the checkpoints.
+//! Workload: a crash image, which is a copy of an open directory that is on the device and not in
+//! the page cache. Each of its 12 partitions has 40 MiB after the last checkpoint, which recovery
+//! scans and verifies. The baseline is a raw ring that reads as many bytes. A second case opens
+//! 10,000 partitions after a crash and after a clean stop, and compares the bytes read with the
+//! size of the checkpoints.
+//!
+//! Goals: at most 1 s per GiB scanned. After a clean stop, no log data is read, so at most the size
+//! of the checkpoints.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,17 +28,18 @@ use palisade_engine::partition::{AppendOptions, PartitionSettings};
 
 const CRASH_PARTITIONS: u64 = 12;
 const SEGMENT_BYTES: u64 = 64 << 20;
-/// 64 KiB each: enough for the next segment to be made, the last checkpoint of a log that goes on.
+/// Groups of 64 KiB. There are enough to allocate the next segment, which writes the last
+/// checkpoint before the crash.
 const CHECKPOINTED_GROUPS: u64 = 288;
-/// What is appended behind that to each partition.
+/// The groups that are appended to each partition after that checkpoint.
 const CRASH_GROUPS: u64 = 640;
 const GROUP_BYTES: u64 = 64 << 10;
 const READ_BYTES: usize = 1 << 20;
-/// The goal's number; fewer in a trial.
+/// The number of partitions in the goal. A trial run uses fewer.
 const PARTITIONS: u64 = 10_000;
-/// Room for a group of each of many partitions.
+/// Enough memory for one group per partition.
 const MANY_ARENA_BYTES: usize = 256 << 20;
-/// Partitions created at once: well below every limit of a shard.
+/// How many partitions are created concurrently. This is well below the limits of a shard.
 const CREATED_AT_ONCE: usize = 50;
 
 fn crash_settings() -> PartitionSettings {
@@ -59,7 +63,7 @@ fn open_crashed(directory: &Path) -> Engine {
     engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()))
 }
 
-/// Logs that are open and full, to be copied as a crash would leave them.
+/// Opens and fills the logs, and leaves them open so that a copy is a crash image.
 fn open_and_fill(directory: &Path) -> Engine {
     let engine = open_crashed(directory);
     let batch = batch_filling(64 << 10);
@@ -75,8 +79,8 @@ fn open_and_fill(directory: &Path) -> Engine {
     engine
 }
 
-/// Copies the open logs, opens the copy, and returns the seconds that took for each GiB walked.
-#[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+/// Copies the open logs, opens the copy, and returns the seconds per GiB scanned.
+#[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
 fn recover_copy(logs: &Path, copy: &Path) -> f64 {
     copy_directory(logs, copy);
     let clock = Stopwatch::start();
@@ -88,13 +92,14 @@ fn recover_copy(logs: &Path, copy: &Path) -> f64 {
     let recoveries = partitions.iter().filter_map(|partition| partition.recovery.as_ref());
     let walked_bytes: u64 = recoveries.map(|recovery| recovery.walked_bytes).sum();
     assert!(walked_bytes > scaled(CRASH_PARTITIONS) * CRASH_GROUPS * GROUP_BYTES * 9 / 10);
-    block_on(recovered.close()).expect("an orderly close");
+    block_on(recovered.close()).expect("a clean close");
     std::fs::remove_dir_all(copy).expect("the copy goes away");
     elapsed.as_secs_f64() * f64::from(1 << 30) / walked_bytes as f64
 }
 
-/// Reads as many bytes as recovery walks, from the open logs' own segments. Returns the seconds for each GiB.
-#[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+/// Reads as many bytes as recovery scans, from the segments of the open logs. Returns the seconds
+/// per GiB.
+#[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
 fn read_raw(logs: &Path, ring: &mut RawRing) -> f64 {
     let bytes = CRASH_GROUPS * GROUP_BYTES;
     let work = RawWork {
@@ -129,12 +134,12 @@ fn compare_crash(table: &mut RatioTable, scratch: &Scratch) {
     };
     let engine = || recover_copy(&directory, &scratch.join("crash-copy"));
     table.alternate(comparison, engine, || read_raw(&directory, &mut ring));
-    block_on(logs.close()).expect("an orderly close");
+    block_on(logs.close()).expect("a clean close");
     std::fs::remove_dir_all(&directory).expect("the logs go away");
 }
 
-/// Makes the partitions with a batch each and closes them in order. Where there is an `image`, it gets what a crash before
-/// that would leave.
+/// Creates the partitions with one batch each, and closes them cleanly. If `image` is given, a
+/// crash image is copied there before the close.
 fn make_many(directory: &Path, image: Option<&Path>) {
     let engine = open_many(directory);
     let names: Vec<PartitionName> =
@@ -153,7 +158,7 @@ fn make_many(directory: &Path, image: Option<&Path>) {
         settle(directory);
         copy_directory(directory, image);
     }
-    block_on(engine.close()).expect("an orderly close");
+    block_on(engine.close()).expect("a clean close");
 }
 
 fn measure_crash_of_many(table: &mut RatioTable, image: &Path, copy: &Path) {
@@ -171,7 +176,7 @@ fn measure_crash_of_many(table: &mut RatioTable, image: &Path, copy: &Path) {
         let elapsed = clock.elapsed();
         let recovered = engine.report().partitions.iter().filter(|found| found.log_end.0 == 100);
         assert_eq!(recovered.count() as u64, partitions(), "every log is whole");
-        block_on(engine.close()).expect("an orderly close");
+        block_on(engine.close()).expect("a clean close");
         std::fs::remove_dir_all(copy).expect("the copy goes away");
         elapsed.as_secs_f64() * 1e3
     });
@@ -190,20 +195,21 @@ fn open_many(directory: &Path) -> Engine {
     engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()))
 }
 
-/// Opens all of them, and closes again outside the measurement. Returns the time and the bytes read from the device.
+/// Opens all partitions, and returns the time and the bytes read from the device. Closing is not
+/// timed.
 fn open_clean(directory: &Path) -> (Duration, u64) {
-    // As after a restart of the machine, as far as that goes without being root.
+    // Approximate a reboot, as far as that is possible without root.
     drop_pages(directory, |path| !is_segment(path));
     let before = device_bytes_read();
     let clock = Stopwatch::start();
     let engine = open_many(directory);
     let opened = (clock.elapsed(), device_bytes_read() - before);
     assert_eq!(engine.partitions().len() as u64, partitions(), "every partition is open");
-    block_on(engine.close()).expect("an orderly close");
+    block_on(engine.close()).expect("a clean close");
     opened
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a size for people")]
+#[expect(clippy::cast_precision_loss, reason = "the size is only displayed")]
 fn mib(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 20)
 }

@@ -1,4 +1,5 @@
-//! The raw ring's work done through the engine's `Disk` seam, without a log: what the seam alone costs.
+//! Runs the raw ring's work through the engine's `Disk` trait without a log, to measure the cost of
+//! that layer alone.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -16,12 +17,12 @@ use crate::stopwatch::Stopwatch;
 
 const ARENA_BYTES: usize = 16 << 20;
 
-/// Does `work`, writes only, on the pre-written file at `path`, from its start again at its end, and returns the time
-/// from the first submission to the last completion.
+/// Performs the writes of `work` on the pre-written file at `path`, wrapping around at its end.
+/// Returns the time from the first submission to the last completion.
 ///
 /// # Panics
 ///
-/// If a write fails, or the work reads.
+/// If a write fails, or if `work` is a read.
 #[must_use]
 pub fn write_through_disk(path: &Path, work: RawWork) -> Duration {
     let (sender, receiver) = sync_channel(1);
@@ -51,14 +52,14 @@ async fn write_all<D: Disk>(disk: &D, path: &Path, work: RawWork) -> Duration {
         RawOperation::Read => unreachable!("this load writes"),
     };
     let file = disk.open(path, OpenMode::Write).await.expect("the pre-written file");
-    let places = file.length().await.expect("its length") / work.bytes as u64;
+    let slots = file.length().await.expect("its length") / work.bytes as u64;
     let extent = disk.arena().allocate(work.bytes).expect("room in a fresh arena").freeze();
     let mut in_flight = FuturesUnordered::new();
     let mut submitted = 0;
     let clock = Stopwatch::start();
     loop {
         while submitted < work.count && in_flight.len() < work.depth as usize {
-            let position = Position((submitted % places) * work.bytes as u64);
+            let position = Position((submitted % slots) * work.bytes as u64);
             in_flight.push(file.write(extent.clone(), position, mode));
             submitted += 1;
         }

@@ -1,4 +1,5 @@
-//! Waits for one future on the calling thread, which parks meanwhile: the cheapest caller of a cross-thread handle.
+//! A minimal executor that parks the calling thread. It is the cheapest way to call the engine from
+//! another thread.
 
 use std::future::Future;
 use std::pin::pin;
@@ -18,7 +19,7 @@ impl Wake for Unpark {
     }
 }
 
-/// Runs `future` to its end, parking the thread while it waits.
+/// Runs `future` to completion, parking the thread while it waits.
 pub fn block_on<F: Future>(future: F) -> F::Output {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut context = Context::from_waker(&waker);

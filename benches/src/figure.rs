@@ -1,6 +1,8 @@
-//! Figures: samples of the engine beside samples of what it is compared with, their spread, and whether a goal is met.
+//! Benchmark results: the engine's samples, the baseline's samples, their spread, and whether a
+//! goal is met.
 //!
-//! Kept as one JSON object a line under `target/palisade-benches`, and printed as a table to paste into the docs.
+//! They are stored as JSON lines under `target/palisade-benches`, and printed as a table for the
+//! docs.
 
 use std::fmt;
 use std::fs;
@@ -11,14 +13,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::Machine;
 
-/// Median, least and greatest of some samples.
+/// The median, minimum and maximum of some samples.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Spread {
-    /// The middle one.
+    /// The median.
     pub median: f64,
-    /// The least.
+    /// The minimum.
     pub least: f64,
-    /// The greatest.
+    /// The maximum.
     pub greatest: f64,
 }
 
@@ -46,7 +48,7 @@ impl fmt::Display for Spread {
     }
 }
 
-/// A number with three significant digits or so.
+/// Displays a number with about three significant digits.
 struct Rounded(f64);
 
 impl fmt::Display for Rounded {
@@ -60,17 +62,17 @@ impl fmt::Display for Rounded {
     }
 }
 
-/// How a figure relates to what it is compared with, pair by pair.
+/// How each of the engine's samples is compared with the baseline's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Relation {
-    /// The engine's value divided by the other's.
+    /// The engine's value divided by the baseline's.
     Ratio,
-    /// The engine's value less the other's, in the figure's unit.
+    /// The engine's value minus the baseline's, in the figure's unit.
     Difference,
 }
 
-/// What a figure must reach.
+/// The goal for a figure.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Goal {
@@ -84,26 +86,27 @@ pub enum Goal {
     AtMost(f64),
 }
 
-/// One line of the table.
+/// One row of the table.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Figure {
-    /// Which bench printed it: `append`.
+    /// The benchmark that produced it, for example `append`.
     pub bench: String,
-    /// Which work.
+    /// The name of the workload.
     pub work: String,
     /// The unit of every sample.
     pub unit: String,
     /// The engine's samples, in the order of the rounds.
     pub engine: Vec<f64>,
-    /// What they are compared with: `raw ring`.
+    /// The name of the baseline, for example `raw ring`.
     pub beside: String,
-    /// Its samples; sample `i` was taken right beside the engine's sample `i`. Empty where nothing compares.
+    /// The baseline's samples. Sample `i` was taken right after the engine's sample `i`. Empty if
+    /// there is no baseline.
     pub compared: Vec<f64>,
-    /// How the two relate.
+    /// How the two sides are compared.
     pub relation: Relation,
-    /// What must be reached, if anything.
+    /// The goal, if there is one.
     pub goal: Option<Goal>,
-    /// The part of the machine's processor time that others used meanwhile, 0 to 1.
+    /// The fraction of the machine's CPU time that other processes used during the run.
     pub used_by_others: f64,
 }
 
@@ -120,7 +123,7 @@ impl Figure {
             .collect()
     }
 
-    /// Tells whether the goal is met; `None` without a goal or without samples.
+    /// Returns whether the goal is met, or `None` if there is no goal or no sample.
     #[must_use]
     pub fn is_met(&self) -> Option<bool> {
         let own = Spread::of(&self.engine)?.median;
@@ -157,7 +160,7 @@ impl Figure {
 ///
 /// # Errors
 ///
-/// The writer's.
+/// Returns any error of `out`.
 pub fn write_table(figures: &[Figure], out: &mut impl Write) -> std::io::Result<()> {
     writeln!(out, "| bench | work | unit | engine | beside it | relation | goal | others' CPU |")?;
     writeln!(out, "|---|---|---|---|---|---|---|---|")?;
@@ -189,23 +192,24 @@ pub fn write_table(figures: &[Figure], out: &mut impl Write) -> std::io::Result<
     Ok(())
 }
 
-/// One line of a file of figures: the machine first, then the figures.
+/// One line of a results file. The machine comes first, then the figures and notes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Line {
-    /// What it was measured on.
+    /// The machine that the figures were measured on.
     Machine(Machine),
     /// A figure.
     Figure(Figure),
-    /// What the run showed besides, in words.
+    /// A remark to print below the table.
     Note(String),
 }
 
-/// Writes `bench`'s figures and notes to `DIRECTORY/bench.jsonl`, replacing those of the run before, and returns the path.
+/// Writes the figures and notes to `directory/<bench>.jsonl`, replacing the previous run's, and
+/// returns the path.
 ///
 /// # Errors
 ///
-/// The file system's.
+/// Returns any I/O error.
 pub fn save(
     directory: &Path,
     bench: &str,
@@ -229,7 +233,7 @@ pub fn save(
 ///
 /// # Errors
 ///
-/// The file system's, or a line that is none of ours.
+/// Fails on an I/O error or an invalid line.
 pub fn load(path: &Path) -> std::io::Result<Vec<Line>> {
     let text = fs::read_to_string(path)?;
     Ok(text.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
@@ -262,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn goals_are_judged_by_the_median_of_pairs() {
+    fn goals_use_the_median_of_the_pairs() {
         assert_eq!(figure(Relation::Difference, Goal::RelationAtMost(40.0)).is_met(), Some(true));
         assert_eq!(figure(Relation::Difference, Goal::RelationAtMost(39.0)).is_met(), Some(false));
         assert_eq!(figure(Relation::Ratio, Goal::RelationAtLeast(1.8)).is_met(), Some(true));

@@ -1,4 +1,4 @@
-//! Counts of instructions: what callgrind wrote, and how it compares with the baseline in the repository.
+//! Parses callgrind's instruction counts and compares them with the baseline in the repository.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,13 +6,14 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-/// A count this many hundredths above the baseline is a regression; below, the baseline is due to be renewed.
+/// A count this far above the baseline is a regression. One this far below means that the baseline
+/// should be renewed.
 pub const TOLERANCE_PERCENT: u64 = 8;
 
-/// Instructions per append of each case, as they were when somebody looked at them.
+/// The accepted number of instructions per append for each case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Baseline {
-    /// By the name of the case.
+    /// The counts by case name.
     pub per_append: BTreeMap<String, u64>,
 }
 
@@ -24,17 +25,17 @@ pub enum Verdict {
         /// The baseline.
         baseline: u64,
     },
-    /// Fewer: renew the baseline, so that the gain is kept.
+    /// The count is lower. Renew the baseline to lock in the gain.
     Fewer {
         /// The baseline.
         baseline: u64,
     },
-    /// More: a regression.
+    /// The count is higher, which is a regression.
     More {
         /// The baseline.
         baseline: u64,
     },
-    /// The baseline knows no such case.
+    /// The baseline has no entry for this case.
     Unknown,
 }
 
@@ -50,9 +51,9 @@ impl fmt::Display for Verdict {
 }
 
 impl Baseline {
-    /// Compares a count of `case`.
+    /// Compares the count of `case` with the baseline.
     #[must_use]
-    pub fn judge(&self, case: &str, instructions: u64) -> Verdict {
+    pub fn compare(&self, case: &str, instructions: u64) -> Verdict {
         let Some(&baseline) = self.per_append.get(case) else { return Verdict::Unknown };
         let allowed = baseline * TOLERANCE_PERCENT / 100;
         if instructions > baseline + allowed {
@@ -68,22 +69,23 @@ impl Baseline {
     ///
     /// # Errors
     ///
-    /// The file system's, or that it is none.
+    /// Fails on an I/O error or invalid JSON.
     pub fn load(path: &Path) -> std::io::Result<Baseline> {
         Ok(serde_json::from_str(&std::fs::read_to_string(path)?)?)
     }
 
-    /// Writes it, one case a line.
+    /// Writes the baseline, one case per line.
     ///
     /// # Errors
     ///
-    /// The file system's.
+    /// Returns any I/O error.
     pub fn save(&self, path: &Path) -> std::io::Result<()> {
         std::fs::write(path, serde_json::to_string_pretty(self)? + "\n")
     }
 }
 
-/// Returns the sum in a file of callgrind: its `totals:` line, or `summary:` where there is none.
+/// Returns the total of a callgrind output file, from its `totals:` line or else its `summary:`
+/// line.
 ///
 /// Source: the Callgrind format specification.
 #[must_use]
@@ -103,10 +105,10 @@ mod tests {
     fn count_beyond_the_tolerance_is_a_regression() {
         let baseline = Baseline { per_append: [("a".to_owned(), 1_000)].into() };
 
-        assert_eq!(baseline.judge("a", 1_080), Verdict::Same { baseline: 1_000 });
-        assert_eq!(baseline.judge("a", 1_081), Verdict::More { baseline: 1_000 });
-        assert_eq!(baseline.judge("a", 919), Verdict::Fewer { baseline: 1_000 });
-        assert_eq!(baseline.judge("b", 1), Verdict::Unknown);
+        assert_eq!(baseline.compare("a", 1_080), Verdict::Same { baseline: 1_000 });
+        assert_eq!(baseline.compare("a", 1_081), Verdict::More { baseline: 1_000 });
+        assert_eq!(baseline.compare("a", 919), Verdict::Fewer { baseline: 1_000 });
+        assert_eq!(baseline.compare("b", 1), Verdict::Unknown);
     }
 
     #[test]

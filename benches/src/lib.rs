@@ -1,6 +1,6 @@
-//! What every bench here shares: the raw ring to compare with, the machine's description, and ratios with their spread.
+//! The harness that the benchmarks share: workloads, alternating comparisons, and result tables.
 //!
-//! Nothing here measures the engine itself; the files under `benches/` do, through its public API.
+//! The benchmarks themselves are in `benches/`.
 
 pub mod disk_load;
 pub mod executor;

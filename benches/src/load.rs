@@ -1,6 +1,7 @@
-//! Drives the engine through its public API the way a caller would: many appends in flight, one alone, a scan.
+//! Workloads that drive the engine through its public API: pipelined appends, single appends and
+//! scans.
 //!
-//! The futures here run anywhere: on the calling thread, or on the shard itself through [`on_shard`].
+//! The futures can run on the calling thread, or on the shard through [`on_shard`].
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -22,12 +23,12 @@ use crate::stopwatch::{Stopwatch, pause};
 /// The length stored in front of each record. Source: docs/FORMAT.md.
 const RECORD_PREFIX_BYTES: usize = 4;
 
-/// Where a load runs.
+/// The thread that a workload runs on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
-    /// On a thread of its own; every append crosses to the shard and back.
+    /// A separate thread, so every append crosses to the shard and back.
     OtherThread,
-    /// On the shard's own thread, through `spawn_on`.
+    /// The shard's own thread, through `spawn_on`.
     Shard,
 }
 
@@ -35,7 +36,7 @@ impl Caller {
     /// Both ways of calling.
     pub const BOTH: [Caller; 2] = [Caller::OtherThread, Caller::Shard];
 
-    /// Names it in a table.
+    /// Returns the name for result tables.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -56,11 +57,11 @@ pub struct OpenLog {
 }
 
 impl OpenLog {
-    /// Opens the log in `directory`, making it if it is not there.
+    /// Opens or creates the log in `directory`.
     ///
     /// # Panics
     ///
-    /// If the engine does not open: there is nothing to measure then.
+    /// If the engine fails to open.
     #[must_use]
     pub fn open(directory: &Path, settings: PartitionSettings) -> OpenLog {
         let engine = Engine::builder(directory).shards(1).settings(settings).open();
@@ -68,11 +69,11 @@ impl OpenLog {
         OpenLog::first_partition_of(engine, directory)
     }
 
-    /// Opens the one partition of an engine on `directory`.
+    /// Opens the single partition of an engine that runs on `directory`.
     ///
     /// # Panics
     ///
-    /// If it does not open.
+    /// If the partition fails to open.
     #[must_use]
     pub fn first_partition_of(engine: Engine, directory: &Path) -> OpenLog {
         let name: PartitionName = "bench/0".parse().expect("a valid name");
@@ -80,13 +81,13 @@ impl OpenLog {
         OpenLog::of(engine, partition, directory)
     }
 
-    /// Takes a log that was opened in another way.
+    /// Wraps an engine and partition that the caller has opened.
     #[must_use]
     pub fn of(engine: Engine, partition: Partition, directory: &Path) -> OpenLog {
         OpenLog { engine, partition, directory: directory.to_owned() }
     }
 
-    /// Runs `load` where `caller` says and returns its result.
+    /// Runs `load` on the thread that `caller` selects, and returns its result.
     ///
     /// # Panics
     ///
@@ -104,7 +105,7 @@ impl OpenLog {
         }
     }
 
-    /// Drops everything appended so far, so that a bench of any length stays within its disk space.
+    /// Trims everything appended so far, so that a long benchmark does not fill the disk.
     ///
     /// # Panics
     ///
@@ -114,8 +115,8 @@ impl OpenLog {
         block_on(self.partition.trim(end)).expect("a trim to the committed end");
     }
 
-    /// Trims, and waits until the files have stopped changing: the next segment is made in the background, which
-    /// would be measured too.
+    /// Trims, then waits until the files stop changing, so that background preallocation is not
+    /// measured.
     pub fn reset(&self) {
         self.trim();
         self.settle();
@@ -126,13 +127,13 @@ impl OpenLog {
         settle(&self.directory);
     }
 
-    /// Closes the engine in order.
+    /// Closes the engine cleanly.
     ///
     /// # Panics
     ///
-    /// If that fails.
+    /// If the close fails.
     pub fn close(self) {
-        block_on(self.engine.close()).expect("an orderly close");
+        block_on(self.engine.close()).expect("a clean close");
     }
 }
 
@@ -162,18 +163,18 @@ where
 {
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     let task = move || async move {
-        // The receiver below outlives the task, unless the engine ended first; then nobody asks.
+        // The send fails only if the receiver below is gone, and then the result is not needed.
         sender.send(load().await).ok();
     };
     engine.spawn_on(ShardIndex(0), task).expect("a shard that takes tasks");
     receiver.recv().expect("the load ran to its end on the shard")
 }
 
-/// Makes a batch of `records` records of `record_bytes` noise each.
+/// Builds a batch of `records` random records of `record_bytes` each.
 ///
 /// # Panics
 ///
-/// If they do not fit one batch.
+/// If they do not fit into one batch.
 #[must_use]
 pub fn batch_of(records: u64, record_bytes: usize) -> RecordBatch {
     let mut builder = RecordBatch::builder();
@@ -185,11 +186,12 @@ pub fn batch_of(records: u64, record_bytes: usize) -> RecordBatch {
     builder.finish()
 }
 
-/// Makes a batch of 1 KiB records (the last one somewhat longer) that fills a group of `group_bytes` to the byte.
+/// Builds a batch of 1 KiB records that exactly fills a group of `group_bytes`. The last record is
+/// somewhat longer.
 ///
 /// # Panics
 ///
-/// If they do not fit one batch, or the group is below a block.
+/// If they do not fit into one batch, or the group is smaller than a block.
 #[must_use]
 pub fn batch_filling(group_bytes: usize) -> RecordBatch {
     const RECORD_BYTES: usize = 1024;
@@ -209,30 +211,30 @@ pub fn batch_filling(group_bytes: usize) -> RecordBatch {
     batch
 }
 
-/// How much is appended.
+/// The size of an append workload.
 #[derive(Clone, Copy, Debug)]
 pub struct AppendWork {
-    /// Batches in all.
+    /// The total number of batches.
     pub count: u64,
-    /// Batches submitted and not yet acknowledged, at most.
+    /// The maximum number of batches in flight.
     pub window: usize,
 }
 
-/// Appends copies of `batch`, `work.window` in flight, each acknowledged when synced, and returns the time from the
-/// first call to the last acknowledgement. The copies share their bytes.
+/// Appends copies of `batch` durably, with `work.window` in flight. Returns the time from the first
+/// call to the last acknowledgement. The copies share their bytes.
 ///
 /// # Panics
 ///
-/// If an append fails otherwise than by [`AppendError::Busy`], which is waited out.
+/// If an append fails with an error other than [`AppendError::Busy`], which is retried.
 pub async fn append_many(partition: Partition, batch: RecordBatch, work: AppendWork) -> Duration {
     append_many_as(partition, batch, work, AppendOptions::default()).await
 }
 
-/// As [`append_many`], each append acknowledged when `options` say.
+/// Like [`append_many`], with the given `options`.
 ///
 /// # Panics
 ///
-/// As [`append_many`].
+/// See [`append_many`].
 pub async fn append_many_as(
     partition: Partition,
     batch: RecordBatch,
@@ -251,7 +253,8 @@ pub async fn append_many_as(
         match oldest.await {
             Ok(_) => {}
             Err(AppendError::Busy { retry_after }) => {
-                // Always, not only with nothing in flight: answers that are there at once would keep a shard from its work.
+                // Wait even if other appends are in flight. Otherwise, immediate refusals would
+                // spin and starve the shard.
                 left += 1;
                 wait_for(&partition, retry_after).await;
             }
@@ -261,13 +264,13 @@ pub async fn append_many_as(
     clock.elapsed()
 }
 
-/// Appends copies of `batch` through [`Partition::reserve`] by `work.window` independent callers: each fills what it was lent, as a
-/// broker does from a socket, commits it, and goes on when that is acknowledged as `options` say. Returns the time from the
-/// first call to the last acknowledgement.
+/// Appends copies of `batch` through [`Partition::reserve`], from `work.window` independent
+/// callers. Each fills its reserved buffer, as a broker would from a socket, commits it and waits
+/// for the acknowledgement. Returns the time from the first call to the last acknowledgement.
 ///
 /// # Panics
 ///
-/// As [`append_many`].
+/// See [`append_many`].
 pub async fn append_reserved(
     partition: Partition,
     batch: RecordBatch,
@@ -300,12 +303,12 @@ pub async fn append_reserved(
     clock.elapsed()
 }
 
-/// Appends copies of `batch` to `partitions` in turn by `work.window` independent callers, each of which starts its next
-/// append when its last one is acknowledged as synced. Returns the time from the first call to the last acknowledgement.
+/// Appends copies of `batch` durably to `partitions`, round-robin, from `work.window` callers with
+/// one append in flight each. Returns the time from the first call to the last acknowledgement.
 ///
 /// # Panics
 ///
-/// As [`append_many`].
+/// See [`append_many`].
 pub async fn append_across(
     partitions: Vec<Partition>,
     batch: RecordBatch,
@@ -333,7 +336,8 @@ pub async fn append_across(
     clock.elapsed()
 }
 
-/// Appends copies of `batch` one at a time and returns how long each took from call to acknowledgement.
+/// Appends copies of `batch` one at a time and returns how long each took from call to
+/// acknowledgement.
 ///
 /// # Panics
 ///
@@ -345,31 +349,31 @@ pub async fn append_alone(partition: Partition, batch: RecordBatch, count: u64) 
         let clock = Stopwatch::start();
         let appended = partition.append(copy, AppendOptions::default()).await;
         latencies.push(clock.elapsed());
-        appended.expect("a lone append meets no limit");
+        appended.expect("a single append is never refused as busy");
     }
     latencies
 }
 
-/// Waits on whatever runtime polls this: a read at the end of the log that gives up after `length`.
+/// Sleeps for up to `length` on any runtime, by reading at the end of the log with that timeout.
 pub async fn wait_for(partition: &Partition, length: Duration) {
     let from = partition.watermarks().committed;
     let read = Read { bytes_max: 1, wait: Wait::UpTo(length), ..Read::from(from) };
-    // Its answer does not matter, only that it took its time.
+    // Only the delay matters, not the result.
     drop(partition.read(read).await);
 }
 
-/// What a scan covers: offsets `from` to `end`, in reads of at most `bytes_max`.
+/// A scan of the offsets from `from` to `end`, in reads of at most `bytes_max`.
 #[derive(Clone, Copy, Debug)]
 pub struct ScanWork {
     /// The first offset.
     pub from: Offset,
-    /// Where to stop.
+    /// The end offset, exclusive.
     pub end: Offset,
-    /// Of each read.
+    /// The maximum size of one read.
     pub bytes_max: usize,
 }
 
-/// Reads all of `work`, one read after the other, and returns the bytes of the batches that came.
+/// Reads the range of `work` sequentially, and returns the total bytes of the batches.
 ///
 /// # Panics
 ///

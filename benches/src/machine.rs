@@ -1,4 +1,4 @@
-//! What a figure was measured on: without it a number means nothing.
+//! Records the machine, commit and load that a result was measured with.
 
 use std::fmt;
 use std::fs;
@@ -16,14 +16,14 @@ pub struct Machine {
     /// The hardware, kernel and file system.
     #[serde(flatten)]
     pub host: Host,
-    /// The commit of the sources, `+` when changed since.
+    /// The commit of the sources, followed by `+` if they have uncommitted changes.
     pub commit: String,
-    /// The load average of the last minute at the start: above 0.5 the machine was not idle.
+    /// The one-minute load average at the start. Above 0.5, the machine was not idle.
     pub load: f64,
 }
 
 impl Machine {
-    /// Describes the machine as `directory` sees it. What cannot be found out is `unknown`, never an error.
+    /// Describes the machine under `directory`. A value that cannot be determined is `unknown`.
     #[must_use]
     pub fn of(directory: &Path) -> Machine {
         Machine { host: Host::of(directory), commit: commit(), load: load() }
@@ -60,7 +60,8 @@ fn load() -> f64 {
     text.split(' ').next().and_then(|first| first.parse().ok()).unwrap_or(f64::NAN)
 }
 
-/// Processor time of the whole machine and of this process, in clock ticks, to tell how busy others were.
+/// The CPU time of the whole machine and of this process, in clock ticks. It shows how busy other
+/// processes were.
 #[derive(Clone, Copy, Debug)]
 pub struct BusyTime {
     all: u64,
@@ -80,15 +81,17 @@ impl BusyTime {
         let own = fs::read_to_string("/proc/self/stat").unwrap_or_default();
         let own = numbers(own.rsplit(')').next().unwrap_or_default());
         let at = |fields: &[u64], index: usize| fields.get(index).copied().unwrap_or(0);
-        // Fields of /proc/stat behind the name: user nice system idle iowait irq softirq steal. Source: proc_stat(5).
+        // The fields after the name are: user nice system idle iowait irq softirq steal. Source:
+        // proc_stat(5).
         let all = (1..=8).map(|index| at(&cpu, index)).sum();
         let idle = at(&cpu, 4) + at(&cpu, 5);
         BusyTime { all, busy: all - idle, own: at(&own, 11) + at(&own, 12) }
     }
 
-    /// Returns which part of the machine's processor time others used since `earlier`, 0 to 1.
+    /// Returns the fraction of the machine's CPU time that other processes have used since
+    /// `earlier`.
     #[must_use]
-    #[expect(clippy::cast_precision_loss, reason = "a share for people")]
+    #[expect(clippy::cast_precision_loss, reason = "the fraction is only displayed")]
     pub fn used_by_others_since(self, earlier: BusyTime) -> f64 {
         let all = self.all.saturating_sub(earlier.all).max(1);
         let busy = self.busy.saturating_sub(earlier.busy);
@@ -97,11 +100,12 @@ impl BusyTime {
     }
 }
 
-/// Returns the bytes this process has read from block devices so far. Source: proc_pid_io(5), `read_bytes`.
+/// Returns the bytes that this process has read from block devices. Source: proc_pid_io(5),
+/// `read_bytes`.
 ///
 /// # Panics
 ///
-/// If `/proc/self/io` cannot be read: the figure that needs it would be made up.
+/// If `/proc/self/io` cannot be read.
 #[must_use]
 pub fn device_bytes_read() -> u64 {
     let text = fs::read_to_string("/proc/self/io").expect("/proc/self/io of a Linux kernel");

@@ -1,7 +1,7 @@
-//! Prints the figures of the last `cargo bench --workspace` as the Markdown of `docs/BENCHMARKS.md`.
+//! Prints the results of the last `cargo bench --workspace` as Markdown for `docs/BENCHMARKS.md`.
 //!
-//! Reads `target/palisade-benches/*.jsonl`, or the directory given as an argument. `--goals` leaves out what has no goal.
-//! Measures nothing.
+//! It reads `target/palisade-benches/*.jsonl`, or the directory given as an argument. `--goals`
+//! omits the rows without a goal.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use palisade_benches::figure::{Figure, Line, load, write_table};
 
-/// The order of the table: that of the goals in `docs/BENCHMARKS.md`.
+/// The order of the benchmarks in the table.
 const ORDER: [&str; 5] = ["append", "partitions", "read", "gate", "recovery"];
 
 fn main() -> anyhow::Result<()> {
@@ -24,7 +24,7 @@ fn main() -> anyhow::Result<()> {
         .map(|entry| entry.map(|entry| entry.path()))
         .collect::<std::io::Result<Vec<PathBuf>>>()?;
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "jsonl"));
-    paths.sort_by_key(|path| place_of(path));
+    paths.sort_by_key(|path| sort_key(path));
 
     let (mut machine, mut figures, mut notes) = (None, Vec::new(), Vec::new());
     for path in &paths {
@@ -50,11 +50,11 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Known benches first, in their order; then the others by name.
-fn place_of(path: &Path) -> (usize, PathBuf) {
+/// Returns the sort key: the benchmarks in [`ORDER`] come first, then the others by name.
+fn sort_key(path: &Path) -> (usize, PathBuf) {
     let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-    let place = ORDER.iter().position(|bench| *bench == stem).unwrap_or(ORDER.len());
-    (place, path.to_owned())
+    let index = ORDER.iter().position(|bench| *bench == stem).unwrap_or(ORDER.len());
+    (index, path.to_owned())
 }
 
 fn default_directory() -> PathBuf {

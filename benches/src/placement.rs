@@ -1,38 +1,39 @@
-//! On which core a bench's own thread runs while something is measured.
+//! Sets the CPU affinity of a benchmark's thread during a measurement.
 //!
-//! Left alone, the scheduler puts a caller on the core of the shard that wakes it, and the two then take turns; a program with
-//! callers of its own keeps cores for them. A raw ring has the shard's core, so that both sides are as near to the device's
-//! interrupts.
+//! By default, the scheduler moves a caller to the core of the shard that wakes it, and the two
+//! then compete. A real application would reserve cores for its callers. The raw ring runs on the
+//! shard's core, so that both sides are equally close to the device's interrupts.
 
 use palisade_engine::engine::Engine;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-/// Keeps the thread that made it where it was put, until dropped.
+/// Pins the current thread, and restores its affinity when dropped.
 #[derive(Debug)]
-#[must_use = "the thread goes back when this is dropped"]
+#[must_use = "the affinity is restored when this is dropped"]
 pub struct Placed {
     before: Option<CpuSet>,
 }
 
 impl Placed {
-    /// Puts this thread on the cores on which no shard of `engine` runs, if there are any.
+    /// Pins this thread to the cores without a shard of `engine`, if there are any.
     pub fn off_the_shards(engine: &Engine) -> Placed {
         let taken = cores_of(engine);
         Placed::on_cores(|core| !taken.contains(&core))
     }
 
-    /// Puts this thread on the core of the first shard, if it has one of its own. The shard must be idle.
+    /// Pins this thread to the core of the first shard, if that shard is pinned. The shard must be
+    /// idle.
     pub fn beside_the_shard(engine: &Engine) -> Placed {
         let first = cores_of(engine).first().copied();
         Placed::on_cores(|core| Some(core) == first)
     }
 
-    fn on_cores(is_meant: impl Fn(usize) -> bool) -> Placed {
+    fn on_cores(is_selected: impl Fn(usize) -> bool) -> Placed {
         let Ok(before) = sched_getaffinity(None) else { return Placed { before: None } };
-        let mut meant = CpuSet::new();
+        let mut selected = CpuSet::new();
         let cores = (0..CpuSet::MAX_CPU).filter(|core| before.is_set(*core));
-        cores.filter(|core| is_meant(*core)).for_each(|core| meant.set(core));
-        let is_placed = meant.count() > 0 && sched_setaffinity(None, &meant).is_ok();
+        cores.filter(|core| is_selected(*core)).for_each(|core| selected.set(core));
+        let is_placed = selected.count() > 0 && sched_setaffinity(None, &selected).is_ok();
         Placed { before: is_placed.then_some(before) }
     }
 }

@@ -1,27 +1,30 @@
-//! Comparisons inside one run: both sides in alternation, so that a noisy machine disturbs both alike.
+//! Runs the two sides of a comparison in alternation, so that noise on the machine affects both
+//! alike.
 
 use std::path::{Path, PathBuf};
 
 use crate::figure::{Figure, Goal, Relation, Spread, save, write_table};
 use crate::machine::{BusyTime, Machine};
 
-/// How often both sides run. STYLE asks for five at least; odd, so that the median is a sample.
+/// The default number of rounds. It is odd, so that the median is an actual sample.
 pub const ROUNDS: usize = 7;
 
-/// How much smaller a trial run is, which shows that everything works and whose figures mean nothing.
+/// A trial run divides its counts by this. It shows that everything works, but its results are
+/// meaningless.
 const TRIAL_DIVISOR: u64 = 32;
 
-/// Tells whether this is a trial run: `PALISADE_BENCH_TRIAL` is set.
+/// Returns whether this is a trial run, which `PALISADE_BENCH_TRIAL` selects.
 #[must_use]
 pub fn is_trial() -> bool {
     std::env::var_os("PALISADE_BENCH_TRIAL").is_some()
 }
 
-/// Returns how often both sides run: as `PALISADE_BENCH_ROUNDS` says, else [`ROUNDS`], or twice in a trial.
+/// Returns the number of rounds: `PALISADE_BENCH_ROUNDS` if it is set, 2 in a trial run, and
+/// otherwise [`ROUNDS`].
 ///
 /// # Panics
 ///
-/// If the variable is no number above 0.
+/// If the variable is not a positive number.
 #[must_use]
 pub fn rounds() -> usize {
     match std::env::var("PALISADE_BENCH_ROUNDS") {
@@ -31,19 +34,20 @@ pub fn rounds() -> usize {
     }
 }
 
-/// Returns `count`, or a small part of it in a trial.
+/// Returns `count`, or a small fraction of it in a trial run.
 #[must_use]
 pub fn scaled(count: u64) -> u64 {
     if is_trial() { (count / TRIAL_DIVISOR).max(1) } else { count }
 }
 
-/// Tells whether criterion's own runs are wanted: not when only the table is (`PALISADE_BENCH_TABLE`).
+/// Returns whether to run criterion too. `PALISADE_BENCH_TABLE` turns that off.
 #[must_use]
 pub fn is_tracking() -> bool {
     std::env::var_os("PALISADE_BENCH_TABLE").is_none()
 }
 
-/// Tells whether this work is wanted: `PALISADE_BENCH_ONLY` is not set, or one of its parts (`a|b`) is in the name.
+/// Returns whether to run this workload: `PALISADE_BENCH_ONLY` is unset, or one of its parts
+/// (`a|b`) occurs in the name.
 #[must_use]
 pub fn is_wanted(work: &str) -> bool {
     let parts = std::env::var("PALISADE_BENCH_ONLY");
@@ -53,19 +57,19 @@ pub fn is_wanted(work: &str) -> bool {
 /// A comparison to be run.
 #[derive(Clone, Debug)]
 pub struct Comparison {
-    /// Which work, in words.
+    /// The name of the workload.
     pub work: String,
     /// The unit of both sides' samples.
     pub unit: &'static str,
-    /// What stands beside the engine.
+    /// The name of the baseline.
     pub beside: &'static str,
-    /// How the two relate.
+    /// How the two sides are compared.
     pub relation: Relation,
-    /// What must be reached, if anything.
+    /// The goal, if there is one.
     pub goal: Option<Goal>,
 }
 
-/// Collects the figures of one bench, prints them at the end and keeps them as JSON lines.
+/// Collects the figures of one benchmark, prints them at the end and saves them as JSON lines.
 #[derive(Debug)]
 pub struct RatioTable {
     bench: &'static str,
@@ -76,8 +80,8 @@ pub struct RatioTable {
 }
 
 impl RatioTable {
-    /// Starts the table of `bench`, and prints what it will be measured on. `target_tmpdir` is
-    /// `env!("CARGO_TARGET_TMPDIR")`; the figures go beside it, into `palisade-benches`.
+    /// Starts the table of `bench` and prints the machine. `target_tmpdir` is
+    /// `env!("CARGO_TARGET_TMPDIR")`. The results are saved next to it, in `palisade-benches`.
     #[must_use]
     pub fn new(bench: &'static str, target_tmpdir: &str) -> RatioTable {
         let machine = Machine::of(Path::new(target_tmpdir));
@@ -107,7 +111,7 @@ impl RatioTable {
         self.push(comparison, own, compared, BusyTime::now().used_by_others_since(before));
     }
 
-    /// Runs one side [`rounds`] times, where nothing on the machine does the same work, after one unmeasured round.
+    /// Runs a workload that has no baseline [`rounds`] times, after one unmeasured round.
     pub fn alone(&mut self, comparison: Comparison, mut engine: impl FnMut() -> f64) {
         if !is_wanted(&comparison.work) {
             return;
@@ -118,12 +122,13 @@ impl RatioTable {
         self.push(comparison, own, Vec::new(), BusyTime::now().used_by_others_since(before));
     }
 
-    /// Takes samples gathered elsewhere since `before`: several figures of one run.
+    /// Adds samples that the caller has collected since `before`, for runs that produce several
+    /// figures.
     pub fn gathered(&mut self, comparison: Comparison, own: Vec<f64>, before: BusyTime) {
         self.push(comparison, own, Vec::new(), BusyTime::now().used_by_others_since(before));
     }
 
-    /// Enters samples of both sides that were gathered one by one since `before`.
+    /// Adds samples of both sides that the caller has collected since `before`.
     pub fn gathered_beside(
         &mut self,
         comparison: Comparison,
@@ -160,7 +165,7 @@ impl RatioTable {
         self.figures.push(figure);
     }
 
-    /// Keeps a sentence to print below the table: what was seen besides the figures.
+    /// Adds a remark to print below the table.
     pub fn note(&mut self, text: String) {
         println!("{text}");
         self.notes.push(text);
@@ -174,17 +179,17 @@ impl RatioTable {
     pub fn finish(self) {
         println!();
         write_table(&self.figures, &mut std::io::stdout())
-            .expect("standard output takes the table");
+            .expect("the table is written to standard output");
         let path = save(&self.output, self.bench, &self.machine, &self.figures, &self.notes);
         println!(
             "\nwritten to {}\n",
-            path.expect("the target directory takes the figures").display()
+            path.expect("the results are saved in the target directory").display()
         );
     }
 }
 
-/// Tells whether the table is wanted: `cargo bench` passes `--bench`; a filter for criterion, its test mode, its list and
-/// its profiling want criterion alone.
+/// Returns whether to produce the table. `cargo bench` passes `--bench`. With a criterion filter,
+/// `--test` or `--list`, only criterion runs.
 #[must_use]
 pub fn is_measuring() -> bool {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

@@ -1,22 +1,23 @@
-//! Directories for one bench, on the disk that is measured, gone when it ends.
+//! Temporary directories for benchmarks, on the disk that is measured.
 
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Advice, fadvise};
 
-/// Where a bench keeps its files. Removed when dropped.
+/// The directory of one benchmark. It is removed when dropped.
 #[derive(Debug)]
 pub struct Scratch {
     directory: tempfile::TempDir,
 }
 
 impl Scratch {
-    /// Makes a fresh directory within `parent`: benches pass `env!("CARGO_TARGET_TMPDIR")`, which lies under
-    /// the target directory, never on a tmpfs of the system. `PALISADE_BENCH_DIR` overrides it.
+    /// Creates a directory in `parent`, or in `PALISADE_BENCH_DIR` if that is set. Benchmarks pass
+    /// `env!("CARGO_TARGET_TMPDIR")`, which is under the target directory and not on the system's
+    /// tmpfs.
     ///
     /// # Panics
     ///
-    /// If it cannot be made: there is nothing to measure then.
+    /// If the directory cannot be created.
     #[must_use]
     pub fn new(parent: &str) -> Scratch {
         let parent = std::env::var_os("PALISADE_BENCH_DIR").unwrap_or_else(|| parent.into());
@@ -64,21 +65,21 @@ pub fn files_below(directory: &Path) -> Vec<(PathBuf, u64)> {
     files
 }
 
-/// Drops the pages of the files below `directory` for which `is_meant` holds, so that they are read from the device again.
-/// What has not been written yet stays.
+/// Evicts the files below `directory` that match `is_selected` from the page cache, so that the
+/// next read goes to the device. Dirty pages stay.
 ///
 /// # Panics
 ///
 /// If a file cannot be opened.
-pub fn drop_pages(directory: &Path, is_meant: impl Fn(&Path) -> bool) {
-    for (path, _) in files_below(directory).iter().filter(|(path, _)| is_meant(path)) {
+pub fn drop_pages(directory: &Path, is_selected: impl Fn(&Path) -> bool) {
+    for (path, _) in files_below(directory).iter().filter(|(path, _)| is_selected(path)) {
         let file = std::fs::File::open(path).expect("a file of this bench");
         fadvise(&file, 0, None, Advice::DontNeed).expect("a file has pages");
     }
 }
 
-/// Copies a directory with all below it: what a crash at this moment would leave behind. The copy is on the device and
-/// not in the page cache.
+/// Copies a directory tree, which gives a crash image if the log is open. The copy is synced and
+/// evicted from the page cache.
 ///
 /// # Panics
 ///

@@ -1,4 +1,5 @@
-//! Three voters on loopback, each on threads of its own as in a process of its own, and simulated nodes beside them.
+//! Runs three voters on loopback, each with its own runtime as if it were a process, plus simulated
+//! nodes.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
@@ -14,22 +15,23 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How long anything may take before the bench gives up.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout for any step of the benchmark.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 const VOTERS: usize = 3;
 
 pub(crate) struct Cluster {
-    places: Vec<Place>,
+    slots: Vec<VoterSlot>,
     pub(crate) timings: Timings,
 }
 
-struct Place {
+struct VoterSlot {
     config: VoterConfig,
     running: Option<(Runtime, Voter)>,
 }
 
-/// Loopback ports below those the system gives to connections: a voter that is away finds its own free again.
+/// Returns free loopback ports below the ephemeral range, so that a restarted voter finds its port
+/// free.
 fn free_addresses() -> impl Iterator<Item = SocketAddr> {
     let first = 10_000 + u16::try_from(std::process::id() % 20_000).expect("below 20,000");
     let addresses = (first..u16::MAX).map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
@@ -49,7 +51,10 @@ pub(crate) fn millis_since(earlier: ClockReading) -> f64 {
 pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let started = SystemClock.now();
     while !condition() {
-        assert!(SystemClock.now().elapsed_for_holder(started) < PATIENCE, "never: {what}");
+        assert!(
+            SystemClock.now().elapsed_for_holder(started) < TIMEOUT,
+            "timed out waiting for: {what}"
+        );
         std::thread::park_timeout(Duration::from_millis(2));
     }
 }
@@ -77,98 +82,98 @@ impl Cluster {
         let mut next = || free.next().expect("a free port");
         let addresses: Vec<(SocketAddr, SocketAddr)> =
             (0..VOTERS).map(|_| (next(), next())).collect();
-        let name = |place: usize| format!("v{}", place + 1);
+        let name = |index: usize| format!("v{}", index + 1);
         let peers: Vec<(String, String)> =
-            (0..VOTERS).map(|place| (name(place), addresses[place].0.to_string())).collect();
-        let places = (0..VOTERS).map(|place| Place {
+            (0..VOTERS).map(|index| (name(index), addresses[index].0.to_string())).collect();
+        let slots = (0..VOTERS).map(|index| VoterSlot {
             config: VoterConfig {
-                name: name(place),
-                data_directory: directory.join(name(place)),
-                listen: addresses[place].0,
-                admin_listen: addresses[place].1,
+                name: name(index),
+                data_directory: directory.join(name(index)),
+                listen: addresses[index].0,
+                admin_listen: addresses[index].1,
                 peers: peers.clone(),
                 failure_domain: String::new(),
                 timings,
             },
             running: None,
         });
-        let mut cluster = Cluster { places: places.collect(), timings };
-        (0..VOTERS).for_each(|place| cluster.start_voter(place));
+        let mut cluster = Cluster { slots: slots.collect(), timings };
+        (0..VOTERS).for_each(|index| cluster.start_voter(index));
         cluster.leader();
         cluster
     }
 
-    pub(crate) fn start_voter(&mut self, place: usize) {
+    pub(crate) fn start_voter(&mut self, index: usize) {
         let runtime = threads(2);
-        let started = runtime.block_on(Voter::start(self.places[place].config.clone()));
-        self.places[place].running = Some((runtime, started.expect("a voter starts")));
+        let started = runtime.block_on(Voter::start(self.slots[index].config.clone()));
+        self.slots[index].running = Some((runtime, started.expect("a voter starts")));
     }
 
-    /// Ends a voter as a crash does: nothing is handed over, its connections break.
-    pub(crate) fn crash(&mut self, place: usize) {
-        let (runtime, voter) = self.places[place].running.take().expect("a running voter");
+    /// Stops a voter as a crash would: there is no leadership transfer, and its connections break.
+    pub(crate) fn crash(&mut self, index: usize) {
+        let (runtime, voter) = self.slots[index].running.take().expect("a running voter");
         runtime.shutdown_timeout(Duration::from_secs(5));
         drop(voter);
     }
 
-    /// Ends a voter in order.
-    pub(crate) fn stop(&mut self, place: usize) {
-        let (runtime, voter) = self.places[place].running.take().expect("a running voter");
+    /// Stops a voter gracefully.
+    pub(crate) fn stop(&mut self, index: usize) {
+        let (runtime, voter) = self.slots[index].running.take().expect("a running voter");
         runtime.block_on(voter.stop());
     }
 
     pub(crate) fn stop_all(&mut self) {
-        for place in 0..VOTERS {
-            if self.places[place].running.is_some() {
-                self.stop(place);
+        for index in 0..VOTERS {
+            if self.slots[index].running.is_some() {
+                self.stop(index);
             }
         }
     }
 
-    /// Runs something on a voter's own threads.
-    pub(crate) fn run<T>(&self, place: usize, work: impl Future<Output = T>) -> T {
-        self.places[place].running.as_ref().expect("a running voter").0.block_on(work)
+    /// Runs a future on a voter's runtime.
+    pub(crate) fn run<T>(&self, index: usize, work: impl Future<Output = T>) -> T {
+        self.slots[index].running.as_ref().expect("a running voter").0.block_on(work)
     }
 
-    pub(crate) fn voter(&self, place: usize) -> &Voter {
-        &self.places[place].running.as_ref().expect("a running voter").1
+    pub(crate) fn voter(&self, index: usize) -> &Voter {
+        &self.slots[index].running.as_ref().expect("a running voter").1
     }
 
-    pub(crate) fn role(&self, place: usize) -> MetadataRole {
-        self.voter(place).role().clone()
+    pub(crate) fn role(&self, index: usize) -> MetadataRole {
+        self.voter(index).role().clone()
     }
 
     pub(crate) fn live(&self) -> impl Iterator<Item = usize> {
-        (0..VOTERS).filter(|place| self.places[*place].running.is_some())
+        (0..VOTERS).filter(|index| self.slots[*index].running.is_some())
     }
 
-    /// Waits until all running voters name the same leader, one of them, and returns its place.
+    /// Waits until all running voters agree on a running leader, and returns its index.
     pub(crate) fn leader(&self) -> usize {
         let mut found = 0;
         wait_until("a leader", || {
             let seen: Vec<_> =
-                self.live().map(|place| self.role(place).quorum_status().majority).collect();
+                self.live().map(|index| self.role(index).quorum_status().majority).collect();
             let name = seen[0].leader.clone();
             let is_agreed = seen.iter().all(|majority| majority.held && majority.leader == name);
-            let place =
-                self.live().find(|place| Some(&self.places[*place].config.name) == name.as_ref());
-            found = place.unwrap_or(found);
-            is_agreed && place.is_some()
+            let index =
+                self.live().find(|index| Some(&self.slots[*index].config.name) == name.as_ref());
+            found = index.unwrap_or(found);
+            is_agreed && index.is_some()
         });
         found
     }
 
-    /// A voter other than `place` that runs.
-    pub(crate) fn other_than(&self, place: usize) -> usize {
-        self.live().find(|other| *other != place).expect("another voter runs")
+    /// Returns a running voter other than `index`.
+    pub(crate) fn other_than(&self, index: usize) -> usize {
+        self.live().find(|other| *other != index).expect("another voter runs")
     }
 
     pub(crate) fn sidecars(&self) -> Vec<String> {
-        self.places.iter().map(|place| place.config.listen.to_string()).collect()
+        self.slots.iter().map(|index| index.config.listen.to_string()).collect()
     }
 }
 
-/// Simulated nodes on threads of their own.
+/// Simulated nodes on their own runtime.
 pub(crate) struct Nodes {
     runtime: Runtime,
     stop: watch::Sender<bool>,
@@ -176,7 +181,7 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    /// Starts so many nodes and waits until each has a session.
+    /// Starts `count` nodes and waits until each has a session.
     pub(crate) fn start(cluster: &Cluster, count: u64, incarnation: u64) -> Nodes {
         let runtime = threads(1);
         let (stop, stopping) = watch::channel(false);
@@ -195,22 +200,22 @@ impl Nodes {
         nodes
     }
 
-    /// Waits until the leader has a session with each.
+    /// Waits until the leader has a session with every node.
     pub(crate) fn wait_for_sessions(&self, cluster: &Cluster) {
         wait_until("a session of each node", || {
-            let sessions = |place| cluster.voter(place).sessions().status().sessions;
+            let sessions = |index| cluster.voter(index).sessions().status().sessions;
             cluster.live().map(sessions).max() >= Some(self.running.len())
         });
     }
 
-    /// Stops them and returns the accounts of their leases.
+    /// Stops the nodes and returns their lease statistics.
     pub(crate) fn stop(self) -> Vec<LeaseAccount> {
         let Nodes { runtime, stop, mut running } = self;
         stop.send_replace(true);
         runtime.block_on(async {
             let mut accounts = Vec::new();
             while let Some(account) = running.join_next().await {
-                accounts.push(account.expect("a simulated node ends in order"));
+                accounts.push(account.expect("a simulated node exits cleanly"));
             }
             accounts
         })

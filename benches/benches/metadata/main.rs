@@ -1,7 +1,9 @@
-//! Question: does the metadata role keep its promises when there is much of everything?
+//! Question: does the metadata role meet its goals at scale?
 //!
-//! Workload: three voters on loopback with their logs on the device, up to 1,000 simulated nodes and 100,000 partitions. A good
-//! answer: every goal of docs/BENCHMARKS.md met, and not one lease lost in any run.
+//! Workload: three voters on loopback with their logs on the device, up to 1,000 simulated nodes,
+//! and 100,000 partitions.
+//!
+//! Goals: those in docs/BENCHMARKS.md, and no lease lost in any run.
 
 mod cluster;
 
@@ -10,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use cluster::{Cluster, Nodes, PATIENCE, admitted, create, millis_since, threads, wait_until};
+use cluster::{Cluster, Nodes, TIMEOUT, admitted, create, millis_since, threads, wait_until};
 use criterion::{BatchSize, Criterion, Throughput};
 use palisade_benches::figure::{Goal, Relation, Spread};
 use palisade_benches::machine::BusyTime;
@@ -29,12 +31,12 @@ use palisade_sidecar::state::{
 const NODES: u64 = 1_000;
 const STREAMS: u64 = 100;
 const PARTITIONS_PER_STREAM: u32 = 1_000;
-/// Nodes that watch their leases while leaders die.
+/// The number of nodes that track their leases during leader fail-overs.
 const WATCHING_NODES: u64 = 100;
-/// Leaders that die for one sample, which is the slowest of them.
+/// The number of fail-overs per sample. The sample is the slowest of them.
 const FAIL_OVERS: usize = 10;
 const CLIENTS: u64 = 64;
-/// Changes a client sends at once.
+/// The number of changes that a client sends at once.
 const CHANGES_AT_ONCE: u64 = 100;
 /// How long one sample of changes or renewals takes.
 const SAMPLE: Duration = Duration::from_secs(4);
@@ -44,7 +46,7 @@ fn goal(work: impl Into<String>, unit: &'static str, goal: Goal) -> Comparison {
     Comparison { work: work.into(), unit, beside: "", relation, goal: Some(goal) }
 }
 
-/// Renewals of 99 in 100 nodes are as fast as this or faster, in milliseconds.
+/// Returns the p99 latency of lease renewals, in milliseconds.
 fn p99(accounts: &[LeaseAccount]) -> f64 {
     let mut all: Vec<_> = accounts.iter().flat_map(|account| &account.renewals).collect();
     all.sort_unstable();
@@ -55,7 +57,8 @@ fn lost(accounts: &[LeaseAccount]) -> u64 {
     accounts.iter().map(|account| account.lapses + account.declared_gone).sum()
 }
 
-/// Time from a leader's death to the first change admitted by the next, and leases lost on the way.
+/// Measures the time from a leader's crash to the first change that its successor admits, and
+/// counts lost leases.
 fn fail_over(table: &mut RatioTable, scratch: &Path, name: &str, timings: Timings, limit_ms: f64) {
     let work = format!("slowest of {FAIL_OVERS} leader fail-overs, {name} timings");
     if !is_wanted(&work) {
@@ -73,14 +76,14 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, name: &str, timings: Timing
             let asking = std::thread::spawn(move || {
                 let runtime = threads(1);
                 loop {
-                    // A next leader that is followed by yet another one leaves an answer unknown: the first change that
-                    // is admitted counts.
-                    let answer = runtime.block_on(role.propose(Command::Noop, PATIENCE));
+                    // A second leader change can leave the outcome unknown, so retry until a change
+                    // is admitted.
+                    let answer = runtime.block_on(role.propose(Command::Noop, TIMEOUT));
                     let took = millis_since(died);
                     if matches!(answer, Answer::Admitted { .. }) {
                         break took;
                     }
-                    assert!(took < PATIENCE.as_secs_f64() * 1e3, "{answer:?}");
+                    assert!(took < TIMEOUT.as_secs_f64() * 1e3, "{answer:?}");
                 }
             });
             cluster.crash(leader);
@@ -99,7 +102,7 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, name: &str, timings: Timing
     cluster.stop_all();
 }
 
-/// The slowest answer to a change on the voter that is left.
+/// Measures the slowest response to a change on the only remaining voter.
 fn without_majority(table: &mut RatioTable, scratch: &Path) {
     let work = "slowest of 20 changes asked of the voter that is left";
     if !is_wanted(work) {
@@ -107,9 +110,9 @@ fn without_majority(table: &mut RatioTable, scratch: &Path) {
     }
     let mut cluster = Cluster::start(&scratch.join("majority"), Timings::default());
     let last = cluster.leader();
-    for place in 0..3 {
-        if place != last {
-            cluster.crash(place);
+    for index in 0..3 {
+        if index != last {
+            cluster.crash(index);
         }
     }
     let deadline = Duration::from_secs(2);
@@ -127,25 +130,26 @@ fn without_majority(table: &mut RatioTable, scratch: &Path) {
     cluster.stop_all();
 }
 
-/// Creates streams and deletes them again until `is_over`; returns how many changes were admitted.
-async fn change_on_and_on(role: MetadataRole, client: String, is_over: Arc<AtomicBool>) -> u64 {
+/// Creates and deletes streams until `is_over` is set. Returns the number of admitted changes.
+async fn churn_streams(role: MetadataRole, client: String, is_over: Arc<AtomicBool>) -> u64 {
     let mut count = 0;
     while !is_over.load(Ordering::Relaxed) {
         let creates = (0..CHANGES_AT_ONCE).map(|number| create(format!("{client}-{number}"), 1));
-        let created = role.propose_many(creates.collect(), PATIENCE).await;
+        let created = role.propose_many(creates.collect(), TIMEOUT).await;
         let deletes = created.iter().filter_map(|answer| match answer {
             Answer::Admitted { response: Done::StreamCreated { stream }, .. } => {
                 Some(Command::DeleteStream { stream: *stream, expected_version: None })
             }
             _ => None,
         });
-        let deleted = role.propose_many(deletes.collect(), PATIENCE).await;
+        let deleted = role.propose_many(deletes.collect(), TIMEOUT).await;
         count += admitted(&created) + admitted(&deleted);
     }
     count
 }
 
-/// Changes a second through the leader, and how old the status of every voter gets meanwhile.
+/// Measures changes per second through the leader, and how stale any voter's status gets under that
+/// load.
 fn changes(table: &mut RatioTable, scratch: &Path) {
     let work =
         format!("creates and deletes admitted, {CLIENTS} clients, {CHANGES_AT_ONCE} at once");
@@ -162,19 +166,18 @@ fn changes(table: &mut RatioTable, scratch: &Path) {
         let clients = threads(1);
         let mut running = tokio::task::JoinSet::new();
         for client in 0..CLIENTS {
-            let work =
-                change_on_and_on(cluster.role(leader), format!("c{client}"), is_over.clone());
+            let work = churn_streams(cluster.role(leader), format!("c{client}"), is_over.clone());
             running.spawn_on(work, clients.handle());
         }
         wait_until("the end of a sample", || {
-            for place in cluster.live() {
-                oldest.fetch_max(cluster.role(place).quorum_status().age_ms, Ordering::Relaxed);
+            for index in cluster.live() {
+                oldest.fetch_max(cluster.role(index).quorum_status().age_ms, Ordering::Relaxed);
             }
             SystemClock.now().elapsed_for_holder(started) > SAMPLE
         });
         is_over.store(true, Ordering::Relaxed);
         let counts = clients.block_on(running.join_all());
-        #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+        #[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
         let rate = counts.iter().sum::<u64>() as f64 / (millis_since(started) / 1e3);
         rate
     });
@@ -184,14 +187,14 @@ fn changes(table: &mut RatioTable, scratch: &Path) {
     cluster.stop_all();
 }
 
-/// Bytes of this process that are in memory. Source: proc_pid_statm(5).
+/// Returns the resident memory of this process. Source: proc_pid_statm(5).
 fn resident_bytes() -> u64 {
     let text = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let pages = text.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok());
     pages.unwrap_or_default() * rustix::param::page_size() as u64
 }
 
-/// Everything at full size: creating, memory, renewals under load, restart.
+/// Measures creation time, memory, renewals under load and restart time, all at full scale.
 fn full_size(table: &mut RatioTable, scratch: &Path) {
     let partitions = scaled(STREAMS) * u64::from(PARTITIONS_PER_STREAM);
     let nodes_count = scaled(NODES);
@@ -207,16 +210,16 @@ fn full_size(table: &mut RatioTable, scratch: &Path) {
     let creates = (0..scaled(STREAMS)).map(|n| create(format!("s{n}"), PARTITIONS_PER_STREAM));
     let leader = cluster.leader();
     let created =
-        cluster.run(leader, cluster.role(leader).propose_many(creates.collect(), PATIENCE));
+        cluster.run(leader, cluster.role(leader).propose_many(creates.collect(), TIMEOUT));
     assert_eq!(admitted(&created), scaled(STREAMS));
     wait_until("all voters have applied it", || {
-        cluster.live().all(|place| cluster.role(place).view().partition_count() == partitions)
+        cluster.live().all(|index| cluster.role(index).view().partition_count() == partitions)
     });
     let created_s = millis_since(started) / 1e3;
     let creating = goal(format!("{work}: creating all of them"), "s", Goal::AtMost(10.0));
     table.gathered(creating, vec![created_s], before);
-    // Three voters are in this process, and the pushes of one of them.
-    #[expect(clippy::cast_precision_loss, reason = "a size for people")]
+    // This process holds three voters, plus the pushes that one of them sends.
+    #[expect(clippy::cast_precision_loss, reason = "the size is only displayed")]
     let bytes = resident_bytes().saturating_sub(resident) as f64 / 3.0 / partitions as f64;
     let memory = goal(format!("{work}: memory a partition and voter"), "B", Goal::AtMost(1024.0));
     table.gathered(memory, vec![bytes], before);
@@ -238,10 +241,10 @@ fn full_size(table: &mut RatioTable, scratch: &Path) {
     for _ in 0..rounds().min(3) {
         cluster.stop_all();
         let started = SystemClock.now();
-        (0..3).for_each(|place| cluster.start_voter(place));
+        (0..3).for_each(|index| cluster.start_voter(index));
         cluster.leader();
         wait_until("everything is back", || {
-            cluster.live().all(|place| cluster.role(place).view().partition_count() >= partitions)
+            cluster.live().all(|index| cluster.role(index).view().partition_count() >= partitions)
         });
         samples.push(millis_since(started) / 1e3);
     }
@@ -251,16 +254,16 @@ fn full_size(table: &mut RatioTable, scratch: &Path) {
 }
 
 fn renew_under_load(cluster: &mut Cluster, nodes_count: u64, round: u64) -> Vec<LeaseAccount> {
-    // Each round the nodes come as new runs, and all partitions get new terms.
+    // In each round the nodes register as new incarnations, so all partitions get new terms.
     let nodes = Nodes::start(cluster, nodes_count, round + 2);
     let leader = cluster.leader();
     let is_over = Arc::new(AtomicBool::new(false));
     let clients = threads(1);
-    // Asked of a voter that stays: what it is asked for goes to whoever leads.
+    // Send the changes to a voter that stays up. It forwards them to the current leader.
     let role = cluster.role(cluster.other_than(leader));
-    let changing = clients.spawn(change_on_and_on(role, format!("r{round}"), is_over.clone()));
-    for place in cluster.live() {
-        cluster.run(place, cluster.role(place).begin_snapshot()).expect("a running voter");
+    let changing = clients.spawn(churn_streams(role, format!("r{round}"), is_over.clone()));
+    for index in cluster.live() {
+        cluster.run(index, cluster.role(index).begin_snapshot()).expect("a running voter");
     }
     let started = SystemClock.now();
     wait_until("half of a sample", || SystemClock.now().elapsed_for_holder(started) > SAMPLE / 2);
@@ -270,13 +273,13 @@ fn renew_under_load(cluster: &mut Cluster, nodes_count: u64, round: u64) -> Vec<
     });
     nodes.wait_for_sessions(cluster);
     is_over.store(true, Ordering::Relaxed);
-    clients.block_on(changing).expect("a client ends in order");
+    clients.block_on(changing).expect("a client exits cleanly");
     let accounts = nodes.stop();
     cluster.start_voter(leader);
     accounts
 }
 
-/// The state machine alone: one entry with a thousand creates, on top of a hundred thousand partitions.
+/// Benchmarks the state machine alone: one entry with 1,000 creates, on top of 100,000 partitions.
 fn track(criterion: &mut Criterion) {
     let proposal = |command| Proposal { operation: OperationId::random(), command };
     let register = |number: u64| {

@@ -1,7 +1,9 @@
-//! Question: what do copies cost, and for how long is a failure felt?
+//! Question: what does replication cost, and how long does a fail-over take?
 //!
-//! Workload: three engines on one device that keep copies of one partition; then three voters and three nodes as processes, whose
-//! owners are killed, stopped and asked to hand over. A good answer: every goal of issue 5, as docs/BENCHMARKS.md lists them.
+//! Workload: first, three engines on one device that replicate one partition. Then three voters and
+//! three nodes as processes, whose owners are killed, paused and asked to hand over.
+//!
+//! Goals: those in docs/BENCHMARKS.md.
 
 mod processes;
 mod trio;
@@ -30,9 +32,9 @@ use trio::Trio;
 const LONE_APPENDS: usize = 400;
 const GROUP_BYTES: usize = 64 << 10;
 const GROUPS: u64 = 4_096;
-/// Owners that fail one after the other for one sample.
+/// The number of planned moves per sample.
 const MOVES: usize = 5;
-/// Partitions of the large stream.
+/// The number of partitions of the large stream.
 const MANY: u64 = 10_000;
 
 fn settings() -> PartitionSettings {
@@ -47,25 +49,27 @@ fn millis(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1e3
 }
 
-/// How long to rest between two failures among many partitions, a tenth of it among few. A node that was started again has its logs begin segments meanwhile.
+/// Returns the pause between two failures of the large stream. The small stream uses a tenth of it.
+/// A restarted node allocates segments during the pause.
 fn rest() -> Duration {
     let seconds = std::env::var("PALISADE_BENCH_REST");
     Duration::from_secs(seconds.map_or_else(|_| scaled(20), |it| it.parse().expect("seconds")))
 }
 
-/// Latencies of appends that wait for each other.
+/// Returns the latencies of `count` sequential appends.
 fn lone_appends(partition: &Partition, durability: Durability, count: usize) -> Vec<Duration> {
     let (batch, options) = (batch_of(1, 1024), AppendOptions { durability, ..Default::default() });
     let append = |_| {
         let copy = batch.clone();
         let clock = Stopwatch::start();
-        block_on(partition.append(copy, options)).expect("a lone append meets no limit");
+        block_on(partition.append(copy, options))
+            .expect("a single append is never refused as busy");
         clock.elapsed()
     };
     (0..count).map(append).collect()
 }
 
-/// What a lone append pays for being on another copy, too.
+/// Measures the latency that replication adds to a single append.
 fn latency(table: &mut RatioTable, trio: &Trio) {
     let log = trio.owner();
     let p50 = |durability| {
@@ -82,7 +86,7 @@ fn latency(table: &mut RatioTable, trio: &Trio) {
     table.alternate(comparison, || p50(Durability::Committed), || p50(Durability::Local));
 }
 
-/// What three copies on one device leave of it.
+/// Measures the throughput with three replicas on one device.
 fn throughput(table: &mut RatioTable, trio: &Trio, scratch: &Path) {
     let comparison = Comparison {
         work: "durable, 64 KiB groups, three copies on one device".into(),
@@ -102,13 +106,14 @@ fn throughput(table: &mut RatioTable, trio: &Trio, scratch: &Path) {
         let (batch, work) = (batch.clone(), AppendWork { count, window: 64 });
         let clock = Stopwatch::start();
         log.run(Caller::OtherThread, move |own| append_many(own, batch, work));
-        // Two acknowledge; the third has its share of the device, too.
+        // Two replicas are enough to acknowledge, but the third uses the device too, so wait for
+        // it.
         while !trio.have_all(log.partition.watermarks().committed.0) {
             pause(Duration::from_millis(1));
         }
         let took = clock.elapsed();
         log.reset();
-        #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+        #[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
         let megabytes = count as f64 * GROUP_BYTES as f64 / 1e6;
         megabytes / took.as_secs_f64()
     };
@@ -117,7 +122,7 @@ fn throughput(table: &mut RatioTable, trio: &Trio, scratch: &Path) {
     });
 }
 
-/// Appends while the last copy is away; returns from where on it lacks records, and to where.
+/// Appends while the last replica is down, and returns the range that it lacks.
 fn leave_behind(trio: &mut Trio) -> ScanWork {
     let log = trio.owner();
     let from = log.partition.watermarks().committed;
@@ -130,7 +135,8 @@ fn leave_behind(trio: &mut Trio) -> ScanWork {
     ScanWork { from, end: log.partition.watermarks().committed, bytes_max: 1 << 20 }
 }
 
-/// No copy catches up faster than its device makes bytes durable, however fast they are read.
+/// Measures the upper bound for catch-up: a replica cannot catch up faster than its device makes
+/// writes durable.
 fn show_limit_of_catching_up(table: &mut RatioTable, scratch: &Path) {
     const BLOCK_BYTES: usize = 512 << 10;
     let comparison = Comparison {
@@ -154,7 +160,7 @@ fn show_limit_of_catching_up(table: &mut RatioTable, scratch: &Path) {
     );
 }
 
-/// How fast a copy that was away gets what it lacks, and what that does to appends.
+/// Measures how fast a restarted replica catches up, and how that affects appends.
 fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
     let work = "a copy that was away catches up";
     if !is_wanted(work) {
@@ -170,7 +176,7 @@ fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
         let read = clock.elapsed();
         trio.start_last();
         let clock = Stopwatch::start();
-        #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+        #[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
         let rate = |took: Duration| bytes as f64 / 1e6 / took.as_secs_f64();
         if round % 2 == 0 {
             while !trio.have_all(behind.end.0) {
@@ -204,7 +210,7 @@ fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
     table.gathered_beside(calm, hot, alone, before);
 }
 
-/// Owners that fail, and partitions that move, in a cluster of processes.
+/// Measures fail-overs and planned moves in a cluster of processes.
 fn fail_over(table: &mut RatioTable, scratch: &Path, partitions: u64) {
     let work = |what: &str| format!("{what}, {partitions} partitions on three nodes");
     let (killed, stopped) =
@@ -212,7 +218,7 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, partitions: u64) {
     let moved = work("planned move, longest gap");
     let closed = work("fail-closed, silent owner replaced: p99");
     let of_one = format!("owner of all {partitions} partitions killed, served again: p99");
-    // What many partitions add is in the rows of the large stream, and the wait for a lease in that of the small one.
+    // The large stream shows the cost of many partitions. The small one shows the wait for a lease.
     let is_large = partitions == scaled(MANY);
     let is_of_one_wanted = is_large && is_wanted(&of_one);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -290,7 +296,7 @@ fn main() {
     table.finish();
 }
 
-/// Tells whether any row whose name begins so may be wanted.
+/// Returns whether any selected row may have a name that starts with `begins`.
 fn is_wanted_part(begins: &str) -> bool {
     let parts = std::env::var("PALISADE_BENCH_ONLY");
     parts.map_or(true, |parts| {

@@ -1,4 +1,4 @@
-//! Three voters and three nodes, each a process of its own that can be killed, stopped where it stands, and started again.
+//! Runs three voters and three nodes as processes that can be killed, paused and restarted.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -20,10 +20,10 @@ use palisade_sidecar::state::{Duty, Policy};
 use rustix::process::{Pid, Signal, kill_process};
 
 pub(crate) const STREAM: &str = "bench";
-/// How long anything may take before the bench gives up.
-const PATIENCE: Duration = Duration::from_secs(60);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// Partitions that are appended to after their owner has failed.
+/// The timeout for any step of the benchmark.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The number of partitions that are probed with an append after their owner has failed.
 const WATCHED: usize = 100;
 
 /// How an owner fails.
@@ -68,13 +68,14 @@ impl Process {
     }
 }
 
-/// The cluster. Ends with this value.
+/// The cluster. Dropping it kills the processes.
 pub(crate) struct Processes {
     voters: Vec<Process>,
     nodes: Vec<Process>,
     admin: AdminClient,
     client: DataClient,
-    /// One for each partition. Of hundreds it would forget some, and then take no first batch that is sent again.
+    /// One producer per partition. With hundreds of producers, a partition would evict some and
+    /// then refuse a retried first batch.
     producers: RefCell<BTreeMap<u32, ProducerClient>>,
 }
 
@@ -84,7 +85,8 @@ impl Drop for Processes {
     }
 }
 
-/// Loopback ports below those the system gives to connections: a process that is away finds its own free again.
+/// Returns free loopback ports below the ephemeral range, so that a restarted process finds its
+/// port free.
 fn free_ports(count: usize) -> Vec<String> {
     let first = 10_000 + u16::try_from(std::process::id() % 20_000).expect("below 20,000");
     let addresses = (first..u16::MAX).map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
@@ -92,8 +94,8 @@ fn free_ports(count: usize) -> Vec<String> {
     free.take(count).map(|address| address.to_string()).collect()
 }
 
-fn process(role: &str, place: usize, ports: &[String], cluster: [&str; 2], at: &Path) -> Process {
-    let name = format!("{}{}", &role[..1], place + 1);
+fn process(role: &str, index: usize, ports: &[String], cluster: [&str; 2], at: &Path) -> Process {
+    let name = format!("{}{}", &role[..1], index + 1);
     let (listen, admin) = (ports[0].clone(), ports[1].clone());
     let directory: PathBuf = at.join(&name);
     let mut arguments = vec![role.to_owned(), "run".to_owned()];
@@ -113,23 +115,23 @@ fn process(role: &str, place: usize, ports: &[String], cluster: [&str; 2], at: &
 }
 
 impl Processes {
-    /// Starts everything below `directory`, with a stream of so many partitions.
+    /// Starts the cluster under `directory`, and creates a stream with `partitions` partitions.
     pub(crate) async fn start(directory: &Path, partitions: u32, policy: Policy) -> Processes {
         let ports = free_ports(12);
         let ports: Vec<&[String]> = ports.chunks(2).collect();
         let peers: Vec<String> =
-            (0..3).map(|place| format!("s{}={}", place + 1, ports[place][0])).collect();
-        let sidecars: Vec<&str> = (0..3).map(|place| ports[place][0].as_str()).collect();
+            (0..3).map(|index| format!("s{}={}", index + 1, ports[index][0])).collect();
+        let sidecars: Vec<&str> = (0..3).map(|index| ports[index][0].as_str()).collect();
         let (peers, sidecars) = (peers.join(","), sidecars.join(","));
-        let voter = |place| process("sidecar", place, ports[place], ["--peers", &peers], directory);
+        let voter = |index| process("sidecar", index, ports[index], ["--peers", &peers], directory);
         let node =
-            |place| process("node", place, ports[place + 3], ["--sidecars", &sidecars], directory);
+            |index| process("node", index, ports[index + 3], ["--sidecars", &sidecars], directory);
         let (voters, nodes): (Vec<_>, Vec<_>) =
             ((0..3).map(voter).collect(), (0..3).map(node).collect());
         let admin =
             AdminClient::new(voters.iter().map(|voter: &Process| voter.admin.clone()).collect());
         let addresses = nodes.iter().map(|node: &Process| node.listen.clone()).collect();
-        let config = DataClientConfig { deadline: PATIENCE, ..DataClientConfig::new(addresses) };
+        let config = DataClientConfig { deadline: TIMEOUT, ..DataClientConfig::new(addresses) };
         let (client, producers) = (DataClient::new(config), RefCell::default());
         let mut cluster = Processes { voters, nodes, admin, client, producers };
         cluster.voters.iter_mut().chain(&mut cluster.nodes).for_each(Process::start);
@@ -143,41 +145,42 @@ impl Processes {
             segment_bytes: 64 << 10,
             ..CreateStreamRequest::default()
         };
-        let created = cluster.admin.create_stream(&stream, PATIENCE).await.expect("an answer");
+        let created = cluster.admin.create_stream(&stream, TIMEOUT).await.expect("an answer");
         assert!(matches!(created, AdminAnswer::Admitted { .. }), "{created:?}");
         cluster.until_settled(partitions as usize).await;
         cluster
     }
 
-    /// Waits until something is true of all nodes that serve.
+    /// Waits until `is_true` holds for the statuses of the serving nodes.
     async fn until(&self, what: &str, is_true: impl Fn(&[NodeStatus]) -> bool) {
         let clock = Stopwatch::start();
         loop {
             let look = Stopwatch::start();
             let asked = self.nodes.iter().map(|node| async {
                 let client = AdminClient::new(vec![node.admin.clone()]);
-                client.node(PATIENCE).await.ok().filter(|node| node.is_serving)
+                client.node(TIMEOUT).await.ok().filter(|node| node.is_serving)
             });
             let nodes: Vec<NodeStatus> = join_all(asked).await.into_iter().flatten().collect();
             if is_true(&nodes) {
                 return;
             }
-            assert!(clock.elapsed() < PATIENCE, "never: {what}");
-            // Nodes that list ten thousand partitions all the time do little else.
-            tokio::time::sleep(LOOK_AGAIN.max(4 * look.elapsed())).await;
+            assert!(clock.elapsed() < TIMEOUT, "timed out waiting for: {what}");
+            // Listing 10,000 partitions is expensive, so back off to leave the nodes time for their
+            // work.
+            tokio::time::sleep(POLL_INTERVAL.max(4 * look.elapsed())).await;
         }
     }
 
-    /// Waits until each partition has an owner, and all copies know the same to be committed.
+    /// Waits until every partition has an owner and all replicas have the same committed offset.
     pub(crate) async fn until_settled(&self, partitions: usize) {
-        self.until("all partitions are served by three copies", |nodes| {
+        self.until("all partitions are served by three replicas", |nodes| {
             let owned = nodes.iter().flat_map(|node| &node.partitions);
             let owned = owned.filter(|partition| partition.epoch.is_some()).count();
             let ends = |node: &NodeStatus| {
                 let ends = node
                     .partitions
                     .iter()
-                    .map(|copy| (copy.name.clone(), copy.watermarks.committed));
+                    .map(|replica| (replica.name.clone(), replica.watermarks.committed));
                 ends.collect::<BTreeMap<_, _>>()
             };
             let first = nodes.first().map(ends).unwrap_or_default();
@@ -187,17 +190,20 @@ impl Processes {
         .await;
     }
 
-    /// Makes the first node the owner of all partitions, by draining the others for a while. A stream three times as large
-    /// would do as well, at three times the disk.
+    /// Makes the first node own all partitions, by draining the others temporarily. A stream three
+    /// times as large would do the same, but needs three times the disk space.
     pub(crate) async fn gather_on_first(&self, partitions: usize) {
         let (key, value) = ("owners.return".to_owned(), "never".to_owned());
         self.change(AdminChange::SetConfig { key, value, expected_version: None }).await;
         self.set_duty_of_others(Duty::Drained).await;
         let owned = |nodes: &[NodeStatus]| {
             let first = nodes.iter().filter(|node| node.name == "n1");
-            first.flat_map(|node| &node.partitions).filter(|copy| copy.epoch.is_some()).count()
+            first
+                .flat_map(|node| &node.partitions)
+                .filter(|replica| replica.epoch.is_some())
+                .count()
         };
-        // They move some hundreds at a time: each quarter gets the whole patience.
+        // Partitions move a few hundred at a time, so each quarter gets the full timeout.
         for quarters in 1..=4 {
             let due = partitions * quarters / 4;
             self.until("one node owns all partitions", |nodes| owned(nodes) >= due).await;
@@ -213,12 +219,12 @@ impl Processes {
     }
 
     async fn change(&self, change: AdminChange) {
-        let answer = self.admin.change(&ChangeRequest::new(change), PATIENCE).await;
+        let answer = self.admin.change(&ChangeRequest::new(change), TIMEOUT).await;
         assert!(matches!(answer, Ok(AdminAnswer::Admitted { .. })), "{answer:?}");
     }
 
-    /// Has the owner of the first partition fail. Returns how long each of its partitions was not served, as far as they are
-    /// watched, and how many it owned.
+    /// Fails the owner of the first partition. Returns the outage of each probed partition, and how
+    /// many partitions the node owned.
     pub(crate) async fn fail_owner(&mut self, failure: Failure) -> (Vec<Duration>, usize) {
         let owners = self.client.owners(STREAM).await.expect("nodes that answer").owners;
         let address =
@@ -229,13 +235,13 @@ impl Processes {
             .map(|owner| owner.index)
             .collect();
         let watched = owned.iter().step_by(owned.len().div_ceil(WATCHED));
-        let place =
+        let index =
             self.nodes.iter().position(|node| node.listen == address).expect("a node of ours");
 
         let clock = Stopwatch::start();
         match failure {
-            Failure::Killed => self.nodes[place].end(),
-            Failure::Stopped => self.nodes[place].signal(Signal::STOP),
+            Failure::Killed => self.nodes[index].end(),
+            Failure::Stopped => self.nodes[index].signal(Signal::STOP),
         }
         let appends = watched.map(|partition| async {
             self.append(*partition).await;
@@ -244,8 +250,8 @@ impl Processes {
         let gaps = join_all(appends).await;
 
         match failure {
-            Failure::Killed => self.nodes[place].start(),
-            Failure::Stopped => self.nodes[place].signal(Signal::CONT),
+            Failure::Killed => self.nodes[index].start(),
+            Failure::Stopped => self.nodes[index].signal(Signal::CONT),
         }
         (gaps, owned.len())
     }
@@ -263,9 +269,10 @@ impl Processes {
         self.producers.borrow_mut().insert(partition, producer);
     }
 
-    /// Moves the first partition to another replica while one append follows the other; returns the longest that one took.
+    /// Moves the first partition to another replica during sequential appends, and returns the
+    /// slowest append.
     pub(crate) async fn move_first(&self) -> Duration {
-        let entry = self.admin.partition(STREAM, 0, PATIENCE).await.expect("an answer");
+        let entry = self.admin.partition(STREAM, 0, TIMEOUT).await.expect("an answer");
         let entry = entry.expect("a partition");
         let to = entry.replicas.iter().find(|node| Some(*node) != entry.owner.as_ref());
         let to = to.expect("three replicas").clone();
@@ -275,17 +282,18 @@ impl Processes {
         let moving = async {
             self.change(change).await;
             loop {
-                let found = self.admin.partition(STREAM, 0, PATIENCE).await.expect("an answer");
+                let found = self.admin.partition(STREAM, 0, TIMEOUT).await.expect("an answer");
                 if found.and_then(|found| found.owner).as_ref() == Some(&to) {
                     break;
                 }
-                tokio::time::sleep(LOOK_AGAIN).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             is_over.set(true);
         };
         let appending = async {
             let mut slowest = Duration::ZERO;
-            // The last one began after the next owner was named, and waited until it was ready.
+            // The last append starts after the new owner was named, so it includes the wait until
+            // that owner is ready.
             loop {
                 let is_last = is_over.get();
                 let clock = Stopwatch::start();

@@ -1,5 +1,5 @@
-//! Three engines of this process that keep copies of one partition over loopback, each on the same device, and a stand-in for
-//! whoever elects owners.
+//! Runs three engines in this process that replicate one partition over loopback, all on the same
+//! device. This module also stands in for the coordinator that elects the owner.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -37,7 +37,7 @@ impl Node {
     }
 }
 
-/// The first node owns the partition; two of three acknowledge.
+/// Three replicas with an ack quorum of two. The first node is the owner.
 pub(crate) struct Trio {
     nodes: Vec<Node>,
 }
@@ -57,7 +57,7 @@ impl Trio {
         trio
     }
 
-    /// Tells all where the others are.
+    /// Gives every running node the addresses of the others.
     fn introduce(&self) {
         let running = self.nodes.iter().filter_map(|node| Some((node.id, node.running.as_ref()?)));
         let peers: BTreeMap<_, _> = running.map(|(id, (_, address))| (id, *address)).collect();
@@ -109,26 +109,27 @@ impl Trio {
         ) {}
     }
 
-    /// The owner's log.
+    /// Returns the owner's log.
     pub(crate) fn owner(&self) -> OpenLog {
         let node = &self.nodes[0];
-        let partition = node.engine().partition(&PARTITION).expect("it came with its promise");
+        let partition =
+            node.engine().partition(&PARTITION).expect("the promise created the partition");
         OpenLog::of(node.engine().clone(), partition, &node.directory)
     }
 
-    /// Tells whether every node has the log up to `end` on its disk.
+    /// Returns whether every node has synced the log up to `end`.
     pub(crate) fn have_all(&self, end: u64) -> bool {
-        let mut copies = self.nodes.iter().map(|node| node.engine().partition(&PARTITION));
-        copies.all(|copy| copy.is_some_and(|copy| copy.watermarks().durable.0 >= end))
+        let mut replicas = self.nodes.iter().map(|node| node.engine().partition(&PARTITION));
+        replicas.all(|replica| replica.is_some_and(|replica| replica.watermarks().durable.0 >= end))
     }
 
-    /// Has the last node go; the others go on.
+    /// Stops the last node.
     pub(crate) fn stop_last(&mut self) {
         let (engine, _) = self.nodes[2].running.take().expect("a running engine");
-        block_on(engine.close()).expect("an orderly close");
+        block_on(engine.close()).expect("a clean close");
     }
 
-    /// Brings it back.
+    /// Restarts the last node.
     pub(crate) fn start_last(&mut self) {
         self.nodes[2].start();
         self.introduce();
@@ -137,7 +138,7 @@ impl Trio {
     pub(crate) fn close(self) {
         for node in self.nodes {
             let (engine, _) = node.running.expect("a running engine");
-            block_on(engine.close()).expect("an orderly close");
+            block_on(engine.close()).expect("a clean close");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! A sample as a process of its own, and the two halves of the check that what was acknowledged comes back.
+//! Runs each sample in a child process. Also has the write and read steps of the check that
+//! acknowledged records survive.
 
 use std::io::Read;
 use std::path::Path;
@@ -15,20 +16,21 @@ use crate::systems::{System, WALRUS_DIRECTORY_VARIABLE, WALRUS_QUIET_VARIABLE};
 use crate::work::{Batch, Work};
 
 const POLL: Duration = Duration::from_millis(10);
-/// Batches each caller appends in the check.
+/// The number of batches that each caller appends in the check.
 const CHECKED_BATCHES: u64 = 3;
 
-/// How this program starts itself.
+/// How this program runs itself as a child process.
 #[derive(Clone, Copy, Debug)]
 pub struct Child<'a> {
-    /// Itself.
+    /// The path of this program.
     pub program: &'a Path,
-    /// When a sample is given up.
+    /// The timeout for one sample.
     pub give_up: Duration,
 }
 
 impl Child<'_> {
-    /// Takes one sample; whatever goes wrong is the sample's outcome, so that the other systems go on.
+    /// Takes one sample. An error becomes the sample's outcome, so that the other systems still
+    /// run.
     pub fn sample(&self, system: System, directory: &Path, work: &Work, limits: Limits) -> Outcome {
         match self.run(system, directory, work, limits) {
             Ok(sample) => Outcome::Measured(sample),
@@ -57,7 +59,7 @@ impl Child<'_> {
             if clock.elapsed() > self.give_up {
                 child.kill()?;
                 child.wait()?;
-                bail!("given up after {:?}", self.give_up);
+                bail!("timed out after {:?}", self.give_up);
             }
             pause(POLL);
         };
@@ -70,12 +72,12 @@ impl Child<'_> {
     }
 }
 
-/// Records written or read, told apart by their checksums whatever their order.
+/// A digest of a set of records that does not depend on their order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
-    /// How many.
+    /// The number of records.
     pub records: u64,
-    /// Sum of the checksums.
+    /// The sum of their checksums.
     pub checksums: u64,
 }
 
@@ -86,11 +88,12 @@ impl Content {
     }
 }
 
-/// Appends different batches from every caller and returns what was acknowledged. The log is left open.
+/// Appends different batches from every caller, and returns the digest of what was acknowledged.
+/// The log is left open.
 ///
 /// # Errors
 ///
-/// The system's.
+/// Returns any error of the system under test.
 pub fn write(system: System, directory: &Path, work: &Work) -> Result<Content> {
     let log = system.open(directory, work)?;
     let mut content = Content::default();
@@ -105,11 +108,11 @@ pub fn write(system: System, directory: &Path, work: &Work) -> Result<Content> {
     Ok(content)
 }
 
-/// Reads everything back.
+/// Reads all records back and returns their digest.
 ///
 /// # Errors
 ///
-/// The system's.
+/// Returns any error of the system under test.
 pub fn read(system: System, directory: &Path, work: &Work) -> Result<Content> {
     let mut content = Content::default();
     system.read_back(directory, work, &mut |record| content.add(record))?;

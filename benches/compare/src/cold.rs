@@ -1,4 +1,4 @@
-//! Empties the page cache of a directory's files, so that what is read comes from the device.
+//! Evicts a directory's files from the page cache, so that reads go to the device.
 
 use std::fs::File;
 use std::path::Path;
@@ -7,11 +7,11 @@ use anyhow::Result;
 use palisade_benches::scratch::files_below;
 use rustix::fs::{Advice, fadvise};
 
-/// Syncs every file below `directory` and drops its pages.
+/// Syncs every file below `directory` and evicts its pages.
 ///
 /// # Errors
 ///
-/// The file system's.
+/// Returns any I/O error.
 pub fn drop_pages(directory: &Path) -> Result<()> {
     for (path, _length) in files_below(directory) {
         let file = File::open(path)?;

@@ -1,4 +1,4 @@
-//! Counts what callers get acknowledged within a span of time, after a warm-up, up to a bound of bytes.
+//! Counts acknowledgements during a time span, after a warm-up and up to a byte limit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
@@ -9,41 +9,41 @@ use palisade_benches::machine::BusyTime;
 use palisade_benches::stopwatch::{Stopwatch, pause, quantile};
 use serde::{Deserialize, Serialize};
 
-/// How often the clock is looked at.
+/// How often the clock is checked.
 const TICK: Duration = Duration::from_millis(2);
 
 /// A system that acknowledges nothing for this long gives no sample.
 const SLOWEST: Duration = Duration::from_secs(20);
 
-/// How long and how much.
+/// The time and size limits of a sample.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Not counted.
+    /// The time before the measurement starts.
     pub warm_up: Duration,
-    /// Counted.
+    /// The measured time.
     pub span: Duration,
-    /// Ends either early: bounds the disk space of one sample.
+    /// Ends either phase early, to limit the disk space of one sample.
     pub bytes_max: u64,
 }
 
-/// What one run of one system gave.
+/// The result of one run of one system.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sample {
-    /// Acknowledged records a second.
+    /// Acknowledged records per second.
     pub records_per_s: f64,
-    /// Acknowledged bytes of records a second, in 10^6.
+    /// Acknowledged payload, in 10^6 bytes per second.
     pub mb_per_s: f64,
-    /// Half of the acknowledgements came within this. Reads have none.
+    /// The median acknowledgement latency. Reads have none.
     pub ack_p50_us: Option<f64>,
-    /// 99 of 100 did.
+    /// The p99 acknowledgement latency.
     pub ack_p99_us: Option<f64>,
-    /// Opening, making partitions and what else is needed before.
+    /// The time for opening the log, creating partitions and other setup.
     pub setup_s: f64,
-    /// Part of the machine's processor time that others used meanwhile (kernel threads count as others).
+    /// The fraction of the machine's CPU time that other processes and kernel threads used.
     pub used_by_others: f64,
 }
 
-/// What callers and the clock share.
+/// The state that the callers share with the timing thread.
 #[derive(Debug, Default)]
 pub struct Gauge {
     phase: AtomicU8,
@@ -55,16 +55,17 @@ const MEASURING: u8 = 1;
 const OVER: u8 = 2;
 
 impl Gauge {
-    /// Tells a caller to stop.
+    /// Returns whether the callers should stop.
     pub fn is_over(&self) -> bool {
         self.phase.load(Ordering::Relaxed) == OVER
     }
 
-    /// Runs `callers`, which return their tallies once [`is_over`](Self::is_over), and counts.
+    /// Runs `callers`, which return their tallies once [`is_over`](Self::is_over) is true, and
+    /// computes the sample.
     ///
     /// # Errors
     ///
-    /// The callers'.
+    /// Returns any error of the callers.
     pub fn measure(
         limits: Limits,
         shape: BatchShape,
@@ -80,7 +81,7 @@ impl Gauge {
             gauge.phase.store(MEASURING, Ordering::Relaxed);
             let before = gauge.bytes.load(Ordering::Relaxed);
             gauge.wait(limits.span, limits.bytes_max, has_ended);
-            // One acknowledgement at least, however slow: a batch may take longer than the span.
+            // Wait for at least one acknowledgement, because a batch may take longer than the span.
             gauge.wait(SLOWEST, before + 1, has_ended);
             let elapsed = clock.elapsed();
             gauge.phase.store(OVER, Ordering::Relaxed);
@@ -103,21 +104,21 @@ impl Gauge {
     }
 }
 
-/// What one batch counts for.
+/// The size of one batch.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchShape {
-    /// Records of a batch.
+    /// The number of records.
     pub records: usize,
-    /// Bytes of its records.
+    /// The payload bytes.
     pub bytes: u64,
 }
 
 impl Sample {
-    /// Sums up acknowledgements that came within `elapsed`.
+    /// Computes a sample from the acknowledgements that arrived within `elapsed`.
     ///
     /// # Errors
     ///
-    /// If there was none.
+    /// Fails if there were none.
     pub fn of(
         mut latencies: Vec<Duration>,
         elapsed: Duration,
@@ -138,14 +139,14 @@ impl Sample {
     }
 }
 
-/// What one caller got acknowledged while it counted.
+/// The latencies that one caller saw during the measured span.
 #[derive(Debug, Default)]
 pub struct Tally {
     latencies: Vec<Duration>,
 }
 
 impl Tally {
-    /// Counts one acknowledgement of `bytes`, asked for at `asked`.
+    /// Counts one acknowledgement of `bytes`, for a request that started at `asked`.
     pub fn acknowledge(&mut self, gauge: &Gauge, asked: Stopwatch, bytes: u64) {
         gauge.bytes.fetch_add(bytes, Ordering::Relaxed);
         match gauge.phase.load(Ordering::Relaxed) {
@@ -185,8 +186,8 @@ mod tests {
     fn failed_caller_fails_the_sample() {
         let shape = BatchShape { records: 1, bytes: 1 };
 
-        let sample = Gauge::measure(limits(1), shape, |_| anyhow::bail!("out of tea"));
+        let sample = Gauge::measure(limits(1), shape, |_| anyhow::bail!("injected failure"));
 
-        assert!(sample.is_err_and(|error| error.to_string() == "out of tea"));
+        assert!(sample.is_err_and(|error| error.to_string() == "injected failure"));
     }
 }

@@ -1,6 +1,8 @@
-//! Runs the same work on Palisade, on other embedded logs and on a raw ring, in alternation, and prints a table.
+//! Runs the same workloads on Palisade, on other embedded logs and on a raw ring, in alternation,
+//! and prints a table.
 //!
-//! Each sample is a process of its own in an empty directory: no system inherits another's memory, files or threads.
+//! Each sample is a separate process in an empty directory, so no system inherits another's memory,
+//! files or threads.
 
 mod child;
 mod cold;
@@ -22,64 +24,64 @@ use report::{Outcome, Report};
 use systems::System;
 use work::{SHORT, WORKS, Work};
 
-/// Warm-up and span of a sample of `--short`.
+/// The warm-up and span of a sample with `--short`.
 const SHORT_SECONDS: (f64, f64) = (0.15, 0.4);
 
-/// The same appends on Palisade, on other embedded logs and on a raw ring.
+/// Run the same appends on Palisade, on other embedded logs and on a raw ring.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Systems to run, all by default; ratios need `raw` and `palisade`.
+    /// The systems to run (default: all). Ratios need `raw` and `palisade`.
     #[arg(long, value_enum, value_delimiter = ',')]
     system: Vec<System>,
-    /// Work to do, by name, all by default.
+    /// The workloads to run, by name (default: all).
     #[arg(long, value_delimiter = ',')]
     work: Vec<String>,
-    /// The rows of the goal alone, with short samples: at most six minutes once it is built.
+    /// Run only the main workloads, with short samples. This takes at most six minutes.
     #[arg(long, conflicts_with_all = ["work", "seconds", "warm_up"])]
     short: bool,
-    /// Seconds counted of each sample.
+    /// The measured seconds of each sample.
     #[arg(long, default_value_t = 1.0)]
     seconds: f64,
-    /// Seconds before that.
+    /// The seconds of warm-up before each sample.
     #[arg(long, default_value_t = 0.3)]
     warm_up: f64,
-    /// Samples of each system at each work; systems alternate within a round.
+    /// The number of samples per system and workload. The systems alternate within a round.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// MiB of records after which a sample ends early, which bounds the disk space in use.
+    /// End a sample early after this many MiB of records, to limit disk usage.
     #[arg(long, default_value_t = 1_024)]
     mib_max: u64,
-    /// Seconds after which a sample that has not ended is given up.
+    /// Abort a sample after this many seconds.
     #[arg(long, default_value_t = 120)]
     give_up: u64,
-    /// Where the files go; beside this program by default, which `/tmp` may not be: a tmpfs has no device.
+    /// The directory for the logs (default: next to this program). It must not be a tmpfs.
     #[arg(long)]
     directory: Option<PathBuf>,
-    /// Where the JSON goes; `compare.json` beside this program by default.
+    /// The output file for the results (default: `compare.json` next to this program).
     #[arg(long)]
     json: Option<PathBuf>,
-    /// Prints the names of the work and ends.
+    /// List the workloads and exit.
     #[arg(long)]
     list: bool,
     #[command(subcommand)]
     part: Option<Part>,
 }
 
-/// What this program asks of itself.
+/// The hidden subcommands that this program runs in child processes.
 #[derive(Debug, Subcommand)]
 enum Part {
-    /// One sample in an empty directory, as JSON.
+    /// Takes one sample in an empty directory and prints it as JSON.
     #[command(hide = true)]
     Sample(Target),
-    /// Appends some batches, prints what was acknowledged, and leaves without closing anything.
+    /// Appends some batches, prints their digest, and exits without closing the log.
     #[command(hide = true)]
     Write(Target),
-    /// Reads all records back and prints what came.
+    /// Reads all records back and prints their digest.
     #[command(hide = true)]
     Read(Target),
 }
 
-/// Where a part works.
+/// The arguments of a hidden subcommand.
 #[derive(Debug, clap::Args)]
 struct Target {
     #[arg(value_enum)]
@@ -118,7 +120,7 @@ impl Arguments {
 }
 
 fn find(name: &str) -> Result<Work> {
-    Work::named(name).with_context(|| format!("no work is named {name}; --list names all"))
+    Work::named(name).with_context(|| format!("unknown workload {name}; see --list"))
 }
 
 fn main() -> Result<()> {
@@ -128,13 +130,14 @@ fn main() -> Result<()> {
             let work = find(&target.work)?;
             let sample = target.system.sample(&target.directory, &work, arguments.limits())?;
             println!("{}", serde_json::to_string(&sample)?);
-            // Some systems' threads do not end; the sample has been taken.
+            // Exit directly, because some systems have threads that never end.
             std::process::exit(0)
         }
         Some(Part::Write(target)) => {
             let written = child::write(target.system, &target.directory, &find(&target.work)?)?;
             println!("{}", serde_json::to_string(&written)?);
-            // No destructor runs: what comes back is what had been acknowledged, not what a close saved.
+            // Exit without running destructors, so that a close cannot save what an acknowledgement
+            // did not.
             std::process::exit(0)
         }
         Some(Part::Read(target)) => {
@@ -155,15 +158,15 @@ fn compare(arguments: &Arguments) -> Result<()> {
     let beside = program.parent().unwrap_or(Path::new("."));
     let directory = arguments.directory.clone().unwrap_or_else(|| beside.to_owned());
     if arguments.rounds == 0 {
-        bail!("no round, no figure");
+        bail!("--rounds must be at least 1");
     }
     let child = Child { program: &program, give_up: Duration::from_secs(arguments.give_up) };
     let mut report = Report::new(Machine::of(&directory), arguments.limits());
     for work in arguments.works()? {
         for round in 0..arguments.rounds {
             for system in arguments.systems() {
-                let outcome = match system.excuse(&work) {
-                    Some(excuse) => Outcome::Excused(excuse.into()),
+                let outcome = match system.skip_reason(&work) {
+                    Some(skip_reason) => Outcome::Excused(skip_reason.into()),
                     None => one(&child, &directory, arguments, system, &work)?,
                 };
                 eprintln!("{} round {} {}: {outcome}", work.name, round + 1, system.name());
@@ -179,7 +182,7 @@ fn compare(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// One sample in a directory that is gone afterwards.
+/// Takes one sample in a temporary directory.
 fn one(
     child: &Child<'_>,
     parent: &Path,

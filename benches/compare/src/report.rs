@@ -1,4 +1,5 @@
-//! Samples by work and system: as a Markdown table with ratios taken round by round, and as JSON.
+//! Collects the samples by workload and system. Prints them as a Markdown table with per-round
+//! ratios, and saves them as JSON.
 
 use std::fmt;
 use std::fs;
@@ -13,15 +14,15 @@ use crate::gauge::{Limits, Sample};
 use crate::systems::System;
 use crate::work::Work;
 
-/// How one try ended.
+/// The outcome of one sample.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// With a figure.
+    /// The sample succeeded.
     Measured(Sample),
-    /// Not tried: the system has no such thing.
+    /// The sample was skipped, because the system does not support the workload.
     Excused(String),
-    /// Without a figure.
+    /// The sample failed.
     Failed(String),
 }
 
@@ -39,7 +40,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// What a system is in the comparison.
+/// The role of a system in the comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Role {
     Raw,
@@ -47,7 +48,7 @@ enum Role {
     Rival,
 }
 
-/// The rounds of one system at one work.
+/// The rounds of one system on one workload.
 #[derive(Clone, Debug, Serialize)]
 struct Row {
     work: &'static str,
@@ -69,11 +70,12 @@ pub struct Report {
 }
 
 impl Report {
-    /// An empty one; prints the machine.
+    /// Creates an empty report, and prints the machine and the table header.
     pub fn new(machine: Machine, limits: Limits) -> Report {
         println!("{machine}\n");
         println!(
-            "| work | system | records/s | MB/s | ack p50 us | p99 us | of raw | of Palisade | others' CPU |"
+            "| work | system | records/s | MB/s | ack p50 us | p99 us | of raw | of Palisade | \
+             others' CPU |"
         );
         println!("|---|---|---|---|---|---|---|---|---|");
         Report { machine, seconds: limits.span.as_secs_f64(), rows: Vec::new() }
@@ -106,14 +108,15 @@ impl Report {
         self.rows.iter().find(|row| row.work == work && row.system == system.name())
     }
 
-    /// Prints the lines of one work.
+    /// Prints the rows of one workload.
     pub fn print(&self, work: &Work) {
         for row in self.rows.iter().filter(|row| row.work == work.name) {
             println!("{}", self.line(row));
         }
     }
 
-    /// Prints for each work how many times the fastest rival's records Palisade took, called in its fastest way.
+    /// Prints, for each workload, the throughput of the fastest Palisade variant relative to the
+    /// fastest other log.
     pub fn print_goals(&self) {
         println!("\n| work | Palisade | fastest rival | times as many records/s | goal |");
         println!("|---|---|---|---|---|");
@@ -172,11 +175,11 @@ impl Report {
         )
     }
 
-    /// Writes everything as JSON.
+    /// Writes the report as JSON.
     ///
     /// # Errors
     ///
-    /// The file system's.
+    /// Returns any I/O error.
     pub fn save(&self, path: &Path) -> Result<()> {
         Ok(fs::write(path, serde_json::to_string_pretty(self)?)?)
     }
@@ -190,13 +193,14 @@ impl Row {
         })
     }
 
-    /// Of what has a figure: a read has no acknowledgements.
+    /// Returns the spread of the samples that have this value. Reads, for example, have no
+    /// latencies.
     fn spread(&self, of: fn(&Sample) -> Option<f64>) -> Option<Spread> {
         let values: Vec<f64> = self.samples().flatten().filter_map(of).collect();
         Spread::of(&values)
     }
 
-    /// Records a second beside another system's in the same round.
+    /// Returns the per-round ratios of this system's records per second to those of `other`.
     fn ratio_to(&self, other: &Row) -> Option<Spread> {
         let pairs = self.samples().zip(other.samples());
         let ratios: Vec<f64> = pairs
@@ -206,7 +210,7 @@ impl Row {
     }
 }
 
-/// Three digits or so, with `k` and `M` for what is large.
+/// Formats a spread with about three digits, using `k` and `M` for large values.
 fn shown(spread: Spread) -> String {
     let (divisor, unit) = match spread.median {
         median if median >= 1e6 => (1e6, " M"),
@@ -245,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn goal_is_judged_by_the_fastest_way_and_the_fastest_rival() {
+    fn goal_compares_the_fastest_variant_with_the_fastest_rival() {
         let rows = vec![
             row_of("raw", Role::Raw, vec![outcome(500.0)]),
             row_of("slow way", Role::Own, vec![outcome(100.0)]),
@@ -273,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_sample_has_is_left_open() {
+    fn value_without_samples_has_no_spread() {
         assert!(row(vec![outcome(1.0)]).spread(|sample| sample.ack_p50_us).is_none());
     }
 

@@ -1,42 +1,42 @@
-//! Which work is compared: the same for every system, told by name on the command line.
+//! The workloads. They are the same for every system, and are selected by name on the command line.
 
 use palisade_benches::raw_ring::fill_with_noise;
 
-/// What a caller does, one after the other.
+/// The operation that each caller repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Appends a batch and waits until the sync of that very batch has ended.
+    /// Appends a batch and waits until that batch is synced.
     AppendDurable,
-    /// Appends a batch; nobody promises that it is synced.
+    /// Appends a batch without waiting for a sync.
     AppendUnsynced,
-    /// Reads back, from a cold page cache, what was appended before and synced.
+    /// Reads previously synced records with a cold page cache.
     ReadBack,
 }
 
 /// One row of the comparison.
 #[derive(Clone, Copy, Debug)]
 pub struct Work {
-    /// How `--work` tells it.
+    /// The name for `--work`.
     pub name: &'static str,
     /// What each caller does.
     pub operation: Operation,
-    /// Of one record.
+    /// The size of one record.
     pub record_bytes: usize,
-    /// Records of one batch.
+    /// The number of records in a batch.
     pub records: usize,
-    /// Callers, each of which waits for its answer before it asks again.
+    /// The number of callers. Each has one request in flight.
     pub callers: usize,
-    /// Partitions they spread over.
+    /// The number of partitions that the callers use.
     pub partitions: usize,
 }
 
 const KIB: usize = 1024;
 const MANY_CALLERS: usize = 64;
 
-/// The rows that the goal of three times is about, and a lone caller; they take a few minutes.
+/// The workloads of `--short`: most of those with a goal of 3x, plus a single caller.
 pub const SHORT: [&str; 5] = ["1k-x1-c1", "1k-x1-c64", "100b-p1", "100b-p100", "100b-p1000"];
 
-/// All of it, in the order of the table.
+/// All workloads, in the order of the table.
 pub const WORKS: [Work; 13] = [
     durable("1k-x1-c1", KIB, 1, 1, 1),
     durable("1k-x1-c4", KIB, 1, 4, 1),
@@ -70,19 +70,19 @@ impl Work {
         WORKS.into_iter().find(|work| work.name == name)
     }
 
-    /// How many times the fastest rival's records Palisade is to take: three for small synced appends of many callers, and it
-    /// is to be slower nowhere.
+    /// Returns the goal as a multiple of the fastest other log's throughput: 3 for small synced
+    /// appends from many callers, and 1 otherwise.
     pub fn goal(&self) -> f64 {
         let is_small = self.operation == Operation::AppendDurable && self.records == 1;
         if is_small && self.callers >= MANY_CALLERS { 3.0 } else { 1.0 }
     }
 
-    /// Bytes of the records of one batch.
+    /// Returns the payload bytes of one batch.
     pub fn batch_bytes(&self) -> u64 {
         (self.record_bytes * self.records) as u64
     }
 
-    /// Describes it in words.
+    /// Describes the workload for the table.
     pub fn describe(&self) -> String {
         let size = match self.record_bytes {
             bytes if bytes.is_multiple_of(KIB) => format!("{} KiB", bytes / KIB),
@@ -108,7 +108,7 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Makes a batch of noise that no other `seed` gives.
+    /// Creates a batch of random bytes that is unique to `seed`.
     pub fn of(work: &Work, seed: u64) -> Batch {
         let record = |index| {
             let mut record = vec![0; work.record_bytes];
@@ -119,19 +119,19 @@ impl Batch {
         Batch { bytes: work.batch_bytes(), records }
     }
 
-    /// The records in order.
+    /// Returns the records in order.
     pub fn records(&self) -> &[Vec<u8>] {
         &self.records
     }
 
-    /// Bytes of all records.
+    /// Returns the total payload bytes.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 }
 
-/// The partitions one caller appends to, in an order of its own. No two callers share a partition where there are
-/// enough of them.
+/// The random sequence of partitions that one caller appends to. Callers share no partition if
+/// there are enough.
 #[derive(Debug)]
 pub struct Route {
     caller: usize,
@@ -141,13 +141,13 @@ pub struct Route {
 }
 
 impl Route {
-    /// The route of `caller`.
+    /// Creates the route of `caller`.
     pub fn of(work: &Work, caller: usize) -> Route {
         let random = fastrand::Rng::with_seed(caller as u64);
         Route { caller, stride: work.callers, partitions: work.partitions, random }
     }
 
-    /// The next partition.
+    /// Returns the next partition.
     pub fn next(&mut self) -> usize {
         if self.partitions <= self.stride {
             return self.caller % self.partitions;
@@ -156,7 +156,7 @@ impl Route {
         self.caller + self.stride * self.random.usize(0..own)
     }
 
-    /// Every partition of this caller once.
+    /// Returns each partition of this caller once.
     pub fn each(&self) -> impl Iterator<Item = usize> + use<> {
         let end = self.partitions.max(self.caller % self.partitions + 1);
         let first = if self.partitions <= self.stride {

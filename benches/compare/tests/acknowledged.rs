@@ -1,6 +1,7 @@
-//! What each system acknowledged as durable comes back, to the byte, in another process after one that closed nothing.
+//! Checks that every record a system acknowledged as durable can be read back by another process,
+//! after the writer exited without closing.
 //!
-//! It guards the adapters: a batch written to the wrong place, or one that a system drops in silence, would make it fast.
+//! This guards the adapters: one that misplaced or silently dropped batches would look fast.
 
 use std::path::Path;
 use std::process::Command;
@@ -20,7 +21,7 @@ fn part(part: &str, system: &str, directory: &Path, work: &str) -> String {
     String::from_utf8(output.stdout).unwrap().trim().lines().last().unwrap().to_owned()
 }
 
-fn everything_comes_back(system: &str, work: &str, records: u64) {
+fn assert_records_survive(system: &str, work: &str, records: u64) {
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
 
     let written = part("write", system, directory.path(), work);
@@ -30,11 +31,11 @@ fn everything_comes_back(system: &str, work: &str, records: u64) {
     assert_eq!(read, written);
 }
 
-/// Batches of one record and of many, one partition and a hundred.
+/// Covers batches of one record and of many, and one partition and a hundred.
 fn works_for(system: &str) {
-    everything_comes_back(system, "1k-x1-c4", 3 * 4);
-    everything_comes_back(system, "100b-x1000-c4", 3 * 4 * 1_000);
-    everything_comes_back(system, "100b-p100", 3 * 64);
+    assert_records_survive(system, "1k-x1-c4", 3 * 4);
+    assert_records_survive(system, "100b-x1000-c4", 3 * 4 * 1_000);
+    assert_records_survive(system, "100b-p100", 3 * 64);
 }
 
 #[test]

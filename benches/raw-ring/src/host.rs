@@ -43,8 +43,8 @@ fn kernel() -> String {
     format!("{} {}", name.sysname().to_string_lossy(), name.release().to_string_lossy())
 }
 
-/// Finds the mount that holds `directory`: the entry of `/proc/self/mountinfo` with the longest matching path.
-/// Source: proc_pid_mountinfo(5).
+/// Finds the mount that holds `directory`: the entry of `/proc/self/mountinfo` with the longest
+/// matching path. Source: proc_pid_mountinfo(5).
 fn mount_of(directory: &Path) -> (String, String) {
     let directory = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
     let text = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();

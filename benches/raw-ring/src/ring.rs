@@ -1,7 +1,8 @@
-//! A bare io_uring loop over one pre-written file: what the device gives to whoever asks in the best known way.
+//! A bare io_uring loop over one pre-written file, which shows the best that the device can do.
 //!
-//! Registered buffers and file, `O_DIRECT`, one thread, `depth` operations in flight, each replaced the moment it
-//! completes. It frames, checks and remembers nothing, so a log can come close to it and never pass it.
+//! It uses registered buffers, a registered file, `O_DIRECT` and one thread. It keeps `depth`
+//! operations in flight and replaces each as soon as it completes. It does no framing, checksums or
+//! bookkeeping, so it is an upper bound for a log that does the same I/O.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -20,20 +21,20 @@ use rustix::io::ReadWriteFlags;
 use crate::stopwatch::Stopwatch;
 
 /// The unit in which files are pre-written.
-const PIECE_BYTES: usize = 1 << 20;
-/// What is copied again and again: a batch of the benches.
+const CHUNK_BYTES: usize = 1 << 20;
+/// The size of the source buffer for copying runs, which is one batch of the benchmarks.
 const SOURCE_BYTES: usize = 64 << 10;
-/// The ring and its buffers serve at most this many operations at once.
+/// The maximum number of operations in flight.
 pub const DEPTH_MAX: u32 = 64;
 
 #[derive(Clone)]
 #[repr(align(4096))]
 struct Block([u8; BLOCK_BYTES]);
 
-/// What every operation of a run does.
+/// The kind of operation in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RawOperation {
-    /// A write that resolves once it is on the medium (`RWF_DSYNC`).
+    /// A write that completes once it is durable (`RWF_DSYNC`).
     WriteDurable,
     /// A write, not synced.
     Write,
@@ -44,37 +45,37 @@ pub enum RawOperation {
 /// One run: `count` operations of `bytes` each, `depth` of them in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct RawWork {
-    /// What each does.
+    /// The kind of operation.
     pub operation: RawOperation,
-    /// Bytes of one operation, whole blocks.
+    /// The size of one operation, a multiple of the block size.
     pub bytes: usize,
-    /// How many are in flight; 1 is one at a time.
+    /// The number of operations in flight.
     pub depth: u32,
-    /// How many in all.
+    /// The total number of operations.
     pub count: u64,
 }
 
-/// What a run took.
+/// The results of a run.
 #[derive(Debug)]
 pub struct RawRun {
-    /// From the first submission to the last completion.
+    /// The time from the first submission to the last completion.
     pub elapsed: Duration,
-    /// Of each operation, in the order of completion.
+    /// The latency of each operation, in order of completion.
     pub latencies: Vec<Duration>,
-    /// Bytes moved.
+    /// The bytes read or written.
     pub bytes: u64,
 }
 
 impl RawRun {
     /// Returns the rate in MB/s (10^6 bytes).
     #[must_use]
-    #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+    #[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
     pub fn mb_per_s(&self) -> f64 {
         self.bytes as f64 / 1e6 / self.elapsed.as_secs_f64()
     }
 }
 
-/// A file opened with `O_DIRECT` whose blocks all exist, and where the next operation goes.
+/// A fully allocated file opened with `O_DIRECT`, and the position of the next operation.
 #[derive(Debug)]
 pub struct RawFile {
     file: File,
@@ -84,36 +85,37 @@ pub struct RawFile {
 }
 
 impl RawFile {
-    /// Makes a file of `length_bytes`, every block written and synced, so that later writes change no metadata.
+    /// Creates a file of `length_bytes` with every block written and synced, so that later writes
+    /// change no metadata.
     ///
     /// # Errors
     ///
-    /// The file system's.
+    /// Returns any I/O error.
     ///
     /// # Panics
     ///
-    /// If the length is not whole MiB.
+    /// If the length is not a multiple of 1 MiB.
     pub fn prewritten(path: &Path, length_bytes: u64) -> io::Result<RawFile> {
-        assert!(length_bytes.is_multiple_of(PIECE_BYTES as u64));
+        assert!(length_bytes.is_multiple_of(CHUNK_BYTES as u64));
         let file = OpenOptions::new()
             .read(true)
             .write(true)
             .create_new(true)
             .custom_flags(direct_flag())
             .open(path)?;
-        let piece = noise(PIECE_BYTES);
-        for position in (0..length_bytes).step_by(PIECE_BYTES) {
-            file.write_all_at(as_bytes(&piece), position)?;
+        let chunk = noise(CHUNK_BYTES);
+        for position in (0..length_bytes).step_by(CHUNK_BYTES) {
+            file.write_all_at(as_bytes(&chunk), position)?;
         }
         file.sync_all()?;
         Ok(RawFile { file, path: path.to_owned(), length_bytes, position: 0 })
     }
 
-    /// Opens an existing file to read it.
+    /// Opens an existing file for reading.
     ///
     /// # Errors
     ///
-    /// The file system's.
+    /// Returns any I/O error.
     pub fn open(path: &Path) -> io::Result<RawFile> {
         let file = OpenOptions::new().read(true).custom_flags(direct_flag()).open(path)?;
         let length_bytes = file.metadata()?.len();
@@ -132,7 +134,7 @@ impl RawFile {
         &self.path
     }
 
-    /// Hands out the next position, from the start again at the end.
+    /// Returns the next position, wrapping around at the end of the file.
     fn advance(&mut self, bytes: usize) -> u64 {
         let bytes = bytes as u64;
         if self.position + bytes > self.length_bytes {
@@ -144,12 +146,14 @@ impl RawFile {
     }
 }
 
-/// One ring with registered buffers for [`DEPTH_MAX`] operations of a size. Each thread makes its own.
+/// An io_uring with registered buffers for up to [`DEPTH_MAX`] operations. Each thread needs its
+/// own.
 pub struct RawRing {
     ring: IoUring,
-    /// `'static`: an operation left in flight by a failed run reaches only memory nobody else will ever have.
+    /// This memory is leaked, so an operation that a failed run leaves in flight cannot touch
+    /// memory that was reused.
     memory: &'static mut [u8],
-    /// What is written is copied from here first.
+    /// If this is set, each write is first copied from here.
     source: Option<Box<[Block]>>,
     operation_bytes_max: usize,
     depth_max: u32,
@@ -165,15 +169,17 @@ impl std::fmt::Debug for RawRing {
 }
 
 impl RawRing {
-    /// Makes a ring for operations of at most `operation_bytes_max`, `depth_max` in flight. Its memory is never freed.
+    /// Creates a ring for `depth_max` operations of at most `operation_bytes_max` each. Its memory
+    /// is never freed.
     ///
     /// # Errors
     ///
-    /// The kernel's: no io_uring here, or too little memlock for the buffers.
+    /// Fails if io_uring is unavailable, or if the memlock limit is too low for the buffers.
     ///
     /// # Panics
     ///
-    /// If the size is not whole blocks or the depth not within 1 and [`DEPTH_MAX`].
+    /// If the size is not a multiple of the block size, or the depth is not between 1 and
+    /// [`DEPTH_MAX`].
     pub fn new(operation_bytes_max: usize, depth_max: u32) -> io::Result<RawRing> {
         assert!(operation_bytes_max.is_multiple_of(BLOCK_BYTES));
         assert!((1..=DEPTH_MAX).contains(&depth_max));
@@ -184,18 +190,22 @@ impl RawRing {
             .or_else(|_| IoUring::new(2 * DEPTH_MAX))?;
         let memory = huge_memory(operation_bytes_max * depth_max as usize)?;
         let whole = io::IoSliceMut::new(memory);
-        // SAFETY: std guarantees that an `IoSliceMut` has the layout of an iovec, and `whole` outlives the slice.
+        // SAFETY: std guarantees that an `IoSliceMut` has the layout of an iovec, and `whole`
+        // outlives the slice.
         let iovecs = unsafe { std::slice::from_raw_parts((&raw const whole).cast(), 1) };
-        // SAFETY: the iovec describes `memory`, which is `'static`, so it outlives the registration.
+        // SAFETY: the iovec describes `memory`, which is `'static`, so it outlives the
+        // registration.
         unsafe { ring.submitter().register_buffers(iovecs) }?;
         Ok(RawRing { ring, memory, source: None, operation_bytes_max, depth_max })
     }
 
-    /// Runs `work` on `file` from where the run before stopped, from its start again at its end.
+    /// Runs `work` on `file`, starting where the previous run stopped and wrapping around at the
+    /// end.
     ///
     /// # Errors
     ///
-    /// The first failed operation's; a short transfer counts as one. The file's content is then unknown.
+    /// Returns the error of the first operation that failed or was short. The file's content is
+    /// then unknown.
     ///
     /// # Panics
     ///
@@ -204,30 +214,30 @@ impl RawRing {
         self.run_with(file, work, Syncs::default())
     }
 
-    /// Runs `work` with a sync for every [`UNSYNCED_BYTES_MAX`]: a power cut takes no more of what was written than the log
-    /// lets it take of what it has accepted.
+    /// Runs `work` with one sync per [`UNSYNCED_BYTES_MAX`], so that a power cut would lose no more
+    /// data than the log allows for accepted appends.
     ///
     /// # Errors
     ///
-    /// As [`run`](Self::run), or a failed sync's.
+    /// See [`run`](Self::run). A failed sync is an error too.
     ///
     /// # Panics
     ///
-    /// As [`run`](Self::run).
+    /// See [`run`](Self::run).
     pub fn run_bounded(&mut self, file: &mut RawFile, work: RawWork) -> io::Result<RawRun> {
         self.run_with(file, work, Syncs { is_bounded: true, ..Syncs::default() })
     }
 
-    /// Runs `work` of writes whose bytes lie elsewhere and are copied first, as those of a log's callers are. Each goes to the
-    /// device as soon as it is there.
+    /// Runs writes whose bytes are first copied from another buffer, as a log copies its callers'
+    /// data. Each write is submitted right after its copy.
     ///
     /// # Errors
     ///
-    /// As [`run`](Self::run).
+    /// See [`run`](Self::run).
     ///
     /// # Panics
     ///
-    /// As [`run`](Self::run).
+    /// See [`run`](Self::run).
     pub fn run_copying(&mut self, file: &mut RawFile, work: RawWork) -> io::Result<RawRun> {
         self.source = Some(noise(SOURCE_BYTES));
         let outcome = self.run(file, work);
@@ -241,13 +251,14 @@ impl RawRing {
         assert!((1..=self.depth_max).contains(&work.depth));
         assert!(work.bytes as u64 <= file.length_bytes);
         self.ring.submitter().register_files(&[file.file.as_raw_fd()])?;
-        let outcome = self.turn_over(file, work, syncs);
+        let outcome = self.run_loop(file, work, syncs);
         self.ring.submitter().unregister_files()?;
         outcome
     }
 
-    /// The loop itself. After a failed operation it submits no more and waits for those in flight.
-    fn turn_over(
+    /// Runs the submission loop. After a failure, it submits nothing more and waits for the
+    /// operations in flight.
+    fn run_loop(
         &mut self,
         file: &mut RawFile,
         work: RawWork,
@@ -264,7 +275,7 @@ impl RawRing {
         let mut ended = Duration::ZERO;
         loop {
             let now = clock.elapsed();
-            while failed.is_none() && submitted < work.count && syncs.has_room() {
+            while failed.is_none() && submitted < work.count && syncs.has_capacity() {
                 let Some(slot) = idle.pop() else { break };
                 begun[index_of(slot)] = now;
                 let is_copied = self.copy(work, slot);
@@ -304,7 +315,7 @@ impl RawRing {
         }
     }
 
-    /// Fills the buffer of a slot from elsewhere, if that is wanted.
+    /// Copies the source into a slot's buffer, if there is a source. Returns whether it did.
     fn copy(&mut self, work: RawWork, slot: u64) -> bool {
         let Some(source) = &self.source else { return false };
         let start = index_of(slot) * work.bytes;
@@ -341,30 +352,32 @@ impl RawRing {
     }
 
     fn submit_later(&mut self, entry: &squeue::Entry) {
-        // SAFETY: the entry names no memory, or bytes of `self.memory`, which is `'static` and which no reference into is kept; the
-        // slot has no other operation in flight, since it is pushed only before the first or after the last completed.
+        // SAFETY: the entry refers to no memory, or to one slot of `self.memory`, which is
+        // `'static` and has no live references. That slot has no other operation in flight, because
+        // it is only pushed while idle.
         let pushed = unsafe { self.ring.submission().push(entry) };
         pushed.expect("the ring has an entry for each slot and one for a sync");
     }
 }
 
-/// Marks the completion of a sync among those of the slots.
+/// The `user_data` of a sync, which no slot uses.
 const SYNC: u64 = u64::MAX;
 
-/// What is written and not synced, held to the log's own bounds: a sync for every [`UNSYNCED_BYTES_MAX`], one at a time.
+/// Bounds the unsynced bytes as the log does: one sync per [`UNSYNCED_BYTES_MAX`], and one sync at
+/// a time.
 #[derive(Debug, Default)]
 struct Syncs {
     is_bounded: bool,
     is_syncing: bool,
-    /// Written since the last sync began.
+    /// Bytes written since the last sync started.
     written_bytes: usize,
-    /// Submitted, and covered by no sync that has ended.
+    /// Bytes submitted and not yet covered by a completed sync.
     undurable_bytes: usize,
     syncing_bytes: usize,
 }
 
 impl Syncs {
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         !self.is_bounded || self.undurable_bytes < UNDURABLE_SYNCS_MAX * UNSYNCED_BYTES_MAX
     }
 
@@ -387,7 +400,7 @@ impl Syncs {
         true
     }
 
-    /// Takes the end of a sync. Returns the bytes it reports: none.
+    /// Records the completion of a sync. Returns its expected result, which is 0 bytes.
     fn end(&mut self) -> usize {
         self.is_syncing = false;
         self.undurable_bytes -= std::mem::take(&mut self.syncing_bytes);
@@ -415,17 +428,18 @@ fn dsync_flag() -> i32 {
     ReadWriteFlags::DSYNC.bits().cast_signed()
 }
 
-/// Maps memory that is never freed, in huge pages where the system has them, and fills it with noise. In pages of 4 KiB
-/// scattered over the machine a read of 1 MiB is hundreds of pieces to the device, and takes twice as long.
+/// Maps memory that is never freed, using huge pages if possible, and fills it with random bytes.
+/// With scattered 4 KiB pages, a 1 MiB read becomes hundreds of device segments and takes twice as
+/// long.
 fn huge_memory(bytes: usize) -> io::Result<&'static mut [u8]> {
     let memory = Box::leak(Box::new(MmapMut::map_anon(bytes)?));
-    // Without huge pages it is slower, not wrong.
+    // Without huge pages, the ring is slower but still correct.
     memory.advise(Advice::HugePage).ok();
     fill_with_noise(memory, 1);
     Ok(memory)
 }
 
-/// Makes memory that no layer can compress or recognise as zeros.
+/// Allocates random blocks, which no layer can compress or recognise as zeros.
 fn noise(bytes: usize) -> Box<[Block]> {
     let mut blocks = vec![Block([0; BLOCK_BYTES]); bytes.div_ceil(BLOCK_BYTES)].into_boxed_slice();
     for (block, seed) in blocks.iter_mut().zip(1..) {
@@ -434,7 +448,7 @@ fn noise(bytes: usize) -> Box<[Block]> {
     blocks
 }
 
-/// Fills `bytes` from `seed` (splitmix64), the same every time.
+/// Fills `bytes` with deterministic pseudo-random data from `seed` (splitmix64).
 pub fn fill_with_noise(bytes: &mut [u8], seed: u64) {
     let mut state = seed.wrapping_mul(0xd6e8_feb8_6659_fd93);
     for chunk in bytes.chunks_mut(8) {
@@ -446,7 +460,8 @@ pub fn fill_with_noise(bytes: &mut [u8], seed: u64) {
 }
 
 fn as_bytes(blocks: &[Block]) -> &[u8] {
-    // SAFETY: a `Block` is exactly its 4096 initialised bytes, without padding, and the borrow is the slice's.
+    // SAFETY: a `Block` is exactly its 4096 initialised bytes, without padding, and the borrow is
+    // the slice's.
     unsafe { std::slice::from_raw_parts(blocks.as_ptr().cast(), size_of_val(blocks)) }
 }
 
@@ -465,14 +480,15 @@ mod tests {
             }
         }
 
-        assert!(free.has_room() && !free.begin());
-        assert!(!bounded.has_room() && bounded.begin());
+        assert!(free.has_capacity() && !free.begin());
+        assert!(!bounded.has_capacity() && bounded.begin());
         assert!(!bounded.begin(), "one at a time");
         bounded.end();
-        assert!(bounded.has_room());
+        assert!(bounded.has_capacity());
     }
 
-    /// A directory below the target directory: `/tmp` may be a tmpfs, which knows no `O_DIRECT`.
+    /// Returns a directory below the target directory, because `/tmp` may be a tmpfs without
+    /// `O_DIRECT`.
     fn beside_this_binary() -> PathBuf {
         std::env::current_exe().unwrap().parent().unwrap().to_owned()
     }

@@ -1,4 +1,4 @@
-//! Real time for benches, read in one place.
+//! The only place where benchmarks read the real clock or sleep.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ impl Stopwatch {
     }
 }
 
-/// Waits without using the processor, for what can only be polled: files of another thread.
+/// Sleeps, for conditions that can only be polled.
 #[expect(
     clippy::disallowed_methods,
     reason = "a bench waits for the file system between measurements"
@@ -35,11 +35,11 @@ pub fn pause(length: Duration) {
     std::thread::sleep(length);
 }
 
-/// Returns the `part`-quantile (0.5 is the median) of latencies, sorting them.
+/// Returns the `part` quantile of `latencies`, where 0.5 is the median. Reorders the slice.
 ///
 /// # Panics
 ///
-/// If there are none, or `part` is not within 0 and 1.
+/// If the slice is empty, or `part` is not between 0 and 1.
 #[must_use]
 #[expect(
     clippy::cast_possible_truncation,

@@ -1,6 +1,7 @@
-//! The systems compared, each used as its authors mean it to be with its strongest settings for the same durability.
+//! The systems under test. Each is used as its authors intend, with its fastest settings for the
+//! same durability.
 //!
-//! README.md says per system what "durable" means there and how it was checked.
+//! README.md says what "durable" means for each system, and how that was checked.
 
 mod okaywal;
 mod palisade;
@@ -24,30 +25,30 @@ pub use self::walrus::{
     DIRECTORY_VARIABLE as WALRUS_DIRECTORY_VARIABLE, QUIET_VARIABLE as WALRUS_QUIET_VARIABLE,
 };
 
-/// Who is asked to do the work.
+/// A system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum System {
-    /// A bare io_uring loop over a pre-written file, `RWF_DSYNC`, one write a batch.
+    /// A bare io_uring loop over a pre-written file, with one `RWF_DSYNC` write per batch.
     Raw,
-    /// Palisade, its callers as tasks of one thread.
+    /// Palisade, with the callers as tasks on one thread.
     Palisade,
-    /// Palisade, its callers as tasks of the shard's own thread.
+    /// Palisade, with the callers as tasks on the shard's thread.
     PalisadeShard,
-    /// Palisade, each caller a thread that parks.
+    /// Palisade, with one blocking thread per caller.
     PalisadeThreads,
     /// raft-engine: TiKV's log of many Raft groups in one file.
     RaftEngine,
     /// okaywal: group commit over one pre-allocated file.
     Okaywal,
-    /// walrus: blocks of 10 MB a topic.
+    /// walrus: one block of 10 MB per topic.
     Walrus,
-    /// RocksDB's write-ahead log below a memtable that is never full.
+    /// RocksDB's write-ahead log, with a memtable that never fills.
     #[cfg(feature = "rocksdb")]
     Rocksdb,
 }
 
 impl System {
-    /// How the table and `--system` name it.
+    /// Returns the name in the table and for `--system`.
     pub fn name(self) -> &'static str {
         match self {
             System::Raw => "raw",
@@ -62,13 +63,13 @@ impl System {
         }
     }
 
-    /// Tells whether it is Palisade, however it is called.
+    /// Returns whether this is one of the Palisade variants.
     pub fn is_own(self) -> bool {
         matches!(self, System::Palisade | System::PalisadeShard | System::PalisadeThreads)
     }
 
-    /// Why the system cannot do the work at all, if so.
-    pub fn excuse(self, work: &Work) -> Option<&'static str> {
+    /// Returns the reason if the system cannot run this workload.
+    pub fn skip_reason(self, work: &Work) -> Option<&'static str> {
         match (self, work.operation) {
             (System::Okaywal, Operation::AppendUnsynced) => Some("every commit syncs"),
             (System::PalisadeShard | System::PalisadeThreads, Operation::ReadBack) => {
@@ -78,11 +79,11 @@ impl System {
         }
     }
 
-    /// Does the work once in an empty `directory`.
+    /// Runs the workload once in an empty `directory`.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns any error of the system under test.
     pub fn sample(self, directory: &Path, work: &Work, limits: Limits) -> Result<Sample> {
         match self {
             System::Raw => raw::sample(directory, work, limits),
@@ -105,7 +106,7 @@ impl System {
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns any error of the system under test.
     pub fn open(self, directory: &Path, work: &Work) -> Result<Box<dyn Log>> {
         Ok(match self {
             System::Raw => anyhow::bail!("a raw ring keeps no log"),
@@ -120,11 +121,12 @@ impl System {
         })
     }
 
-    /// Reopens `directory` from a cold page cache and hands out every record. Returns the seconds that counts as reading.
+    /// Reopens `directory` with a cold page cache and passes every record to `each`. Returns the
+    /// seconds spent reading.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns any error of the system under test.
     pub fn read_back(self, directory: &Path, work: &Work, each: Each<'_>) -> Result<f64> {
         match self {
             System::Raw => anyhow::bail!("a raw ring keeps no log"),
@@ -169,33 +171,33 @@ impl System {
     }
 }
 
-/// What is read back: at most a quarter of a GiB, so that a round stays short.
+/// Returns the number of batches to read back. The limit of 256 MiB keeps a round short.
 pub fn read_back_batches(work: &Work, limits: Limits) -> u64 {
     (limits.bytes_max.min(256 << 20) / work.batch_bytes()).max(1)
 }
 
-/// Takes each record read back.
+/// A callback for each record that is read back.
 pub type Each<'a> = &'a mut dyn FnMut(&[u8]);
 
-/// A log that callers on threads of their own append to.
+/// A log that several caller threads append to.
 pub trait Log: Sync {
-    /// Appends a batch and returns when what the work promises is true: for durable work, after a sync that began when
-    /// the batch was already written.
+    /// Appends a batch with the workload's durability. A durable append returns only after a sync
+    /// that started after the batch was written.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns any error of the system under test.
     fn append(&self, caller: usize, partition: usize, batch: &Batch) -> Result<()>;
 
-    /// Closes it in order, with everything synced.
+    /// Syncs everything and closes the log.
     ///
     /// # Errors
     ///
-    /// The system's.
+    /// Returns any error of the system under test.
     fn close(self: Box<Self>) -> Result<()>;
 }
 
-/// Appends once to every partition: some systems make a partition at its first append, which is no steady state.
+/// Appends once to every partition, because some systems create a partition on its first append.
 fn touch(log: &dyn Log, work: &Work) -> Result<()> {
     let batch = Batch::of(work, 0);
     on_each_thread(work.callers, |caller| {

@@ -1,7 +1,9 @@
-//! okaywal 0.3: one log a process; an entry's commit returns after an fdatasync that covers it, shared by waiting callers.
+//! okaywal 0.3: one log per process. A commit returns after an fdatasync that covers it and that
+//! waiting callers share.
 //!
-//! It has no partitions: a chunk says which one it is of. Segments are written with zeros when made and reused after a
-//! checkpoint, which here keeps nothing, as after a store that has taken over what the segment held.
+//! okaywal has no partitions, so each chunk starts with a partition number. Segments are
+//! zero-filled when created and reused after a checkpoint. The checkpoint here keeps nothing, as if
+//! a store had absorbed the segment's data.
 
 use std::fmt;
 use std::io;
@@ -17,9 +19,9 @@ use super::{Each, Log};
 use crate::cold::drop_pages;
 use crate::work::{Batch, Operation, Work};
 
-/// The default of 1 MiB would make a checkpoint every few writes.
+/// The default of 1 MiB would cause a checkpoint every few writes.
 const SEGMENT_BYTES: u32 = 32 << 20;
-/// One that no work here fills: what is read back must not have been checkpointed.
+/// No workload fills a segment of this size, so the data to be read back is never checkpointed.
 const KEEPING_SEGMENT_BYTES: u32 = 512 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
 const PARTITION_BYTES: usize = 4;
@@ -66,7 +68,7 @@ impl Log for OkaywalLog {
     }
 }
 
-/// okaywal reads in order only while it opens, so the opening is what is timed.
+/// okaywal reads sequentially only while it opens, so the open is what is timed.
 pub(super) fn read_back(directory: &Path, work: &Work, each: Each<'_>) -> Result<f64> {
     drop_pages(directory)?;
     let records = Arc::new(Mutex::new(Vec::new()));
@@ -81,7 +83,7 @@ pub(super) fn read_back(directory: &Path, work: &Work, each: Each<'_>) -> Result
     Ok(elapsed)
 }
 
-/// Keeps what recovery hands over.
+/// Collects the chunks that recovery replays.
 struct Collector {
     records: Arc<Mutex<Vec<Vec<u8>>>>,
 }
@@ -104,7 +106,7 @@ impl LogManager for Collector {
                     }
                 }
                 ReadChunkResult::EndOfEntry => break,
-                // An entry that was never committed counts for nothing.
+                // Ignore an entry that was never committed.
                 ReadChunkResult::AbortedEntry => return Ok(()),
             }
         }

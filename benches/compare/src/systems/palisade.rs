@@ -1,7 +1,8 @@
-//! Palisade through its public API: one shard, default settings, `Committed` acknowledgements.
+//! Palisade through its public API, with one shard, default settings and `Committed`
+//! acknowledgements.
 //!
-//! Callers are tasks of one thread with a core of its own or of the shard itself, as the API means them to be, or threads
-//! that park. Each append clones its batch, which shares the bytes.
+//! The callers are tasks on a thread with its own core or on the shard, as the API intends, or they
+//! are blocking threads. Each append clones its batch, which does not copy the bytes.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +25,8 @@ use crate::cold::drop_pages;
 use crate::gauge::{Gauge, Limits, Sample, Tally};
 use crate::work::{Batch, Operation, Route, Work};
 
-/// From here on segments begin at their least size: ten thousand of the default would fill the disk.
+/// From this many partitions on, the first segments have the minimum size, because 10,000 default
+/// segments would fill the disk.
 const MANY_PARTITIONS: usize = 1_000;
 const SMALL_SEGMENT_BYTES: u64 = 64 << 10;
 const READ_BYTES: usize = 1 << 20;
@@ -34,7 +36,7 @@ pub(super) struct PalisadeLog {
     partitions: Partitions,
 }
 
-/// What callers append to.
+/// The partitions that the callers append to.
 #[derive(Clone)]
 struct Partitions {
     all: Arc<[Partition]>,
@@ -78,7 +80,7 @@ impl Partitions {
         }
     }
 
-    /// One caller: asks, waits for the answer, asks again.
+    /// Runs one caller, with one append in flight at a time.
     async fn call(&self, gauge: &Gauge, work: &Work, caller: usize) -> Result<Tally> {
         let mut tally = Tally::default();
         let mut route = Route::of(work, caller);
@@ -95,7 +97,7 @@ impl Partitions {
         Ok(tally)
     }
 
-    /// All callers, as tasks of whatever polls this.
+    /// Runs all callers concurrently within the current task.
     async fn call_all(&self, gauge: &Gauge, work: &Work) -> Result<Vec<Tally>> {
         let mut callers: FuturesUnordered<_> =
             (0..work.callers).map(|caller| self.call(gauge, work, caller)).collect();
@@ -146,7 +148,7 @@ impl Log for PalisadeLog {
     }
 }
 
-/// All callers as tasks.
+/// Takes a sample with the callers as tasks.
 pub(super) fn sample(
     directory: &Path,
     work: &Work,
@@ -159,7 +161,7 @@ pub(super) fn sample(
     let setup_s = clock.elapsed().as_secs_f64();
     let sample = Gauge::measure(limits, shape_of(work), |gauge| match tasks {
         Tasks::OnOneThread => {
-            // A lone caller does best where the scheduler puts it, beside the shard.
+            // A single caller is fastest where the scheduler puts it, on the shard's core.
             let _placed = (work.callers > 1).then(|| Placed::off_the_shards(&log.engine));
             block_on(log.partitions.call_all(gauge, work))
         }
@@ -172,7 +174,7 @@ pub(super) fn sample(
     Ok(Sample { setup_s, ..sample })
 }
 
-/// Timed: reads of a MiB, one after the other, of every partition. The opening is not.
+/// Times sequential 1 MiB reads of every partition. Opening is not timed.
 pub(super) fn read_back(directory: &Path, work: &Work, each: Each<'_>) -> Result<f64> {
     let log = PalisadeLog::open(directory, work)?;
     drop_pages(directory)?;

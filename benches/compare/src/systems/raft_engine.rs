@@ -1,7 +1,8 @@
-//! raft-engine 0.4: the logs of many Raft groups in one file; waiting writers form a group, whose leader syncs once.
+//! raft-engine 0.4: the logs of many Raft groups in one file. Waiting writers form a write group,
+//! whose leader syncs once.
 //!
-//! A Raft group has one writer at a time, since its entries are numbered without holes. So callers that share a
-//! partition each get a group of their own, which is how raft-engine batches them.
+//! A Raft group has one writer at a time, because its entries are numbered without gaps. So callers
+//! that share a partition each get their own Raft group, which lets raft-engine batch them.
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -15,7 +16,8 @@ use super::{Each, Log};
 use crate::cold::drop_pages;
 use crate::work::{Batch, Operation, Work};
 
-/// Files made ahead at the start, so that none is extended while it is measured.
+/// The size of the files that are preallocated at the start, so that none is extended during the
+/// measurement.
 const PREFILL_MIB: u64 = 512;
 /// Entries fetched at a time.
 const FETCH_ENTRIES: u64 = 1_000;
@@ -68,7 +70,7 @@ fn config(directory: &Path, work: &Work) -> Config {
 impl Log for RaftEngineLog {
     fn append(&self, caller: usize, partition: usize, batch: &Batch) -> Result<()> {
         let group = if self.partitions < self.next.len() { caller } else { partition };
-        // Held during the write: the entries of a group reach the log in order.
+        // Hold the lock during the write, so that the entries of a group reach the log in order.
         let mut next = self.next[group].lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         let entry = |(index, record): (u64, &Vec<u8>)| {
             let mut entry = UninterpretedOption::default();
@@ -89,7 +91,8 @@ impl Log for RaftEngineLog {
     }
 }
 
-/// Timed: fetching every entry of every group. The opening, which reads the whole log once to index it, is not.
+/// Times fetching every entry of every group. Opening, which reads the whole log to index it, is
+/// not timed.
 pub(super) fn read_back(directory: &Path, work: &Work, each: Each<'_>) -> Result<f64> {
     let engine = Engine::open(config(directory, work))?;
     drop_pages(directory)?;

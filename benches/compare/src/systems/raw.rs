@@ -1,4 +1,5 @@
-//! The device itself: one write a batch, rounded up to blocks, `RWF_DSYNC` into pre-written blocks, no framing.
+//! The device baseline: one `RWF_DSYNC` write per batch, rounded up to whole pre-written blocks,
+//! without framing.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::work::{Operation, Work};
 
 const BLOCK_BYTES: usize = 4096;
 const FILE_BYTES: u64 = 256 << 20;
-/// What one read takes, and how many are in flight.
+/// The size of one read, and the number in flight.
 const READ_BYTES: usize = 1 << 20;
 const READ_DEPTH: u32 = 2;
 
@@ -31,7 +32,7 @@ pub(super) fn sample(directory: &Path, work: &Work, limits: Limits) -> Result<Sa
     };
     let mut ring = RawRing::new(bytes, depth)?;
     let shape = match work.operation {
-        // A block read holds the records of as many bytes.
+        // A read counts for as many records as would fit into its bytes.
         Operation::ReadBack => {
             BatchShape { records: READ_BYTES / work.record_bytes, bytes: READ_BYTES as u64 }
         }
@@ -40,7 +41,7 @@ pub(super) fn sample(directory: &Path, work: &Work, limits: Limits) -> Result<Sa
     let setup_s = clock.elapsed().as_secs_f64();
     let mut raw = RawWork { operation, bytes, depth, count: 4 * u64::from(depth) };
 
-    // The ring runs by count: the warm-up says how many fill the span.
+    // The ring runs a fixed number of operations, so the warm-up estimates how many fill the span.
     let mut rate = 1.0;
     let warming = Stopwatch::start();
     while warming.elapsed() < limits.warm_up {

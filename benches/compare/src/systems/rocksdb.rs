@@ -1,8 +1,8 @@
-//! RocksDB 10's write-ahead log: `sync` writes below a memtable that is never full. Waiting writers form a group, whose
-//! leader writes for all and calls fdatasync once.
+//! RocksDB 10's write-ahead log: `sync` writes, with a memtable that never fills. Waiting writers
+//! form a group, whose leader writes for all of them and calls fdatasync once.
 //!
-//! A partition is a prefix of the key. The log written to is a recycled one, as in a store that has run for a while:
-//! its blocks exist, so a sync changes no metadata.
+//! A partition is a key prefix. The log file is a recycled one, as in a store that has run for a
+//! while. Its blocks already exist, so a sync changes no metadata.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,7 +16,7 @@ use crate::cold::drop_pages;
 use crate::work::{Batch, Operation, Work};
 
 const MEMTABLE_BYTES: usize = 8 << 30;
-/// How much of the recycled log exists. What comes after it extends the file.
+/// The size of the recycled log. Writes beyond it extend the file.
 const RECYCLED_BYTES: usize = 256 << 20;
 const PIECE_BYTES: usize = 1 << 20;
 const READ_AHEAD_BYTES: usize = 2 << 20;
@@ -52,13 +52,15 @@ fn options() -> Options {
     options
 }
 
-/// Fills a log and lets the store take it over, then once more: the log begun by the second time is the first one again.
+/// Fills a log and flushes it, then flushes again. The second flush switches back to the first log
+/// file, which is now recycled.
 fn recycle_a_log(store: &DB) -> Result<()> {
     let mut piece = vec![0; PIECE_BYTES];
     palisade_benches::raw_ring::fill_with_noise(&mut piece, 1);
     let key = [0xff; 13];
     for _ in 0..RECYCLED_BYTES / PIECE_BYTES {
-        // The same key: the log gets every byte, the table written from the memtable one piece.
+        // Overwrite one key, so that the log gets every byte but the flushed table gets only one
+        // value.
         store.put(key, &piece)?;
     }
     store.flush()?;
@@ -87,7 +89,7 @@ impl Log for RocksdbLog {
     }
 }
 
-/// Timed: a scan of all keys in order, out of the table that the opening made of the log. The opening is not.
+/// Times a scan of all keys in the table that opening built from the log. Opening is not timed.
 pub(super) fn read_back(directory: &Path, _work: &Work, each: Each<'_>) -> Result<f64> {
     let store = DB::open(&options(), directory)?;
     store.flush()?;

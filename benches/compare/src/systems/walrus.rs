@@ -1,7 +1,9 @@
-//! walrus 0.2: a topic has a block of 10 MB in a sparse file; `SyncEach` opens files with `O_SYNC` and calls fsync besides.
+//! walrus 0.2: each topic has a 10 MB block in a sparse file. `SyncEach` opens files with `O_SYNC`
+//! and also calls fsync.
 //!
-//! Callers that share a partition each get a topic of their own: batches to one topic exclude each other with an error,
-//! and walrus's own benches do the same. Its directory is set by `WALRUS_DATA_DIR` for the process.
+//! Callers that share a partition each get their own topic, because concurrent batches to one topic
+//! fail. walrus's own benchmarks do the same. `WALRUS_DATA_DIR` sets the directory for the whole
+//! process.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -15,9 +17,9 @@ use super::{Each, Log};
 use crate::cold::drop_pages;
 use crate::work::{Batch, Operation, Work};
 
-/// Set for a process by whoever starts it: walrus takes its directory from nowhere else.
+/// The parent process sets this variable, which is the only way to give walrus its directory.
 pub const DIRECTORY_VARIABLE: &str = "WALRUS_DATA_DIR";
-/// Keeps it from printing.
+/// This variable stops walrus from printing.
 pub const QUIET_VARIABLE: &str = "WALRUS_QUIET";
 const READ_BYTES: usize = 1 << 20;
 
@@ -30,7 +32,8 @@ pub(super) struct WalrusLog {
 
 impl WalrusLog {
     pub(super) fn open(directory: &Path, work: &Work) -> Result<WalrusLog> {
-        // What is only read back later is synced before it is: synced batches would take minutes.
+        // Data for the read-back workload is synced once before reading, because syncing each batch
+        // would take minutes.
         let is_synced = work.operation == Operation::AppendDurable;
         let schedule = if is_synced { FsyncSchedule::SyncEach } else { FsyncSchedule::NoFsync };
         Ok(WalrusLog {
@@ -61,7 +64,7 @@ impl Log for WalrusLog {
             return Ok(self.log.append_for_topic(topic, record)?);
         }
         if !self.is_synced {
-            // A batch is synced whatever the schedule says; single appends are not.
+            // walrus syncs a batch whatever the schedule is, but not a single append.
             for record in batch.records() {
                 self.log.append_for_topic(topic, record)?;
             }
@@ -81,7 +84,7 @@ impl Log for WalrusLog {
     }
 }
 
-/// Timed: reading every topic to its end. The opening, which walks every block, is not.
+/// Times reading every topic to its end. Opening, which scans every block, is not timed.
 pub(super) fn read_back(directory: &Path, work: &Work, each: Each<'_>) -> Result<f64> {
     let log = open(directory, FsyncSchedule::SyncEach)?;
     drop_pages(directory)?;
