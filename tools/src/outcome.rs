@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use palisade_sidecar::admin::AdminAnswer;
 
-/// The exit codes, which scripts rely on. clap itself exits with 2 on a usage error.
+/// The exit codes that docs/REFERENCE.md lists. clap itself exits with 2 on a usage error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// The command succeeded.

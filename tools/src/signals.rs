@@ -64,7 +64,7 @@ impl StopSignals {
                     None => stopped.map(|_| Outcome::Done),
                 };
             }
-            () = tokio::time::sleep(within) => format!("the graceful shutdown took longer than {within:?}"),
+            () = tokio::time::sleep(within) => format!("the shutdown took over {within:?}"),
             () = self.next() => "received a second signal".to_owned(),
         };
         if let Some(error) = failed {

@@ -218,7 +218,8 @@ mod tests {
             "missing": ["v2", "v3"], "last_admitted_age_ms": 40, "leader_since_ms": 2500,
         });
         let status = serde_json::json!({
-            "majority": majority, "continues": ["reads"], "stops": ["changes"], "voters": [], "nodes": [],
+            "majority": majority, "continues": ["reads"], "stops": ["changes"],
+            "voters": [], "nodes": [],
             "age_ms": 12, "seen_by": "v1",
         });
         serde_json::from_value(status).unwrap()

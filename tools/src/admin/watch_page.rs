@@ -217,7 +217,8 @@ mod tests {
         let voter = |name: &str, live: bool| serde_json::json!({ "name": name, "address": "", "live": live, "last_contact_ms": 1 });
         let status = serde_json::json!({
             "majority": {
-                "held": live > 1, "live": live, "needed": 2, "margin": live as i64 - 2, "leader": null,
+                "held": live > 1, "live": live, "needed": 2, "margin": live as i64 - 2,
+                "leader": null,
                 "missing": [], "last_admitted_age_ms": 40, "leader_since_ms": 2500,
             },
             "continues": ["reads"], "stops": [], "nodes": [], "age_ms": 12, "seen_by": "v1",

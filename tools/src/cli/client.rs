@@ -54,7 +54,12 @@ pub(crate) struct ProduceArgs {
     #[arg(long, requires = "producer")]
     pub(crate) first: bool,
     /// The maximum number of records in a batch.
-    #[arg(long, default_value_t = 1000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    #[arg(
+        long,
+        default_value_t = 1000,
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=1_000_000)
+    )]
     pub(crate) batch: u32,
     /// Read length-prefixed records (little-endian u32) instead of lines.
     #[arg(long)]

@@ -42,7 +42,11 @@ pub(crate) struct LogAppendArgs {
     /// The partition, for example `orders/3`. It is created if it does not exist.
     pub(crate) partition: String,
     /// The maximum number of records in a batch.
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1_048_576))]
+    #[arg(
+        long,
+        default_value_t = 1000,
+        value_parser = clap::value_parser!(u32).range(1..=1_048_576)
+    )]
     pub(crate) batch: u32,
     /// The I/O backend.
     #[arg(long, value_enum, default_value = "auto")]

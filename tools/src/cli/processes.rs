@@ -106,7 +106,13 @@ pub(crate) struct NodeRunArgs {
     pub(crate) advertise_admin: Option<Advertised>,
     /// The addresses of the voters, separated by commas. Host names are resolved again for each
     /// connection attempt.
-    #[arg(long, env = "PALISADE_SIDECARS", value_delimiter = ',', value_parser = parse_address, value_name = "HOST:PORT")]
+    #[arg(
+        long,
+        env = "PALISADE_SIDECARS",
+        value_delimiter = ',',
+        value_parser = parse_address,
+        value_name = "HOST:PORT"
+    )]
     pub(crate) sidecars: Vec<String>,
     /// Run the voters inside the nodes, instead of using --sidecars. List an odd number of nodes,
     /// and pass the same list to every node. Each listed node also runs a voter at the given

@@ -151,7 +151,12 @@ pub(crate) enum DrillCommand {
     /// so `fail-closed` streams really stop.
     LoseMajority {
         /// How long the drill lasts, at most 10m. `0s` ends a running drill.
-        #[arg(long = "for", default_value = "60s", value_parser = parse_duration, value_name = "TIME")]
+        #[arg(
+            long = "for",
+            default_value = "60s",
+            value_parser = parse_duration,
+            value_name = "TIME"
+        )]
         lasts: Duration,
         #[command(flatten)]
         admin: AdminArgs,

@@ -370,7 +370,8 @@ fn report(args: &ProduceArgs, sent: &[Sent], json: bool, outcome: &str, error: O
     if json {
         let partition = |sent: &Sent| {
             serde_json::json!({
-                "partition": sent.partition, "records": sent.records, "next_offset": sent.next_offset,
+                "partition": sent.partition, "records": sent.records,
+                "next_offset": sent.next_offset,
             })
         };
         let mut line = serde_json::json!({
