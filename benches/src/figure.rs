@@ -156,7 +156,7 @@ impl Figure {
     }
 }
 
-/// Prints `figures` as the Markdown table of `docs/BENCHMARKS.md`.
+/// Prints `figures` as a Markdown table.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! Prints the results of the last `cargo bench --workspace` as Markdown for `docs/BENCHMARKS.md`.
+//! Prints the results of the last `cargo bench --workspace` as a Markdown table.
 //!
 //! It reads `target/palisade-benches/*.jsonl`, or the directory given as an argument. `--goals`
 //! omits the rows without a goal.

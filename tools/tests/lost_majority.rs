@@ -1,4 +1,5 @@
 //! Checks from outside what each stream policy does when two of three voter processes are killed.
+//! See "When the majority is lost" in docs/OPERATIONS.md.
 
 use std::time::Duration;
 
