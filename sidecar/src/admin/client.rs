@@ -1,7 +1,7 @@
-//! The typed client of the admin API: asks one address after the other, inside the caller's deadline.
+//! [`AdminClient`]: tries each address in turn within the caller's deadline.
 //!
-//! Never retries by itself after an answer: a refusal for want of a majority is taken to the other addresses once, and
-//! then told.
+//! It makes one pass over the addresses and never retries. A refusal for lack of a majority is
+//! returned once the other addresses have been tried.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::changes::request::{AdminChange, ChangeRequest};
 use super::error::AdminError;
-use super::http::{Failure, Reply, SNAPSHOT_PATH, ask, read};
+use super::http::{Failure, Reply, SNAPSHOT_PATH, read, send_request};
 use super::messages::{
     AdminAnswer, CanStop, ConfigEntry, CreateStreamRequest, DrillAnswer, NodeEntry, OperationEntry,
     PartitionEntry, PartitionHealth, StatusReport, StreamEntry,
@@ -23,73 +23,120 @@ use crate::role::{Finding, VoterChange, VoterStatus};
 use crate::state::OperationId;
 use crate::status::node::NodeStatus;
 
-/// How long connecting to one address may take while there are others.
+/// The connect timeout for one address, if there are several.
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);
-/// How long a process may take to say whether it is ready, before a change is taken to another one.
-const AWAKE_WITHIN: Duration = Duration::from_millis(500);
-/// The part of a deadline in which a process is to answer; the rest is for the way back. Without it a refusal at the
-/// last moment would come to nobody, and nobody would know what became of the change.
-const ANSWERED_WITHIN: f64 = 0.9;
+/// The timeout of the liveness check that precedes a change.
+const LIVENESS_TIMEOUT: Duration = Duration::from_millis(500);
+/// The fraction of a deadline that the server gets. The rest is for the response to travel back.
+/// Otherwise a last-moment refusal would be lost, and the change's outcome would be unknown.
+const SERVER_DEADLINE_FRACTION: f64 = 0.9;
 
-/// A client of the admin API behind any of its addresses.
+/// A client of the admin API. It can be given the addresses of any voters and nodes, and tries them
+/// in order.
+///
+/// # Examples
+///
+/// ```
+/// # use std::net::TcpListener;
+/// use std::time::Duration;
+///
+/// use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
+/// # use palisade_sidecar::agent::{NodeAgent, NodeConfig};
+/// # use palisade_sidecar::role::{Timings, VoterConfig};
+/// # use palisade_sidecar::voter::Voter;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let directory = tempfile::tempdir()?;
+/// # let ports = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
+/// # let (listen, admin_address) = (ports[0].local_addr()?, ports[1].local_addr()?);
+/// # drop(ports);
+/// # let voter = Voter::start(VoterConfig {
+/// #     name: "v1".to_owned(),
+/// #     data_directory: directory.path().join("v1"),
+/// #     listen,
+/// #     admin_listen: admin_address,
+/// #     peers: vec![("v1".to_owned(), listen.to_string())],
+/// #     failure_domain: String::new(),
+/// #     timings: Timings::default(),
+/// # })
+/// # .await?;
+/// # let config = NodeConfig::new("n1", directory.path().join("n1"), vec![listen.to_string()]);
+/// # let node = NodeAgent::start(config).await?;
+/// # node.ready(Duration::from_secs(30)).await?;
+/// let admin = AdminClient::new(vec![format!("http://{admin_address}")]);
+/// let deadline = Duration::from_secs(10);
+///
+/// let request = CreateStreamRequest { name: "orders".to_owned(), ..Default::default() };
+/// let answer = admin.create_stream(&request, deadline).await?;
+/// assert!(matches!(answer, AdminAnswer::Admitted { .. }), "{answer:?}");
+///
+/// for partition in admin.partitions(Some("orders"), deadline).await? {
+///     println!("{} is owned by {:?}", partition.name, partition.owner);
+/// }
+/// # node.stop().await?;
+/// # voter.stop().await;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct AdminClient {
     urls: Vec<String>,
 }
 
 impl AdminClient {
-    /// A client of the processes at these addresses, each `http://HOST:PORT`. Nothing is connected yet.
+    /// Creates a client for these addresses, each `http://HOST:PORT`. It does not connect yet.
     #[must_use]
     pub fn new(urls: Vec<String>) -> AdminClient {
         AdminClient { urls }
     }
 
-    /// The status as the first process that answers sees it.
+    /// Returns the cluster's status as seen by the first process that answers.
     ///
     /// # Errors
     ///
-    /// [`AdminError`]: no process answered, or not in this API's words.
+    /// [`AdminError`]: no process answered, or the response was not from this API.
     pub async fn status(&self, deadline: Duration) -> Result<StatusReport, AdminError> {
-        self.show("/v1/status", deadline).await
+        self.get_json("/v1/status", deadline).await
     }
 
-    /// All streams.
+    /// Lists all streams.
     ///
     /// # Errors
     ///
     /// As [`status`](AdminClient::status).
     pub async fn streams(&self, deadline: Duration) -> Result<Vec<StreamEntry>, AdminError> {
-        self.show("/v1/streams", deadline).await
+        self.get_json("/v1/streams", deadline).await
     }
 
-    /// All nodes.
+    /// Lists all nodes.
     ///
     /// # Errors
     ///
     /// As [`status`](AdminClient::status).
     pub async fn nodes(&self, deadline: Duration) -> Result<Vec<NodeEntry>, AdminError> {
-        self.show("/v1/nodes", deadline).await
+        self.get_json("/v1/nodes", deadline).await
     }
 
-    /// What a node says of itself.
+    /// Returns a node's own status.
     ///
     /// # Errors
     ///
-    /// As [`status`](AdminClient::status); refused by a process that is no node.
+    /// As [`status`](AdminClient::status). A process that is not a node refuses the request.
     pub async fn node(&self, deadline: Duration) -> Result<NodeStatus, AdminError> {
-        self.show("/v1/node", deadline).await
+        self.get_json("/v1/node", deadline).await
     }
 
-    /// Every setting of the cluster.
+    /// Lists all cluster settings.
     ///
     /// # Errors
     ///
     /// As [`status`](AdminClient::status).
     pub async fn config(&self, deadline: Duration) -> Result<Vec<ConfigEntry>, AdminError> {
-        self.show("/v1/config", deadline).await
+        self.get_json("/v1/config", deadline).await
     }
 
-    /// All partitions, or those of one stream.
+    /// Lists all partitions, or those of one stream.
     ///
     /// # Errors
     ///
@@ -100,10 +147,11 @@ impl AdminClient {
         deadline: Duration,
     ) -> Result<Vec<PartitionEntry>, AdminError> {
         let query = stream.map_or_else(String::new, |name| format!("?stream={}", escape(name)));
-        self.show(&format!("/v1/partitions{query}"), deadline).await
+        self.get_json(&format!("/v1/partitions{query}"), deadline).await
     }
 
-    /// One partition by its number; `None` if the stream has none such. Lists of large streams end before the last.
+    /// Returns one partition by its index, or `None` if it does not exist. Use this for large
+    /// streams, whose partition list is truncated.
     ///
     /// # Errors
     ///
@@ -115,11 +163,11 @@ impl AdminClient {
         deadline: Duration,
     ) -> Result<Option<PartitionEntry>, AdminError> {
         let path = format!("/v1/partitions?stream={}&index={index}", escape(stream));
-        let found: Vec<PartitionEntry> = self.show(&path, deadline).await?;
+        let found: Vec<PartitionEntry> = self.get_json(&path, deadline).await?;
         Ok(found.into_iter().next())
     }
 
-    /// One stream by name; `None` if there is none.
+    /// Returns one stream by its name, or `None` if it does not exist.
     ///
     /// # Errors
     ///
@@ -129,10 +177,10 @@ impl AdminClient {
         name: &str,
         deadline: Duration,
     ) -> Result<Option<StreamEntry>, AdminError> {
-        found(self.show(&format!("/v1/streams/{}", escape(name)), deadline).await)
+        found(self.get_json(&format!("/v1/streams/{}", escape(name)), deadline).await)
     }
 
-    /// What became of an operation; `None` if the process that answers knows nothing of it.
+    /// Returns the outcome of an operation, or `None` if the answering process does not know it.
     ///
     /// # Errors
     ///
@@ -142,10 +190,10 @@ impl AdminClient {
         id: OperationId,
         deadline: Duration,
     ) -> Result<Option<OperationEntry>, AdminError> {
-        found(self.show(&format!("/v1/operations/{id}"), deadline).await)
+        found(self.get_json(&format!("/v1/operations/{id}"), deadline).await)
     }
 
-    /// Creates a stream. Under one operation id it is created once, however often this is repeated.
+    /// Creates a stream. Repeating the call with the same operation id creates it only once.
     ///
     /// # Errors
     ///
@@ -190,16 +238,16 @@ impl AdminClient {
         let stream = stream.map(|name| format!("stream={}", escape(name)));
         let query: Vec<_> =
             stream.into_iter().chain(index.map(|it| format!("index={it}"))).collect();
-        self.show(&format!("/v1/partitions?{}", query.join("&")), deadline).await
+        self.get_json(&format!("/v1/partitions?{}", query.join("&")), deadline).await
     }
 
-    /// All voters and learners.
+    /// Lists all voters and learners.
     ///
     /// # Errors
     ///
     /// As [`status`](AdminClient::status).
     pub async fn voters(&self, deadline: Duration) -> Result<Vec<VoterStatus>, AdminError> {
-        self.show("/v1/voters", deadline).await
+        self.get_json("/v1/voters", deadline).await
     }
 
     /// Changes the voters.
@@ -215,16 +263,17 @@ impl AdminClient {
         self.change(&ChangeRequest::new(AdminChange::Voters(change)), deadline).await
     }
 
-    /// Tells whether a voter or node can stop for a while without anything else stopping.
+    /// Checks whether a voter or node can be stopped temporarily without making anything
+    /// unavailable.
     ///
     /// # Errors
     ///
     /// As [`status`](AdminClient::status).
     pub async fn can_stop(&self, name: &str, deadline: Duration) -> Result<CanStop, AdminError> {
-        self.show(&format!("/v1/can-stop/{}", escape(name)), deadline).await
+        self.get_json(&format!("/v1/can-stop/{}", escape(name)), deadline).await
     }
 
-    /// Tells what would go on and what would stop without these voters and nodes.
+    /// Predicts what would continue and what would stop if these voters and nodes were lost.
     ///
     /// # Errors
     ///
@@ -235,19 +284,20 @@ impl AdminClient {
         deadline: Duration,
     ) -> Result<Outlook, AdminError> {
         let names: Vec<_> = lost.iter().map(|name| escape(name)).collect();
-        self.show(&format!("/v1/explain?if_lost={}", names.join(",")), deadline).await
+        self.get_json(&format!("/v1/explain?if_lost={}", names.join(",")), deadline).await
     }
 
-    /// Looks for what will hurt one day.
+    /// Checks the cluster for problems and risks, as `palisade doctor` does.
     ///
     /// # Errors
     ///
     /// As [`status`](AdminClient::status).
     pub async fn doctor(&self, deadline: Duration) -> Result<Vec<Finding>, AdminError> {
-        self.show("/v1/doctor", deadline).await
+        self.get_json("/v1/doctor", deadline).await
     }
 
-    /// Begins a drill on every voter, or ends it with zero.
+    /// Starts a drill on every voter, in which the cluster behaves as if the majority were lost. A
+    /// duration of zero ends the drill.
     ///
     /// # Errors
     ///
@@ -261,7 +311,7 @@ impl AdminClient {
         read(self.fetch(&Method::POST, &path, deadline).await?)
     }
 
-    /// The metadata as one voter has applied it, as a snapshot file.
+    /// Downloads the metadata that one voter has applied, as a snapshot file.
     ///
     /// # Errors
     ///
@@ -271,11 +321,11 @@ impl AdminClient {
         if reply.status == StatusCode::OK {
             return Ok(reply.body);
         }
-        // Whatever else it is, it is not a list of nothing: `read` names the refusal.
+        // Any other status has an error body, which `read` converts.
         read::<()>(reply).map(|()| Bytes::new())
     }
 
-    async fn show<T: DeserializeOwned>(
+    async fn get_json<T: DeserializeOwned>(
         &self,
         path: &str,
         deadline: Duration,
@@ -283,13 +333,13 @@ impl AdminClient {
         read(self.fetch(&Method::GET, path, deadline).await?)
     }
 
-    /// The answer of the first process that has one, as it is.
-    pub(crate) async fn pass_on(&self, path: &str, deadline: Duration) -> Result<Page, AdminError> {
+    /// Returns the first response unchanged, for proxying.
+    pub(crate) async fn proxy(&self, path: &str, deadline: Duration) -> Result<Page, AdminError> {
         let reply = self.fetch(&Method::GET, path, deadline).await?;
         Ok(Page { status: reply.status, age: reply.age, body: reply.body })
     }
 
-    /// Asks one address after the other until one has an answer.
+    /// Tries each address in turn until one responds.
     async fn fetch(
         &self,
         method: &Method,
@@ -299,10 +349,10 @@ impl AdminClient {
         let until = Instant::now() + deadline;
         let mut tried = Vec::new();
         let mut refused = None;
-        for (place, url) in self.urls.iter().enumerate() {
-            let share = share_until(until, self.urls.len() - place);
+        for (position, url) in self.urls.iter().enumerate() {
+            let share = share_until(until, self.urls.len() - position);
             let connect = self.connect_within(share);
-            match ask(url, method, path, Bytes::new(), (connect, share)).await? {
+            match send_request(url, method, path, Bytes::new(), (connect, share)).await? {
                 Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
                     refused = Some(reply);
                 }
@@ -317,11 +367,11 @@ impl AdminClient {
         }
     }
 
-    /// Asks for a change. Under one operation id it is made once, however often this is repeated.
+    /// Requests a change. Repeating the call with the same operation id applies it only once.
     ///
     /// # Errors
     ///
-    /// [`AdminError`]: nothing was sent, or what answered is not this API.
+    /// [`AdminError`]: the request was not sent, or the response was not from this API.
     pub async fn change(
         &self,
         request: &ChangeRequest,
@@ -334,23 +384,25 @@ impl AdminClient {
         let mut tried = Vec::new();
         let mut refusal = None;
         let mut may_have_arrived = false;
-        for (place, url) in self.urls.iter().enumerate() {
-            // A process that hangs takes its share only: under one operation id the next may be asked as well.
-            let share = share_until(until, self.urls.len() - place);
-            let left = share.saturating_duration_since(Instant::now()).mul_f64(ANSWERED_WITHIN);
+        for (position, url) in self.urls.iter().enumerate() {
+            // A hung process uses only its share of the deadline. The operation id makes it safe to
+            // try the next address too.
+            let share = share_until(until, self.urls.len() - position);
+            let left =
+                share.saturating_duration_since(Instant::now()).mul_f64(SERVER_DEADLINE_FRACTION);
             let path = format!("/v1/changes?deadline_ms={}", left.as_millis());
             let connect = self.connect_within(share);
             if self.urls.len() > 1
-                && let Err(why) = is_awake(url, share).await?
+                && let Err(why) = check_responsive(url, share).await?
             {
                 tried.push(why);
                 continue;
             }
-            match ask(url, &Method::POST, &path, body.clone(), (connect, share)).await? {
+            match send_request(url, &Method::POST, &path, body.clone(), (connect, share)).await? {
                 Ok(reply) => match read::<AdminAnswer>(reply)? {
-                    // This process cannot; another one may reach a majority.
+                    // This process cannot reach a majority, but another one may.
                     answer @ AdminAnswer::Refused { retry_after_ms: 1.., .. } => {
-                        refusal = Some(clearer(refusal, answer));
+                        refusal = Some(better_informed(refusal, answer));
                     }
                     AdminAnswer::Refused { reason, .. } if reason == "stopping" => {}
                     AdminAnswer::Unknown { .. } => may_have_arrived = true,
@@ -371,25 +423,26 @@ impl AdminClient {
         }
     }
 
-    /// By when a connection must stand. One address alone may take all the time there is.
+    /// Returns the deadline for connecting. A single address may use all the remaining time.
     fn connect_within(&self, until: Instant) -> Instant {
         if self.urls.len() == 1 { until } else { until.min(Instant::now() + CONNECT_WITHIN) }
     }
 }
 
-/// Finds out whether a process answers at all. One that stands still would take a change and perhaps make it when it goes on,
-/// long after its caller has gone: while there are others it is not sent there.
-async fn is_awake(url: &str, until: Instant) -> Result<Result<(), String>, AdminError> {
-    let until = until.min(Instant::now() + AWAKE_WITHIN);
-    let asked = ask(url, &Method::GET, "/ready/admin", Bytes::new(), (until, until)).await?;
+/// Checks whether a process responds at all. A stalled process would queue a change and might apply
+/// it long after the caller has given up, so it is skipped if there are other addresses.
+async fn check_responsive(url: &str, until: Instant) -> Result<Result<(), String>, AdminError> {
+    let until = until.min(Instant::now() + LIVENESS_TIMEOUT);
+    let asked =
+        send_request(url, &Method::GET, "/ready/admin", Bytes::new(), (until, until)).await?;
     Ok(match asked {
         Ok(_) => Ok(()),
         Err(Failure::NotSent(why) | Failure::Lost(why)) => Err(why),
     })
 }
 
-/// Of two refusals, the one of the process that sees more voters.
-fn clearer(first: Option<AdminAnswer>, second: AdminAnswer) -> AdminAnswer {
+/// Returns the refusal from the process that sees more live voters.
+fn better_informed(first: Option<AdminAnswer>, second: AdminAnswer) -> AdminAnswer {
     let seen = |answer: &AdminAnswer| match answer {
         AdminAnswer::Refused { live, .. } => *live,
         _ => 0,
@@ -400,7 +453,8 @@ fn clearer(first: Option<AdminAnswer>, second: AdminAnswer) -> AdminAnswer {
     }
 }
 
-/// Divides what is left of the deadline among the addresses that are left.
+/// Divides the remaining time among the remaining addresses, and returns the next address's
+/// deadline.
 fn share_until(until: Instant, addresses_left: usize) -> Instant {
     let left = until.saturating_duration_since(Instant::now());
     Instant::now() + left / u32::try_from(addresses_left.max(1)).unwrap_or(u32::MAX)
@@ -414,7 +468,7 @@ fn found<T>(shown: Result<T, AdminError>) -> Result<Option<T>, AdminError> {
     }
 }
 
-/// Escapes a name for a path or query; any byte may stand in what a caller types.
+/// Percent-encodes a name for a path or a query.
 fn escape(name: &str) -> String {
     let mut escaped = String::with_capacity(name.len());
     for byte in name.bytes() {

@@ -1,5 +1,5 @@
-//! The connections of the admin server: bounded in number. Whoever keeps one open for nothing must take neither the
-//! file descriptors that leases and the voters' own connections need, nor the place of somebody who asks.
+//! The admin server's connections: their limit and their timeouts. Idle connections must neither
+//! use up the file descriptors that leases and Raft need, nor lock out active clients.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,88 +23,93 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 use super::server::problem;
 use crate::net::connection_limit::{ConnectionLimit, Evictable, Slot};
 
-/// Connections at a time.
-pub(super) const VISITORS_MAX: usize = 256;
-/// How long a whole request may take to arrive: the first one from the start of the connection, others from their first
-/// byte.
+/// The most open connections.
+pub(super) const CONNECTIONS_MAX: usize = 256;
+/// How long a complete request may take to arrive. The first request counts from the start of the
+/// connection, and later ones from their first byte.
 pub(super) const REQUEST_WITHIN: Duration = Duration::from_secs(5);
-/// How long an answer may take, longer than the longest deadline of a change, and how long the silence after it.
-const SILENCE_MAX: Duration = Duration::from_secs(90);
-/// For so long nobody has to give way: enough to say what one came for, and to take an answer.
-const STAY_MIN: Duration = Duration::from_millis(250);
-/// How long to wait for a place before somebody else has to give way.
-const LEAVE_WITHIN: Duration = Duration::from_millis(50);
+/// The timeout for a response, which exceeds the longest deadline of a change. It is also the idle
+/// timeout after a response.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long a connection is safe from eviction: enough to send a request or read a response.
+const EVICTION_GRACE: Duration = Duration::from_millis(250);
+/// How long to wait for a slot before evicting another connection.
+const EVICTION_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// Accepts as many as there are places. When there is none, who has waited for no answer for longest gives way.
-pub(super) struct Visitors {
+/// A listener with a connection limit. At the limit, it evicts the longest idle connection.
+pub(super) struct LimitedListener {
     listener: TcpListener,
     limit: ConnectionLimit<Mutex<Progress>>,
     request_within: Duration,
 }
 
 /// One connection.
-pub(super) struct Visitor {
+pub(super) struct Connection {
     stream: TcpStream,
-    visit: Visit,
+    state: ConnectionState,
     request_within: Duration,
     end: Pin<Box<Sleep>>,
-    _place: Slot,
+    _slot: Slot,
 }
 
-/// How far a connection is: known to itself, to its requests and to who looks for a place.
+/// The progress of a connection, shared with its request handlers and with the limiter.
 #[derive(Clone, Debug)]
-pub(super) struct Visit(Arc<Mutex<Progress>>);
+pub(super) struct ConnectionState(Arc<Mutex<Progress>>);
 
 #[derive(Debug)]
 struct Progress {
     stage: Stage,
     since: Instant,
-    /// When the connection ends, unless another stage begins before.
+    /// When the connection times out, unless another stage begins first.
     until: Instant,
-    /// Has the connection look at `until` again.
+    /// Wakes the connection so that it checks `until` again.
     waker: Option<Waker>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// A request is arriving, or the first one is awaited.
-    Asking,
-    /// All of it is here, and it has no answer yet.
-    Answering,
-    /// The answer is made; another request may come.
+    Receiving,
+    /// The request is complete and is being handled.
+    Handling,
+    /// The response has been produced, and another request may follow.
     Idle,
 }
 
-impl Visitors {
-    pub(super) fn new(listener: TcpListener, places: usize, request_within: Duration) -> Visitors {
-        Visitors { listener, limit: ConnectionLimit::new(places), request_within }
+impl LimitedListener {
+    pub(super) fn new(
+        listener: TcpListener,
+        connections_max: usize,
+        request_within: Duration,
+    ) -> LimitedListener {
+        LimitedListener { listener, limit: ConnectionLimit::new(connections_max), request_within }
     }
 
-    async fn find_place(&self) -> Slot {
+    async fn acquire_slot(&self) -> Slot {
         loop {
-            if let Some(place) = self.limit.try_acquire() {
-                return place;
+            if let Some(slot) = self.limit.try_acquire() {
+                return slot;
             }
             self.limit.evict(1);
-            if let Ok(place) = timeout(LEAVE_WITHIN, self.limit.acquire()).await {
-                return place;
+            if let Ok(slot) = timeout(EVICTION_TIMEOUT, self.limit.acquire()).await {
+                return slot;
             }
         }
     }
 }
 
-impl Listener for Visitors {
-    type Io = Visitor;
+impl Listener for LimitedListener {
+    type Io = Connection;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> (Visitor, SocketAddr) {
+    async fn accept(&mut self) -> (Connection, SocketAddr) {
         let (stream, address) = Listener::accept(&mut self.listener).await;
-        let place = self.find_place().await;
-        let visit = Visit::new(self.request_within);
-        self.limit.track(&visit.0);
+        let slot = self.acquire_slot().await;
+        let state = ConnectionState::new(self.request_within);
+        self.limit.track(&state.0);
         let request_within = self.request_within;
         let end = Box::pin(sleep(request_within));
-        (Visitor { stream, visit, request_within, end, _place: place }, address)
+        (Connection { stream, state, request_within, end, _slot: slot }, address)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -112,11 +117,16 @@ impl Listener for Visitors {
     }
 }
 
-impl Visit {
-    fn new(request_within: Duration) -> Visit {
+impl ConnectionState {
+    fn new(request_within: Duration) -> ConnectionState {
         let since = Instant::now();
         let until = since + request_within;
-        Visit(Arc::new(Mutex::new(Progress { stage: Stage::Asking, since, until, waker: None })))
+        ConnectionState(Arc::new(Mutex::new(Progress {
+            stage: Stage::Receiving,
+            since,
+            until,
+            waker: None,
+        })))
     }
 
     fn enter(&self, stage: Stage, within: Duration) {
@@ -137,7 +147,7 @@ impl Evictable for Mutex<Progress> {
     fn idle_since(&self) -> Option<Instant> {
         let (progress, now) = (lock(self), Instant::now());
         let is_closing = progress.until <= now;
-        let is_idle = progress.stage != Stage::Answering && progress.since + STAY_MIN <= now;
+        let is_idle = progress.stage != Stage::Handling && progress.since + EVICTION_GRACE <= now;
         (is_idle && !is_closing).then_some(progress.since)
     }
 
@@ -154,16 +164,16 @@ fn lock(progress: &Mutex<Progress>) -> MutexGuard<'_, Progress> {
     progress.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Connected<IncomingStream<'_, Visitors>> for Visit {
-    fn connect_info(stream: IncomingStream<'_, Visitors>) -> Visit {
-        stream.io().visit.clone()
+impl Connected<IncomingStream<'_, LimitedListener>> for ConnectionState {
+    fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> ConnectionState {
+        stream.io().state.clone()
     }
 }
 
-/// Has a request answered once all of it is here. From then on its connection gives way to nobody until there is an
-/// answer.
-pub(super) async fn take_whole(
-    ConnectInfo(visit): ConnectInfo<Visit>,
+/// Middleware that buffers the whole request before it is handled. While the handler runs, the
+/// connection cannot be evicted.
+pub(super) async fn buffer_request(
+    ConnectInfo(state): ConnectInfo<ConnectionState>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -173,24 +183,24 @@ pub(super) async fn take_whole(
         Ok(body) => body,
         Err(error) => return problem(error.status(), "too_large", &error.body_text()),
     };
-    visit.enter(Stage::Answering, SILENCE_MAX);
+    state.enter(Stage::Handling, IDLE_TIMEOUT);
     let response = next.run(Request::from_parts(parts, Body::from(body))).await;
-    visit.enter(Stage::Idle, SILENCE_MAX);
+    state.enter(Stage::Idle, IDLE_TIMEOUT);
     response
 }
 
-impl Visitor {
-    /// Passes on what the socket says. While it says nothing, the connection may come to its end.
-    fn unless_over<T>(
+impl Connection {
+    /// Returns the socket's result if it is ready. Otherwise waits for the connection's deadline.
+    fn poll_deadline<T>(
         &mut self,
         context: &mut Context<'_>,
-        said: Poll<io::Result<T>>,
+        result: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
-        if said.is_ready() {
-            return said;
+        if result.is_ready() {
+            return result;
         }
         let until = {
-            let mut progress = self.visit.lock();
+            let mut progress = self.state.lock();
             progress.waker = Some(context.waker().clone());
             progress.until
         };
@@ -202,34 +212,34 @@ impl Visitor {
     }
 }
 
-impl AsyncRead for Visitor {
+impl AsyncRead for Connection {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let visitor = self.get_mut();
+        let connection = self.get_mut();
         let filled_before = buffer.filled().len();
-        let read = Pin::new(&mut visitor.stream).poll_read(context, buffer);
-        let is_idle = visitor.visit.lock().stage == Stage::Idle;
+        let read = Pin::new(&mut connection.stream).poll_read(context, buffer);
+        let is_idle = connection.state.lock().stage == Stage::Idle;
         if is_idle && buffer.filled().len() > filled_before {
-            visitor.visit.enter(Stage::Asking, visitor.request_within);
+            connection.state.enter(Stage::Receiving, connection.request_within);
         }
-        visitor.unless_over(context, read)
+        connection.poll_deadline(context, read)
     }
 }
 
 // No vectored writes: `writev` to a closed connection raises SIGPIPE, which ends a host program
 // that has not turned it off. Plain writes are sent with `MSG_NOSIGNAL`.
-impl AsyncWrite for Visitor {
+impl AsyncWrite for Connection {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let visitor = self.get_mut();
-        let written = Pin::new(&mut visitor.stream).poll_write(context, bytes);
-        visitor.unless_over(context, written)
+        let connection = self.get_mut();
+        let written = Pin::new(&mut connection.stream).poll_write(context, bytes);
+        connection.poll_deadline(context, written)
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -251,65 +261,69 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(30);
     const DAY: Duration = Duration::from_secs(86_400);
 
-    /// Serves `/` at once, and `/slow` between two meetings.
-    async fn serve(places: usize, request_within: Duration, meeting: Arc<Barrier>) -> SocketAddr {
+    /// Serves `/` at once, and `/slow` after two waits on the barrier.
+    async fn serve(
+        connections_max: usize,
+        request_within: Duration,
+        barrier: Arc<Barrier>,
+    ) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let visitors = Visitors::new(listener, places, request_within);
+        let limited = LimitedListener::new(listener, connections_max, request_within);
         let slow = move || async move {
-            meeting.wait().await;
-            meeting.wait().await;
+            barrier.wait().await;
+            barrier.wait().await;
             "late"
         };
         let router = Router::new().route("/", get(|| async { "here" })).route("/slow", get(slow));
-        let router = router.layer(from_fn(take_whole));
-        let service = router.into_make_service_with_connect_info::<Visit>();
-        tokio::spawn(async move { axum::serve(visitors, service).await });
+        let router = router.layer(from_fn(buffer_request));
+        let service = router.into_make_service_with_connect_info::<ConnectionState>();
+        tokio::spawn(async move { axum::serve(limited, service).await });
         address
     }
 
-    async fn say(address: SocketAddr, text: &str) -> TcpStream {
+    async fn send(address: SocketAddr, text: &str) -> TcpStream {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(text.as_bytes()).await.unwrap();
         stream
     }
 
     async fn ask(address: SocketAddr, path: &str) -> TcpStream {
-        say(address, &format!("GET {path} HTTP/1.1\r\nhost: v\r\nconnection: close\r\n\r\n")).await
+        send(address, &format!("GET {path} HTTP/1.1\r\nhost: v\r\nconnection: close\r\n\r\n")).await
     }
 
     async fn answer_on(mut stream: TcpStream) -> String {
         let mut answer = String::new();
-        timeout(PATIENCE, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
+        timeout(TEST_TIMEOUT, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
         answer
     }
 
     #[tokio::test]
-    async fn who_asks_nothing_makes_room_for_who_does() {
+    async fn idle_connection_is_evicted_for_a_new_one() {
         let address = serve(2, DAY, Arc::new(Barrier::new(2))).await;
         let answered = "GET / HTTP/1.1\r\nhost: v\r\n\r\n";
         let without_body = "POST / HTTP/1.1\r\nhost: v\r\ncontent-length: 9\r\n\r\n{";
 
         for text in ["", "G", "GET / HTTP/1.1\r\nhost: ", answered, without_body] {
-            let _silent = [say(address, text).await, say(address, text).await];
+            let _silent = [send(address, text).await, send(address, text).await];
             let answer = answer_on(ask(address, "/").await).await;
             assert!(answer.ends_with("here"), "{text:?}: {answer}");
         }
     }
 
     #[tokio::test]
-    async fn who_waits_for_an_answer_gives_way_to_nobody() {
-        let meeting = Arc::new(Barrier::new(2));
-        let address = serve(1, DAY, meeting.clone()).await;
+    async fn connection_that_waits_for_a_response_is_not_evicted() {
+        let barrier = Arc::new(Barrier::new(2));
+        let address = serve(1, DAY, barrier.clone()).await;
         let waiting = ask(address, "/slow").await;
-        meeting.wait().await;
+        barrier.wait().await;
 
         let mut next = ask(address, "/").await;
-        let early = timeout(2 * STAY_MIN, next.read(&mut [0])).await;
-        meeting.wait().await;
+        let early = timeout(2 * EVICTION_GRACE, next.read(&mut [0])).await;
+        barrier.wait().await;
 
         assert!(early.is_err(), "{early:?}");
         assert!(answer_on(waiting).await.ends_with("late"));
@@ -317,9 +331,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_that_comes_byte_by_byte_is_not_waited_for() {
+    async fn request_that_arrives_byte_by_byte_times_out() {
         let address = serve(1, Duration::from_millis(50), Arc::new(Barrier::new(2))).await;
-        let mut stream = say(address, "G").await;
+        let mut stream = send(address, "G").await;
 
         let dripping = async {
             while timeout(Duration::from_millis(10), stream.read(&mut [0])).await.is_err() {
@@ -329,6 +343,6 @@ mod tests {
             }
         };
 
-        assert!(timeout(PATIENCE, dripping).await.is_ok());
+        assert!(timeout(TEST_TIMEOUT, dripping).await.is_ok());
     }
 }

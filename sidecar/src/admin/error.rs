@@ -2,27 +2,27 @@
 
 use super::messages::AdminAnswer;
 
-/// Why there is no answer. Nothing is known to have changed.
+/// The reason why a request got no usable response. No change is known to have been applied.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AdminError {
     /// The client was given no address.
     #[error("no admin address was given")]
     NoAddress,
-    /// Not `http://HOST:PORT`.
+    /// An address is not of the form `http://HOST:PORT`.
     #[error("{url:?} is not http://HOST:PORT")]
     BadUrl {
-        /// The text.
+        /// The invalid address.
         url: String,
     },
     /// No address could be reached; nothing was sent.
     #[error("no admin address answers: {}", tried.join("; "))]
     Unreachable {
-        /// Each address and why.
+        /// Each address with its error.
         tried: Vec<String>,
     },
-    /// An address answered with something that is not of this API.
-    #[error("{url} answered {status} with something that is not of this API: {body}")]
+    /// The response did not come from the admin API.
+    #[error("{url} answered {status} with something that is not the admin API: {body}")]
     NotThisApi {
         /// The address.
         url: String,
@@ -31,12 +31,12 @@ pub enum AdminError {
         /// The beginning of the body.
         body: String,
     },
-    /// What was asked for could not be shown.
+    /// The server refused a query.
     #[error("{url} refused: {}", message_of(answer))]
     Refused {
         /// The address.
         url: String,
-        /// The refusal, with everything scripts rely on.
+        /// The refusal, with its machine-readable reason.
         answer: Box<AdminAnswer>,
     },
 }

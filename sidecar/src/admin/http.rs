@@ -13,18 +13,19 @@ use super::error::AdminError;
 use super::messages::AdminAnswer;
 use super::source::AGE_HEADER;
 
-/// The largest answer that is read.
+/// The largest response that is read.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// Where a voter hands out its metadata as a snapshot.
+/// The route at which a voter serves a snapshot of its metadata.
 pub(super) const SNAPSHOT_PATH: &str = "/v1/snapshot";
-/// The largest snapshot that is read. A million partitions, each with a full history, take more than half of it.
+/// The largest snapshot that is read. A million partitions, each with a full history, take more
+/// than half of it.
 const SNAPSHOT_BYTES_MAX: usize = 2 << 30;
 
-/// One HTTP answer.
+/// One HTTP response.
 pub(super) struct Reply {
     url: String,
     pub(super) status: StatusCode,
-    /// How old the metadata is that it was made from, if it says so.
+    /// The age of the metadata behind the response, if the server sent it.
     pub(super) age: Option<HeaderValue>,
     pub(super) body: Bytes,
 }
@@ -37,7 +38,7 @@ pub(super) enum Failure {
     Lost(String),
 }
 
-pub(super) async fn ask(
+pub(super) async fn send_request(
     url: &str,
     method: &Method,
     path: &str,
@@ -73,11 +74,11 @@ pub(super) async fn ask(
     }
 }
 
-/// What to look at when somebody answers, and not in HTTP.
+/// Returns a hint for a server that answered in a protocol other than HTTP.
 fn hint(error: &(dyn std::error::Error + 'static)) -> &'static str {
     let error = error.downcast_ref::<hyper::Error>();
-    let is_strange = error.is_some_and(|it| it.is_parse() || it.is_incomplete_message());
-    if is_strange { " (is that the port of --admin-listen?)" } else { "" }
+    let is_not_http = error.is_some_and(|it| it.is_parse() || it.is_incomplete_message());
+    if is_not_http { " (is that the port of --admin-listen?)" } else { "" }
 }
 
 async fn exchange(

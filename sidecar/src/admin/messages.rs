@@ -1,4 +1,5 @@
-//! The JSON of the admin API. Keys are what scripts rely on: add, never rename.
+//! The JSON bodies of the admin API. Scripts rely on the keys, so keys may be added but never
+//! renamed.
 
 use std::time::Duration;
 
@@ -14,57 +15,59 @@ use crate::state::{
     Setting, Stream, StreamKind, StreamSettings, View,
 };
 
-/// The answer to every change.
+/// The outcome of a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum AdminAnswer {
-    /// A majority admitted it.
+    /// A majority of the voters committed the change.
     Admitted {
         /// Metadata index of the change.
         index: u64,
-        /// Its operation.
+        /// The operation id of the change.
         operation_id: OperationId,
-        /// The uuid of the stream it made.
+        /// The uuid of the stream that was created, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         stream: Option<Uuid>,
-        /// Whether it was only tried.
+        /// Whether this was a dry run, which changed nothing.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         dry_run: bool,
-        /// What a node that is now drained goes on owning, because no other copy can take over.
+        /// The partitions that a newly drained node still owns because no other replica can take
+        /// over.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         keeps: Vec<Kept>,
     },
-    /// It took no effect and never will.
+    /// The change had no effect and never will.
     Refused {
-        /// The word for scripts.
+        /// A stable, machine-readable code.
         reason: String,
-        /// The sentence for people.
+        /// A human-readable explanation.
         #[serde(default)]
         message: String,
-        /// Voters seen live from where it was asked.
+        /// The number of voters that the answering process sees as live.
         live: usize,
-        /// Voters a majority needs.
+        /// The number of voters that a majority needs.
         needed: usize,
-        /// Voters not seen live.
+        /// The voters that are not seen as live.
         missing: Vec<String>,
-        /// When asking again can make sense; 0: not without changing the request.
+        /// The delay after which a retry may succeed. 0 means that the same request would be
+        /// refused again.
         retry_after_ms: u64,
     },
-    /// It may take effect; ask again by id.
+    /// The change may or may not take effect. Look it up by its operation id.
     Unknown {
-        /// The id to ask with, or to repeat the change under.
+        /// The id with which to look up or retry the change.
         operation_id: OperationId,
     },
 }
 
 impl AdminAnswer {
-    /// Whether it was refused because there is no such thing.
+    /// Returns whether the request was refused because its target does not exist.
     #[must_use]
     pub fn is_not_found(&self) -> bool {
         matches!(self, AdminAnswer::Refused { reason, .. } if reason.ends_with("_not_found"))
     }
 
-    /// A refusal with the counts of `majority`.
+    /// Builds a refusal with the voter counts of `majority`.
     #[must_use]
     pub fn refused(reason: &Refusal, majority: &Majority, retry_after_ms: u64) -> AdminAnswer {
         AdminAnswer::Refused {
@@ -113,7 +116,7 @@ pub(super) fn stream_of(done: &Done) -> Option<Uuid> {
     }
 }
 
-/// The body of `POST /v1/streams`. What is left out has the default shown.
+/// The body of `POST /v1/streams`. Omitted fields have the defaults shown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CreateStreamRequest {
@@ -121,23 +124,23 @@ pub struct CreateStreamRequest {
     pub name: String,
     /// `log` (default) or `queue`.
     pub kind: StreamKind,
-    /// Default 1.
+    /// The number of partitions. Default: 1.
     pub partitions: u32,
-    /// Default 1.
+    /// The number of replicas of each partition. Default: 1.
     pub replicas: u8,
-    /// Default: a majority of the replicas.
+    /// How many replicas must have an append before it is acknowledged. Default: a majority.
     pub ack_quorum: Option<u8>,
-    /// Default `serve-settled`.
+    /// The behaviour while the metadata majority is lost. Default: `serve-settled`.
     pub policy: Policy,
-    /// Largest segment; 0: the engine's default.
+    /// The maximum segment size. 0 selects the engine's default.
     pub segment_bytes: u64,
-    /// Bytes kept a partition; 0: no limit.
+    /// The bytes retained per partition. 0 means no limit.
     pub retention_bytes: u64,
-    /// Milliseconds a record is kept; 0: no limit.
+    /// How long records are retained. 0 means no limit.
     pub retention_ms: u64,
-    /// Only tells what would be answered.
+    /// Validates the change without applying it.
     pub dry_run: bool,
-    /// Repeat it to ask for the answer to an earlier try.
+    /// The idempotency key. Reuse the id of an earlier attempt to get that attempt's outcome.
     pub operation_id: Option<OperationId>,
 }
 
@@ -160,7 +163,7 @@ impl Default for CreateStreamRequest {
 }
 
 impl CreateStreamRequest {
-    /// The command it stands for.
+    /// Returns the metadata command for this request.
     #[must_use]
     pub fn command(&self) -> Command {
         Command::CreateStream(CreateStream {
@@ -168,7 +171,8 @@ impl CreateStreamRequest {
             kind: self.kind,
             partitions: self.partitions,
             replicas: self.replicas,
-            // With one of three a seal needs all of them (`PROTOCOL.md` 7): an owner that is gone could not be replaced.
+            // With an ack quorum of one in three, a seal needs all replicas (`PROTOCOL.md` 7), so a
+            // failed owner could not be replaced.
             ack_quorum: self.ack_quorum.unwrap_or(self.replicas / 2 + 1),
             policy: self.policy,
             settings: StreamSettings {
@@ -183,37 +187,37 @@ impl CreateStreamRequest {
 /// `GET /v1/status`: the quorum as the answering process sees it, and the nodes it knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusReport {
-    /// The majority.
+    /// The state of the metadata majority.
     pub majority: Majority,
-    /// What goes on right now.
+    /// Descriptions of the operations that work right now.
     pub continues: Vec<String>,
-    /// What is refused right now.
+    /// Descriptions of the operations that are unavailable right now.
     pub stops: Vec<String>,
-    /// Each voter as seen from there.
+    /// Each voter as the answering process sees it.
     pub voters: Vec<VoterStatus>,
     /// The nodes.
     pub nodes: Vec<NodeEntry>,
-    /// How old what is shown is.
+    /// The age of this information.
     pub age_ms: u64,
-    /// The process that answers: the picture is the one it has.
+    /// The name of the answering process.
     #[serde(default)]
     pub seen_by: String,
-    /// Who has a vote, as last committed.
+    /// The last committed set of voters.
     #[serde(default)]
     pub membership: Membership,
     /// The streams by policy.
     #[serde(default)]
     pub policies: Vec<PolicyShape>,
-    /// The load of both jobs, and which is under strain.
+    /// The load on the data nodes and on the metadata role, and which of them is under strain.
     #[serde(default)]
     pub load: Load,
-    /// Copies that take no part in their partition: they neither acknowledge nor are elected.
+    /// The offline replicas. They neither acknowledge appends nor can be elected.
     #[serde(default)]
     pub failed_copies: FailedCopies,
 }
 
 impl StatusReport {
-    /// Puts the quorum and the nodes together.
+    /// Combines a quorum status and a node list.
     #[must_use]
     pub fn new(seen_by: &str, quorum: QuorumStatus, nodes: Vec<NodeEntry>) -> StatusReport {
         StatusReport {
@@ -235,35 +239,37 @@ impl StatusReport {
 /// One node of `GET /v1/nodes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {
-    /// Its id.
+    /// The node's id.
     pub id: u32,
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Its failure domain.
+    /// The node's failure domain.
     pub rack: String,
-    /// Its latest run.
+    /// The node's latest incarnation.
     pub incarnation: u64,
-    /// Whether that run was declared gone.
+    /// Whether that incarnation was declared gone.
     pub gone: bool,
-    /// Nobody leads who would look after it, and the voter that was asked has not heard it lately.
+    /// Whether the answering voter has not heard from the node recently, while there is no leader
+    /// to declare it gone.
     #[serde(default)]
     pub silent: bool,
-    /// Where it serves records.
+    /// The address of the node's data port.
     pub data_address: String,
-    /// Where its admin API listens.
+    /// The address of the node's admin API.
     pub admin_address: String,
     /// How many partitions it owns.
     pub partitions_owned: usize,
     /// How many replicas it has.
     #[serde(default)]
     pub replicas: u32,
-    /// What it may be given.
+    /// Which partitions and replicas the node may be assigned.
     #[serde(default)]
     pub duty: Duty,
-    /// Index of the last change of its record; what `expected_version` compares.
+    /// The metadata index of the node's last change. `expected_version` is compared with it.
     #[serde(default)]
     pub version: u64,
-    /// While it is drained: what it goes on owning because no other copy can take over, at most 16 of them.
+    /// For a drained node, up to 16 partitions that it still owns because no other replica can take
+    /// over.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keeps: Vec<Kept>,
 }
@@ -297,27 +303,27 @@ impl NodeEntry {
 /// One stream of `GET /v1/streams`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamEntry {
-    /// Its name.
+    /// The stream's name.
     pub name: String,
-    /// Its uuid.
+    /// The stream's uuid.
     pub uuid: Uuid,
     /// `log` or `queue`.
     pub kind: StreamKind,
-    /// How many partitions.
+    /// The number of partitions.
     pub partitions: usize,
-    /// Copies of each.
+    /// The number of replicas of each partition.
     pub replicas: u8,
-    /// How many acknowledge.
+    /// How many replicas must have an append before it is acknowledged.
     pub ack_quorum: u8,
-    /// What goes on without the majority.
+    /// The behaviour while the metadata majority is lost.
     pub policy: Policy,
-    /// Largest segment; 0: the engine's default.
+    /// The maximum segment size. 0 selects the engine's default.
     pub segment_bytes: u64,
-    /// Bytes kept a partition; 0: no limit.
+    /// The bytes retained per partition. 0 means no limit.
     pub retention_bytes: u64,
-    /// Milliseconds a record is kept; 0: no limit.
+    /// How long records are retained. 0 means no limit.
     pub retention_ms: u64,
-    /// Index of its last change; what `expected_version` compares.
+    /// The metadata index of the stream's last change. `expected_version` is compared with it.
     pub version: u64,
 }
 
@@ -346,22 +352,22 @@ pub struct PartitionEntry {
     pub name: String,
     /// The stream's uuid.
     pub stream: Uuid,
-    /// Its number.
+    /// The partition's index in its stream.
     pub index: u32,
-    /// `TERM.BALLOT.NODE`.
+    /// The current epoch, as `TERM.BALLOT.NODE`.
     pub epoch: String,
     /// The owner's name, if there is one.
     pub owner: Option<String>,
-    /// Whether the owner's run was declared gone.
+    /// Whether the owner's incarnation was declared gone.
     pub owner_gone: bool,
-    /// Names of the nodes with a copy.
+    /// The names of the nodes that hold a replica.
     pub replicas: Vec<String>,
-    /// Names of the nodes there are to be, while new copies are brought up.
+    /// During a reassignment, the names of the nodes in the target replica set.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joining: Vec<String>,
-    /// How many acknowledge.
+    /// How many replicas must have an append before it is acknowledged.
     pub ack_quorum: u8,
-    /// How often an operator accepted that records are lost.
+    /// How often an operator has accepted data loss in an unclean election.
     #[serde(default)]
     pub loss_generation: u32,
     /// The latest elections, oldest first.
@@ -371,13 +377,13 @@ pub struct PartitionEntry {
 /// One election of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ElectionEntry {
-    /// What it led to.
+    /// The resulting epoch.
     pub epoch: String,
-    /// Who it made the owner; `None` while it is undecided.
+    /// The elected owner, or `None` while the election is undecided.
     pub owner: Option<String>,
-    /// Why it was held.
+    /// The cause of the election.
     pub reason: crate::state::Reason,
-    /// What decided it.
+    /// The evidence that decided the election.
     pub evidence: String,
     /// The metadata index that recorded it.
     pub index: u64,
@@ -444,22 +450,23 @@ impl PartitionEntry {
 /// One setting of `GET /v1/config`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigEntry {
-    /// Its key.
+    /// The setting's key.
     pub key: String,
-    /// What it was set to, if it was.
+    /// The value, if one was set.
     pub value: Option<String>,
-    /// Index of its last change; 0: never set. What `expected_version` compares.
+    /// The metadata index of the last change, or 0 if it was never set. `expected_version` is
+    /// compared with it.
     pub version: u64,
-    /// What it does, and what holds while it is not set.
+    /// A description of the setting and its default.
     #[serde(default)]
     pub help: String,
-    /// What holds while it is not set, as a value.
+    /// The default value.
     #[serde(default)]
     pub default: String,
 }
 
 impl ConfigEntry {
-    /// Every setting there is, as `view` has it; `canary` is the timing of that name.
+    /// Lists all settings with their values in `view`. `canary` is the default canary interval.
     #[must_use]
     pub fn all(view: &View, canary: Duration) -> Vec<ConfigEntry> {
         let set: std::collections::BTreeMap<_, _> = view.config().collect();
@@ -480,31 +487,31 @@ impl ConfigEntry {
     }
 }
 
-/// `GET /v1/operations/ID`: what became of a change.
+/// `GET /v1/operations/ID`: the outcome of a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperationEntry {
-    /// Its id.
+    /// The operation's id.
     pub operation_id: OperationId,
-    /// Index of the first try.
+    /// The metadata index of the first attempt.
     pub index: u64,
     /// `admitted` or `refused`.
     pub outcome: String,
-    /// The word for scripts, if it was refused.
+    /// The machine-readable code, if the change was refused.
     pub reason: Option<String>,
-    /// The sentence for people, if it was refused.
+    /// The human-readable explanation, if the change was refused.
     pub message: Option<String>,
-    /// The uuid of the stream it made.
+    /// The uuid of the stream that was created, if any.
     pub stream: Option<Uuid>,
-    /// How far it has come, if it takes longer than its answer: a node that is drained, a partition that moves.
+    /// The progress of a long-running operation, such as draining a node or moving a partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
-    /// What a drained node goes on owning, or keeps copies of, and why.
+    /// The partitions that a drained node still owns or replicates, with the reasons.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keeps: Vec<Kept>,
 }
 
 impl OperationEntry {
-    /// An operation as `view` has it.
+    /// Builds the entry for an operation in `view`.
     pub(super) fn of(view: &View, operation: &Operation) -> OperationEntry {
         let (outcome, refusal, stream) = match &operation.outcome {
             Outcome::Done(done) => ("admitted", None, stream_of(done)),
@@ -530,7 +537,8 @@ pub struct PartitionHealth {
     /// The partition as the metadata has it.
     #[serde(flatten)]
     pub entry: PartitionEntry,
-    /// Each replica, in the order of `entry.replicas`. Empty if the voter is too old to tell.
+    /// Each replica, in the order of `entry.replicas`. Empty if the voter's release does not report
+    /// it.
     #[serde(default)]
     pub replica_states: Vec<ReplicaStatus>,
 }
@@ -539,22 +547,22 @@ pub struct PartitionHealth {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum CanStop {
-    /// Nothing else stops with it.
+    /// Stopping the process makes nothing unavailable.
     Yes {
         /// Always true.
         can_stop: bool,
-        /// Who was asked about.
+        /// The name of the voter or node.
         name: String,
     },
-    /// Something would, or that cannot be known.
+    /// Stopping the process would make something unavailable, or the answer is not known.
     No(AdminAnswer),
 }
 
 /// The answer to `POST /v1/drill`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DrillAnswer {
-    /// How long it lasts.
+    /// The duration of the drill.
     pub for_ms: u64,
-    /// Voters that did not hear of it and go on as usual.
+    /// The voters that could not be reached, and that continue normally.
     pub missed: Vec<String>,
 }

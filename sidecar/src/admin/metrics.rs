@@ -1,5 +1,5 @@
-//! `/metrics` in the text format of Prometheus, written by hand: there are few. Times are in seconds, sizes in bytes,
-//! counters end in `_total`.
+//! Writes `/metrics` in the Prometheus text format. There are too few metrics to need a library.
+//! Times are in seconds, sizes are in bytes, and counter names end in `_total`.
 
 use std::fmt::{Display, Write as _};
 
@@ -7,41 +7,41 @@ use super::messages::StatusReport;
 use super::source::{Readiness, Ready};
 use crate::role::{Job, MetadataRole, PolicyShape};
 
-/// What a figure is.
+/// The type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetricKind {
-    /// Rises and falls.
+    /// A value that rises and falls.
     Gauge,
-    /// Only rises while the process runs.
+    /// A value that only rises while the process runs.
     Counter,
 }
 
-/// The text being written.
+/// A `/metrics` response under construction.
 #[derive(Debug, Default)]
 pub struct MetricsText(String);
 
 impl MetricsText {
-    /// One figure that rises and falls. `name` is without its prefix `palisade_`.
+    /// Writes a gauge. `name` omits the prefix `palisade_`.
     pub fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
         self.head(MetricKind::Gauge, name, help);
         self.line(format_args!("palisade_{name} {value}"));
     }
 
-    /// One figure that only rises.
+    /// Writes a counter.
     pub fn counter(&mut self, name: &str, help: &str, value: u64) {
         debug_assert!(name.ends_with("_total"), "{name} is a counter");
         self.head(MetricKind::Counter, name, help);
         self.line(format_args!("palisade_{name} {value}"));
     }
 
-    /// A counter under a name that it had before. It has no type, because under OpenMetrics that
-    /// name would put it into the family of a gauge.
+    /// Writes a counter under its former name. It has no type line, because OpenMetrics would put
+    /// that name into the family of a gauge.
     pub(crate) fn former_counter(&mut self, name: &str, successor: &str, value: u64) {
         self.line(format_args!("# HELP palisade_{name} The same as palisade_{successor}"));
         self.line(format_args!("palisade_{name} {value}"));
     }
 
-    /// How far this process's wall clock is from the cluster's time, if that is known.
+    /// Writes the offset of this machine's wall clock from the cluster's time, if it is known.
     pub(crate) fn clock_offset(&mut self, ahead_ms: Option<i64>) {
         if let Some(ahead_ms) = ahead_ms {
             let help = "How far this machine's clock is ahead of the cluster's time";
@@ -51,7 +51,7 @@ impl MetricsText {
         }
     }
 
-    /// One gauge for each value of a label.
+    /// Writes one gauge sample for each value of a label.
     pub fn gauges<V: Display>(
         &mut self,
         name: &str,
@@ -66,7 +66,7 @@ impl MetricsText {
         }
     }
 
-    /// The text.
+    /// Returns the finished text.
     #[must_use]
     pub fn into_text(self) -> String {
         self.0
@@ -86,32 +86,44 @@ impl MetricsText {
     }
 }
 
-/// The figures of the status, the same on every process.
+/// Writes the metrics that derive from the status, which every process has.
 pub(super) fn of_status(status: &StatusReport, readiness: &Readiness, text: &mut MetricsText) {
     let majority = &status.majority;
     let version = env!("CARGO_PKG_VERSION").to_owned();
     text.gauges("build_info", "The version that runs, as a label", "version", [(version, 1)]);
-    text.gauge("majority_held", "1: a change would be admitted", u8::from(majority.held));
-    text.gauge("voters_live", "Voters seen live from here", majority.live);
+    text.gauge(
+        "majority_held",
+        "1 if a metadata change could be committed",
+        u8::from(majority.held),
+    );
+    text.gauge("voters_live", "Voters that this process sees as live", majority.live);
     text.gauge("voters_needed", "Voters a majority needs", majority.needed);
-    text.gauge("majority_margin", "Failures the metadata role survives", majority.margin);
-    text.gauge("metadata_age_seconds", "Age of the metadata shown here", seconds(status.age_ms));
+    text.gauge(
+        "majority_margin",
+        "Further voter failures that the majority survives",
+        majority.margin,
+    );
+    text.gauge("metadata_age_seconds", "Age of this process's metadata", seconds(status.age_ms));
     if let Some(age) = majority.last_admitted_age_ms {
-        text.gauge("last_admitted_age_seconds", "Since a change was admitted", seconds(age));
+        text.gauge(
+            "last_admitted_age_seconds",
+            "Time since the last committed change",
+            seconds(age),
+        );
     }
     let live = status.voters.iter().map(|voter| (voter.name.clone(), u8::from(voter.live)));
-    text.gauges("voter_live", "1: the voter answered lately", "voter", live);
+    text.gauges("voter_live", "1 if the voter answered recently", "voter", live);
     let by_policy = |count: fn(&PolicyShape) -> u64| {
         status.policies.iter().map(move |shape| {
             let policy = serde_json::json!(shape.policy);
             (policy.as_str().unwrap_or_default().to_owned(), count(shape))
         })
     };
-    let help = "Partitions that nobody serves, by the policy of their stream";
+    let help = "Partitions without a serving owner, by stream policy";
     text.gauges("partitions_without_owner", help, "policy", by_policy(|it| it.without_owner));
     let help = "Partitions with an owner and too few live replicas to acknowledge";
     text.gauges("partitions_without_quorum", help, "policy", by_policy(|it| it.without_quorum));
-    let help = "Copies that take no part in their partition; the status names them";
+    let help = "Offline replicas; the status lists them";
     text.gauge("copies_failed", help, status.failed_copies.count);
     let load = &status.load;
     let used = [
@@ -119,31 +131,38 @@ pub(super) fn of_status(status: &StatusReport, readiness: &Readiness, text: &mut
         ("metadata", load.metadata.used_percent),
     ];
     let used = used.map(|(job, percent)| (job.to_owned(), f64::from(percent) / 100.0));
-    let help = "How much a job uses of what it has least of, from 0 to 1";
+    let help = "Utilisation of each role's scarcest resource, from 0 to 1";
     text.gauges("work_used_ratio", help, "work", used);
     let strain = [("data", Job::Data), ("metadata", Job::Metadata)];
     let strain =
         strain.map(|(name, job)| (name.to_owned(), u8::from(load.under_strain == Some(job))));
-    text.gauges("work_under_strain", "1: the job with the least room has little", "work", strain);
+    text.gauges(
+        "work_under_strain",
+        "1 for the busiest role if it is near its capacity",
+        "work",
+        strain,
+    );
     let ready =
         [("data", &readiness.data), ("admin", &readiness.admin), ("voter", &readiness.voter)];
     let ready = ready.into_iter().filter(|(_, ready)| **ready != Ready::NotHere);
     let ready = ready.map(|(job, ready)| (job.to_owned(), u8::from(*ready == Ready::Yes)));
-    text.gauges("ready", "1: /ready/WORK answers 200", "work", ready);
+    text.gauges("ready", "1 if /ready/WORK answers 200", "work", ready);
 }
 
-/// What a voter knows of the nodes and their replicas.
+/// Writes a voter's metrics about the nodes and their replicas.
 pub(super) fn of_health(role: &MetadataRole, text: &mut MetricsText) {
     let health = role.health();
     let view = health.view();
     let gone = view.nodes().map(|node| (node.name.clone(), u8::from(health.is_missed(node))));
-    text.gauges("node_gone", "1: the node is gone, and the cluster counts on it", "node", gone);
+    text.gauges("node_gone", "1 if the node is gone and the cluster needs it", "node", gone);
     let stalled =
         view.nodes().map(|node| (node.name.clone(), u8::from(health.is_stalled(node.id))));
-    text.gauges("node_disk_stalled", "1: the node reports a disk that hangs", "node", stalled);
-    let help = "Partitions with a replica that is away, failed, stalled or lastingly behind";
+    text.gauges("node_disk_stalled", "1 if the node reports a stalled disk", "node", stalled);
+    let help =
+        "Partitions with a replica that is unreachable, failed, stalled or persistently behind";
     text.gauge("partitions_under_replicated", help, health.under_replicated());
-    // A voter that is still applying its log would count up as if losses were accepted now.
+    // On a voter that is still replaying its log, this value would rise as if losses were being
+    // accepted now.
     if role.quorum_status().majority.held {
         let losses = view.partitions().map(|(_, _, it)| u64::from(it.descriptor.loss_generation));
         let help = "How often a loss of records was accepted, summed over all partitions";
@@ -152,7 +171,7 @@ pub(super) fn of_health(role: &MetadataRole, text: &mut MetricsText) {
     text.clock_offset(role.clock_ahead_ms());
 }
 
-/// Milliseconds in seconds.
+/// Formats milliseconds as seconds.
 #[must_use]
 pub fn seconds(millis: u64) -> String {
     format!("{}.{:03}", millis / 1000, millis % 1000)
@@ -163,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_are_escaped_and_every_figure_has_its_head() {
+    fn labels_are_escaped_and_every_metric_has_help_and_type() {
         let mut text = MetricsText::default();
 
         text.gauges("voter_live", "Live", "voter", [("a\"b\\c\n".to_owned(), 1)]);

@@ -48,7 +48,7 @@ fn check(request: &Request, is_loopback: bool, advertised: Option<&str>) -> Resu
     let headers = request.headers();
     let hosts = headers.get_all(header::HOST).iter();
     let hosts: Vec<_> = hosts.map(|host| Authority::try_from(host.as_bytes()).ok()).collect();
-    // Any port will do: a tunnel or a published port has its own.
+    // Any port is accepted, because a tunnel or a published port may differ from the bound one.
     let is_known = |host: &Option<Authority>| {
         host.as_ref().map(name_of).is_some_and(|name| {
             name == "localhost"
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_own_page_may_send_an_origin() {
+    fn only_the_servers_own_origin_is_accepted() {
         for is_loopback in [true, false] {
             let from = |origin| checked(is_loopback, "localhost:7401", Some(origin));
 

@@ -1,4 +1,4 @@
-//! `GET` of the admin API: what this process knows, as it knows it.
+//! The `GET` routes of the admin API. They return this process's local view, which may be stale.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -22,14 +22,15 @@ use crate::role::{ClusterHealth, MetadataRole};
 use crate::state::{OperationId, Refusal, View};
 use crate::status::node::NodeStatus;
 
-/// How many elections are shown.
+/// The most elections in one response.
 const ELECTIONS_LISTED_MAX: usize = 20;
-/// How many partitions one list shows at most.
+/// The most partitions in one response.
 const PARTITIONS_LISTED_MAX: usize = 10_000;
 
-/// The page brings everything with it, and may load nothing from elsewhere.
-const PAGE_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; \
-                           connect-src 'self'; base-uri 'none'; frame-ancestors 'none'";
+/// The status page is self-contained, and may not load anything from other origins.
+const PAGE_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; \
+                           script-src 'unsafe-inline'; connect-src 'self'; \
+                           base-uri 'none'; frame-ancestors 'none'";
 
 pub(super) async fn page() -> impl IntoResponse {
     ([(header::CONTENT_SECURITY_POLICY, PAGE_POLICY)], Html(include_str!("page.html")))
@@ -44,7 +45,7 @@ pub(super) async fn list_streams(State(source): State<Source>) -> Response {
 }
 
 pub(super) async fn list_config(State(source): State<Source>) -> Response {
-    // Who has the metadata is a voter.
+    // A process that has the metadata is always a voter.
     let timings = source.role().map(MetadataRole::timings).unwrap_or_default();
     listed(&source, |view| ConfigEntry::all(view, timings.canary))
 }
@@ -58,26 +59,26 @@ pub(super) async fn list_nodes(State(source): State<Source>) -> Response {
 
 /// The answer to `GET /v1/node`.
 #[derive(Debug, Serialize)]
-struct NodeShown {
+struct NodeResponse {
     #[serde(flatten)]
     status: NodeStatus,
     health: Option<serde_json::Value>,
 }
 
-pub(super) async fn show_node(State(source): State<Source>) -> Response {
+pub(super) async fn node(State(source): State<Source>) -> Response {
     match source.node() {
-        Some(status) => Json(NodeShown { status, health: source.node_health() }).into_response(),
+        Some(status) => Json(NodeResponse { status, health: source.node_health() }).into_response(),
         None => problem(StatusCode::NOT_FOUND, "not_a_node", "this process serves no records"),
     }
 }
 
-/// What `GET /v1/partitions` can be asked for.
+/// The query parameters of `GET /v1/partitions`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct PartitionQuery {
-    /// Only those of one stream.
+    /// Selects the partitions of one stream.
     stream: Option<String>,
-    /// Only those with this number.
+    /// Selects the partitions with this index.
     index: Option<u32>,
 }
 
@@ -123,10 +124,7 @@ pub(super) async fn list_elections(State(source): State<Source>) -> Response {
     })
 }
 
-pub(super) async fn show_stream(
-    State(source): State<Source>,
-    Path(name): Path<String>,
-) -> Response {
+pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String>) -> Response {
     let Some(view) = source.view() else { return no_metadata() };
     match view.stream_by_name(&name) {
         Some(stream) => Json(StreamEntry::from(stream)).into_response(),
@@ -137,10 +135,7 @@ pub(super) async fn show_stream(
     }
 }
 
-pub(super) async fn show_operation(
-    State(source): State<Source>,
-    Path(id): Path<String>,
-) -> Response {
+pub(super) async fn operation(State(source): State<Source>, Path(id): Path<String>) -> Response {
     let Ok(id) = id.parse::<Uuid>() else { return bad_request("an operation id is a uuid") };
     let Some(view) = source.view() else { return no_metadata() };
     match view.operation(OperationId(id)) {
@@ -148,12 +143,13 @@ pub(super) async fn show_operation(
         None => problem(
             StatusCode::NOT_FOUND,
             "operation_not_found",
-            "not known here: it was never admitted or refused by the majority, or it is too long ago",
+            "this voter does not know the operation: the majority never decided it, or \
+             it is too old",
         ),
     }
 }
 
-pub(super) async fn show_metrics(State(source): State<Source>) -> Response {
+pub(super) async fn metrics(State(source): State<Source>) -> Response {
     let mut text = MetricsText::default();
     metrics::of_status(&source.status(), &source.readiness(), &mut text);
     source.metrics(&mut text);
@@ -175,13 +171,14 @@ pub(super) fn ready(ready: Ready) -> Response {
             (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response()
         }
         Ready::NotHere => {
-            (StatusCode::NOT_FOUND, "this process does not do that\n").into_response()
+            (StatusCode::NOT_FOUND, "this process does not have that role\n").into_response()
         }
     }
 }
 
-/// Lists come from the metadata. A process that holds none, a node, passes on what a voter answers.
-pub(super) async fn or_elsewhere(
+/// Middleware for the routes that need the metadata. A node has none, so it proxies the request to
+/// a voter.
+pub(super) async fn proxy_if_no_metadata(
     State(source): State<Source>,
     request: Request,
     next: Next,
@@ -215,9 +212,9 @@ fn no_metadata() -> Response {
 mod tests {
     use crate::state::{CopyFault, Kept, KeptBecause};
 
-    /// No test here runs the page's script; this keeps its words in step.
+    /// No test runs the page's script, so this checks that its wording matches the command line's.
     #[test]
-    fn the_page_has_the_words_for_every_fault_of_a_copy() {
+    fn page_describes_every_replica_fault() {
         let page = include_str!("page.html");
         assert!(page.contains("showFailed(s.failed_copies)"));
         for fault in [
@@ -235,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_the_words_for_every_reason_to_keep_a_partition() {
+    fn page_describes_every_reason_to_keep_a_partition() {
         let page = include_str!("page.html");
         let copy = "${k.copy}".to_owned();
         for reason in [

@@ -16,7 +16,9 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::changes::routes;
-use super::connection::{REQUEST_WITHIN, VISITORS_MAX, Visit, Visitors, take_whole};
+use super::connection::{
+    CONNECTIONS_MAX, ConnectionState, LimitedListener, REQUEST_WITHIN, buffer_request,
+};
 use super::messages::AdminAnswer;
 use super::source::AdminSource;
 use super::{origin, queries, voter_routes};
@@ -28,7 +30,7 @@ pub const BODY_BYTES_MAX: usize = 64 << 10;
 /// How long requests may take to end when the server stops.
 const DRAIN_WITHIN: Duration = Duration::from_millis(500);
 
-/// What stands behind the routes.
+/// The data behind the routes.
 pub(super) type Source = Arc<dyn AdminSource>;
 
 /// A running admin server.
@@ -40,11 +42,11 @@ pub struct AdminServer {
 }
 
 impl AdminServer {
-    /// Listens and serves in the background.
+    /// Binds `listen` and serves in the background.
     ///
     /// # Errors
     ///
-    /// The address cannot be listened on.
+    /// The address cannot be bound.
     pub async fn start(listen: SocketAddr, source: Source) -> std::io::Result<AdminServer> {
         let listener = TcpListener::bind(listen).await?;
         AdminServer::start_on(listener, source)
@@ -60,13 +62,14 @@ impl AdminServer {
         let (stop, mut stopping) = watch::channel(false);
         let task = tokio::spawn(async move {
             let stopped = async move {
-                // An error means that the server's handle was dropped: stop as well.
+                // This also returns when the server's handle is dropped.
                 raised(&mut stopping).await;
             };
-            let places = Descriptors::of_process().for_admin(VISITORS_MAX);
-            let visitors = Visitors::new(listener, places, REQUEST_WITHIN);
-            let service = router(source, address).into_make_service_with_connect_info::<Visit>();
-            let serving = axum::serve(visitors, service).with_graceful_shutdown(stopped);
+            let connections_max = Descriptors::of_process().for_admin(CONNECTIONS_MAX);
+            let limited = LimitedListener::new(listener, connections_max, REQUEST_WITHIN);
+            let service =
+                router(source, address).into_make_service_with_connect_info::<ConnectionState>();
+            let serving = axum::serve(limited, service).with_graceful_shutdown(stopped);
             if let Err(error) = serving.await {
                 tracing::error!(%error, "the admin server ended");
             }
@@ -74,13 +77,13 @@ impl AdminServer {
         Ok(AdminServer { address, stop, task })
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Takes no more requests and waits a moment for those that run.
+    /// Stops accepting requests, and waits briefly for those in flight.
     pub async fn stop(mut self) {
         self.stop.send_replace(true);
         if timeout(DRAIN_WITHIN, &mut self.task).await.is_err() {
@@ -93,10 +96,10 @@ fn router(source: Source, bound: SocketAddr) -> Router {
     let ready_data = |State(s): State<Source>| async move { queries::ready(s.readiness().data) };
     let ready_admin = |State(s): State<Source>| async move { queries::ready(s.readiness().admin) };
     let ready_voter = |State(s): State<Source>| async move { queries::ready(s.readiness().voter) };
-    // These are made from the metadata, which a node has not.
+    // These routes need the metadata, which a node does not have.
     let lists = Router::new()
         .route("/v1/streams", get(queries::list_streams).post(routes::create_stream))
-        .route("/v1/streams/{name}", get(queries::show_stream).delete(routes::delete_stream))
+        .route("/v1/streams/{name}", get(queries::stream).delete(routes::delete_stream))
         .route("/v1/voters", get(voter_routes::list))
         .route("/v1/can-stop/{name}", get(voter_routes::can_stop))
         .route("/v1/explain", get(voter_routes::explain))
@@ -107,24 +110,28 @@ fn router(source: Source, bound: SocketAddr) -> Router {
         .route("/v1/partitions", get(queries::list_partitions))
         .route("/v1/elections", get(queries::list_elections))
         .route("/v1/config", get(queries::list_config))
-        .route("/v1/operations/{id}", get(queries::show_operation))
-        .layer(from_fn_with_state(Arc::clone(&source), queries::or_elsewhere));
+        .route("/v1/operations/{id}", get(queries::operation))
+        .layer(from_fn_with_state(Arc::clone(&source), queries::proxy_if_no_metadata));
     Router::new()
         .merge(lists)
         .route("/", get(queries::page))
         .route("/v1/status", get(queries::status))
         .route("/v1/changes", post(routes::change))
-        .route("/v1/node", get(queries::show_node))
-        .route("/metrics", get(queries::show_metrics))
+        .route("/v1/node", get(queries::node))
+        .route("/metrics", get(queries::metrics))
         .route("/ready/data", get(ready_data))
         .route("/ready/admin", get(ready_admin))
         .route("/ready/voter", get(ready_voter))
         .fallback(|| async { problem(StatusCode::NOT_FOUND, "not_found", "no such page") })
         .method_not_allowed_fallback(|| async {
-            problem(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", "not that way")
+            problem(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "method_not_allowed",
+                "this route does not support that method",
+            )
         })
         .layer(from_fn_with_state((Arc::clone(&source), bound), origin::refuse_foreign))
-        .layer(from_fn(take_whole))
+        .layer(from_fn(buffer_request))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .with_state(source)
 }
@@ -133,7 +140,7 @@ pub(super) fn bad_request(message: &str) -> Response {
     problem(StatusCode::BAD_REQUEST, "bad_request", message)
 }
 
-/// An answer that is no answer to a change: something is wrong with the question.
+/// Builds an error response that is not the outcome of a change.
 pub(super) fn problem(status: StatusCode, reason: &str, message: &str) -> Response {
     let body = AdminAnswer::Refused {
         reason: reason.to_owned(),

@@ -1,4 +1,4 @@
-//! What the admin server shows: a voter's role, or what a node knows.
+//! [`AdminSource`]: the interface between the admin server and the voter or node that runs it.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -16,89 +16,91 @@ use crate::role::MetadataRole;
 use crate::state::View;
 use crate::status::node::NodeStatus;
 
-/// The header of lists that says how old the metadata is that they were made from, in milliseconds.
+/// The response header that gives the age of the metadata behind a list, in milliseconds.
 pub const AGE_HEADER: &str = "palisade-age-ms";
 
 /// A future that a trait object can return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// What stands behind an admin server. A voter's is [`MetadataRole`](crate::role::MetadataRole); a node gives its own.
+/// The data behind an admin server. Voters use [`VoterAdmin`](super::VoterAdmin), and nodes have
+/// their own implementation.
 pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
-    /// The quorum and the nodes, at once, asking nobody.
+    /// Returns the state of the quorum and the nodes, without any network request.
     fn status(&self) -> StatusReport;
 
-    /// The metadata as applied here; `None` where there is none, as on a node without a voter.
+    /// Returns the locally applied metadata, or `None` if this process has none.
     fn view(&self) -> Option<Arc<View>>;
 
-    /// Makes a change, inside `deadline`. The request names its operation.
+    /// Makes a change within `deadline`. The request has an operation id.
     fn change(&self, request: ChangeRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer>;
 
-    /// The three answers of `/ready/...`.
+    /// Returns the answers of the three `/ready/...` routes.
     fn readiness(&self) -> Readiness;
 
-    /// The voter of this process; `None` at a node without one.
+    /// Returns this process's voter, or `None` on a node.
     fn role(&self) -> Option<&MetadataRole> {
         None
     }
 
-    /// What a node says of itself; `None` at a voter.
+    /// Returns the node's status, or `None` on a voter.
     fn node(&self) -> Option<NodeStatus> {
         None
     }
 
-    /// Where others are told that this admin API is, as `host:port`. A server on loopback answers
-    /// to that host name too.
+    /// Returns the advertised `host:port` of this admin API. A server on loopback also accepts that
+    /// host name.
     fn advertised(&self) -> Option<String> {
         None
     }
 
-    /// What a node knows of its clock, its disk and its followers: `health` of `/v1/node`.
+    /// Returns the key `health` of `/v1/node`: the state of the node's clock, disk and followers.
     fn node_health(&self) -> Option<serde_json::Value> {
         None
     }
 
-    /// Adds figures to `/metrics` beyond those of the status.
+    /// Adds this process's own metrics to `/metrics`.
     fn metrics(&self, text: &mut MetricsText);
 
-    /// Asks another process for a page that this one cannot fill: `path` with its query. `None`: nobody answers.
+    /// Proxies a request that this process cannot answer. `path` includes the query. Returns `None`
+    /// if no other process answers.
     fn elsewhere(&self, path: String) -> BoxFuture<'_, Option<Page>> {
         let _ = path;
         Box::pin(std::future::ready(None))
     }
 }
 
-/// A page as another process filled it.
+/// A proxied response.
 #[derive(Clone, Debug)]
 pub struct Page {
-    /// Its HTTP status.
+    /// The HTTP status.
     pub status: StatusCode,
-    /// What the other process said in [`AGE_HEADER`].
+    /// The value of [`AGE_HEADER`].
     pub age: Option<HeaderValue>,
-    /// The content.
+    /// The response body.
     pub body: Bytes,
 }
 
-/// The three answers of `/ready/...`.
+/// The answers of the three `/ready/...` routes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Readiness {
-    /// Records are served here.
+    /// Whether this process serves records.
     pub data: Ready,
-    /// A change would be admitted.
+    /// Whether a change could be committed.
     pub admin: Ready,
-    /// This voter takes part in the majority.
+    /// Whether this voter is part of the majority.
     pub voter: Ready,
 }
 
-/// One of them.
+/// The answer of one readiness route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ready {
     /// 200.
     Yes,
     /// 503, with the reason.
     No {
-        /// What is missing.
+        /// Why the process is not ready.
         reason: String,
     },
-    /// 404: this process does not do that job.
+    /// 404: this process does not have that role.
     NotHere,
 }

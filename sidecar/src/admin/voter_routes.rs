@@ -1,4 +1,5 @@
-//! What is asked about voters over HTTP: the list, what would go on without some, an examination, a drill, a snapshot.
+//! The routes that voters serve: the voter list, `can-stop`, `explain`, `doctor`, drills and
+//! snapshots.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::role::{ClusterHealth, Majority, MetadataRole, QuorumStatus};
 use crate::state::Refusal;
 
 pub(super) async fn list(State(source): State<Source>) -> Response {
-    // One that waits to be added, or whose disk was wiped, knows no voters of the cluster.
+    // A voter that is waiting to be added, or whose disk was wiped, does not know the cluster's
+    // voters.
     match source.role().filter(|role| MetadataRole::view(role).cluster.is_none()) {
         Some(_) => no_cluster(),
         None => Json(source.status().voters).into_response(),
@@ -32,11 +34,11 @@ pub(super) async fn can_stop(State(source): State<Source>, Path(name): Path<Stri
     })
 }
 
-/// What `GET /v1/explain` is asked with.
+/// The query parameters of `GET /v1/explain`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ExplainQuery {
-    /// Names with commas between them.
+    /// A comma-separated list of names.
     if_lost: String,
 }
 
@@ -64,7 +66,7 @@ pub(super) async fn examine(State(source): State<Source>) -> Response {
     }
 }
 
-/// What `POST /v1/drill` is asked with.
+/// The query parameters of `POST /v1/drill`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct DrillQuery {
@@ -124,5 +126,5 @@ fn no_cluster() -> Response {
 }
 
 fn no_voter() -> Response {
-    problem(StatusCode::SERVICE_UNAVAILABLE, "no_voter", "this process is no voter; ask one")
+    problem(StatusCode::SERVICE_UNAVAILABLE, "no_voter", "this process is not a voter; ask a voter")
 }

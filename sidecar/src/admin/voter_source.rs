@@ -1,4 +1,4 @@
-//! A voter's role as the source of its admin server.
+//! The voter's [`AdminSource`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use crate::role::{Answer, MetadataRole, VoterRequest};
 use crate::session::SessionObserver;
 use crate::state::{Command, Done, NodeId, OperationId, Outcome, Refusal, View};
 
-/// When to ask again for what nobody can admit now.
+/// The retry delay for a change that cannot be committed now.
 const RETRY_AFTER_MS: u64 = 1000;
 
-/// What a voter shows over HTTP.
+/// The data behind a voter's admin server.
 #[derive(Debug)]
 pub struct VoterAdmin {
     role: MetadataRole,
@@ -24,7 +24,7 @@ pub struct VoterAdmin {
 }
 
 impl VoterAdmin {
-    /// Puts a voter and its session server together.
+    /// Combines a voter's role and its session server.
     #[must_use]
     pub fn new(role: MetadataRole, sessions: SessionObserver) -> VoterAdmin {
         VoterAdmin { role, sessions }
@@ -47,8 +47,8 @@ impl AdminSource for VoterAdmin {
     }
 
     fn view(&self) -> Option<Arc<View>> {
-        // One on an empty directory has nothing to show: an empty list would look like an empty
-        // cluster. One that has halted would show what the cluster does not have.
+        // A voter with an empty directory would make the cluster look empty. A halted voter would
+        // show metadata that the cluster does not have.
         Some(self.role.view()).filter(|view| view.cluster.is_some() && self.role.halted().is_none())
     }
 
@@ -61,14 +61,14 @@ impl AdminSource for VoterAdmin {
     }
 
     fn change(&self, request: ChangeRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
-        Box::pin(make(&self.role, request, deadline))
+        Box::pin(submit_change(&self.role, request, deadline))
     }
 
     fn readiness(&self) -> Readiness {
         let majority = self.role.quorum_status().majority;
         let (live, needed) = (majority.live, majority.needed);
         let admin = if let Some(reason) = self.role.halted() {
-            Ready::No { reason: format!("this voter has stopped voting for good: {reason}") }
+            Ready::No { reason: format!("this voter has stopped voting permanently: {reason}") }
         } else if majority.held {
             Ready::Yes
         } else if live < needed {
@@ -77,7 +77,7 @@ impl AdminSource for VoterAdmin {
                 reason: format!("{live} of {needed} voters needed are live; missing {missing}"),
             }
         } else if majority.leader.is_some() {
-            Ready::No { reason: "no change has been admitted lately".to_owned() }
+            Ready::No { reason: "no change has been admitted recently".to_owned() }
         } else {
             Ready::No { reason: "no leader is known".to_owned() }
         };
@@ -94,7 +94,7 @@ impl AdminSource for VoterAdmin {
         text.gauge("nodes_gone", "Nodes declared gone", gone);
         let changes = self.role.changes_admitted();
         text.counter("changes_admitted_total", "Changes admitted while this voter led", changes);
-        let help = "1: this voter has stopped voting for good and has to be replaced";
+        let help = "1 if this voter has stopped voting permanently and must be replaced";
         text.gauge("voter_halted", help, u8::from(self.role.halted().is_some()));
         let help = "Other voters that answer, and have different metadata or have lost entries";
         text.gauge("voters_differing", help, self.role.voters_differing());
@@ -103,27 +103,30 @@ impl AdminSource for VoterAdmin {
         let sessions = self.sessions.status();
         text.gauge("sessions", "Nodes with a session here", sessions.sessions);
         text.gauge("nodes_silent", "Nodes that are late with renewals", sessions.suspected.len());
-        let help = "1: so many nodes lapsed at once that this voter doubts itself";
+        let help = "1 if so many leases expired at once that this voter suspects its own network";
         text.gauge("voter_doubts_itself", help, u8::from(sessions.is_doubting));
         text.counter("leases_granted_total", "Renewals answered with a lease", sessions.renewals);
         let refused = sessions.renewals_refused;
-        text.counter("leases_refused_total", "Renewals answered without one", refused);
+        text.counter("leases_refused_total", "Renewals answered without a lease", refused);
         text.counter("pushes_sent_total", "Pushes of grants to nodes", sessions.pushes);
         let gone = sessions.declared_gone;
-        text.counter("nodes_declared_gone_total", "Runs of nodes declared gone", gone);
-        let help =
-            "Streams that nodes have copies of and the metadata does not know; they are kept";
+        text.counter("nodes_declared_gone_total", "Node incarnations declared gone", gone);
+        let help = "Streams that have replicas on nodes but are not in the metadata; they are kept";
         text.gauge("streams_unclaimed", help, sessions.unclaimed_streams);
-        let help = "Partitions without an owner because too few replicas can say what they have";
+        let help = "Partitions without an owner because too few replicas can report their logs";
         text.gauge("partitions_stranded", help, sessions.stranded);
-        let help = "Changes refused because too many waited";
+        let help = "Changes refused because the queue was full";
         text.counter("changes_throttled_total", help, self.role.throttled());
     }
 }
 
-/// Makes a change. This voter may lag behind the one that made what a name stands for, so before it says "not
-/// found" it applies everything that was admitted before it was asked.
-async fn make(role: &MetadataRole, request: ChangeRequest, deadline: Duration) -> AdminAnswer {
+/// Makes a change. This voter may not have applied the creation of a named object yet. Before it
+/// answers "not found", it therefore commits a barrier and applies everything before that barrier.
+async fn submit_change(
+    role: &MetadataRole,
+    request: ChangeRequest,
+    deadline: Duration,
+) -> AdminAnswer {
     let until = Instant::now() + deadline;
     let left = || until.saturating_duration_since(Instant::now());
     let operation = request.operation_id.unwrap_or_else(OperationId::random);
@@ -133,12 +136,12 @@ async fn make(role: &MetadataRole, request: ChangeRequest, deadline: Duration) -
     if let Some(reason) = role.halted() {
         return refuse(&Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
     }
-    let is_trial = request.dry_run;
+    let is_dry_run = request.dry_run;
     if let AdminChange::Voters(change) = request.change {
-        let request = VoterRequest { operation, change, dry_run: is_trial };
+        let request = VoterRequest { operation, change, dry_run: is_dry_run };
         let mut answer = role.change_voters(request, deadline).await.into();
         if let AdminAnswer::Admitted { dry_run, .. } = &mut answer {
-            *dry_run = is_trial;
+            *dry_run = is_dry_run;
         }
         return answer;
     }
@@ -150,7 +153,8 @@ async fn make(role: &MetadataRole, request: ChangeRequest, deadline: Duration) -
                     return AdminAnswer::Unknown { operation_id: operation };
                 }
             }
-            // Nothing was asked under this operation yet, so an unknown barrier is a plain refusal.
+            // Nothing has been proposed under this operation id, so a barrier with an unknown
+            // outcome is a plain refusal.
             Answer::Unknown { .. } => return refuse(&Refusal::NoLeader, RETRY_AFTER_MS),
             refused => return refused.into(),
         }
@@ -165,7 +169,7 @@ async fn make(role: &MetadataRole, request: ChangeRequest, deadline: Duration) -
     }
     match command {
         Err(reason) => refuse(&reason, 0),
-        Ok(command) if is_trial => match tried(role, &command) {
+        Ok(command) if is_dry_run => match dry_run_outcome(role, &command) {
             Outcome::Done(done) => admitted(role.view().index, operation, &done, true),
             Outcome::Refused(reason @ (Refusal::NoMajority | Refusal::NoLeader)) => {
                 refuse(&reason, RETRY_AFTER_MS)
@@ -189,15 +193,15 @@ async fn make(role: &MetadataRole, request: ChangeRequest, deadline: Duration) -
     }
 }
 
-/// Waits until this voter has applied an entry; `false` if the time was up before.
+/// Waits until this voter has applied an entry. Returns `false` on timeout.
 async fn is_applied(role: &MetadataRole, index: u64, within: Duration) -> bool {
     let mut applied = role.applied();
     let caught_up = applied.wait_for(|applied| *applied >= index);
     matches!(timeout(within, caught_up).await, Ok(Ok(_)))
 }
 
-/// What would become of a command. Without a majority nothing would be admitted, whatever it is.
-fn tried(role: &MetadataRole, command: &Command) -> Outcome {
+/// Returns the outcome that a command would have. Without a majority, every command is refused.
+fn dry_run_outcome(role: &MetadataRole, command: &Command) -> Outcome {
     let majority = role.quorum_status().majority;
     match (majority.held, majority.live < majority.needed) {
         (true, _) => role.dry_run(command),

@@ -1,5 +1,5 @@
-//! `palisade explain` and `palisade can-stop`: what would go on without some voters and nodes. Plain functions over the
-//! metadata and the quorum as one voter sees them; nothing is asked and nothing changed.
+//! What-if analysis for `palisade explain` and `palisade can-stop`: the effect of losing some
+//! voters and nodes. These are pure functions of one voter's metadata and quorum status.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,63 +14,63 @@ use crate::role::{
 };
 use crate::state::{NodeId, Partition, PartitionId, Policy, Refusal, View, name};
 
-/// What is shown may be so old before nothing is concluded from it.
+/// The maximum age of metadata from which conclusions are drawn.
 const AGE_MS_MAX: u64 = 5000;
-/// When to ask again while a node's report is missing: reports come about this often.
+/// The retry delay while a node's report is missing. Reports arrive about this often.
 const REPORT_RETRY_AFTER_MS: u64 = 500;
 
-/// What becomes of a partition, for whoever appends to it.
+/// The effect of a failure on appends to a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fate {
-    /// Its owner goes on.
+    /// The owner continues.
     GoesOn,
-    /// Another replica becomes its owner; the metadata role sees to that.
+    /// The metadata leader makes another replica the owner.
     Moves,
-    /// A replica takes over by itself, because the metadata role cannot.
+    /// A replica elects itself, because the metadata majority is lost.
     ElectsItself,
-    /// Its owner goes on until its lease ends.
+    /// The owner continues until its lease expires.
     UntilLeaseEnds,
-    /// Enough replicas are there, and nobody who may name an owner.
+    /// Enough replicas are live, but no owner can be elected without the metadata majority.
     Waits,
-    /// Too few replicas are left; it comes back with them.
+    /// Too few replicas are live. The partition recovers when they return.
     Stops,
 }
 
-/// What would be the case without some processes.
+/// The predicted state of the cluster without some of its processes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outlook {
-    /// Who is taken to be lost.
+    /// The voters and nodes that are assumed to be lost.
     pub lost: Vec<String>,
-    /// Whether structural changes would still be admitted.
+    /// Whether metadata changes could still be committed.
     pub majority_held: bool,
-    /// Voters that would be live.
+    /// The number of voters that would be live.
     pub live: usize,
-    /// Voters a majority needs.
+    /// The number of voters that a majority needs.
     pub needed: usize,
-    /// What would go on.
+    /// Descriptions of the operations that would continue.
     pub continues: Vec<String>,
-    /// What would be refused.
+    /// Descriptions of the operations that would be unavailable.
     pub stops: Vec<String>,
-    /// Each stream.
+    /// The effect on each stream.
     pub streams: Vec<StreamOutlook>,
-    /// How old the metadata is that this was concluded from.
+    /// The age of the metadata behind this prediction.
     pub age_ms: u64,
 }
 
 /// One stream of an [`Outlook`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamOutlook {
-    /// Its name.
+    /// The stream's name.
     pub stream: String,
-    /// What it does without the majority.
+    /// The stream's behaviour while the metadata majority is lost.
     pub policy: Policy,
-    /// How many of its partitions share each fate.
+    /// The number of partitions with each effect.
     pub partitions: BTreeMap<Fate, u32>,
 }
 
-/// Tells what would go on and what would stop if these voters and nodes were lost now, by the
-/// metadata alone. `GET /v1/explain` also counts what the nodes report of lag and disks.
+/// Predicts what would continue and what would stop if these voters and nodes were lost now. It
+/// uses only the metadata; `GET /v1/explain` also uses the nodes' reports on lag and disks.
 ///
 /// # Errors
 ///
@@ -79,7 +79,7 @@ pub fn explain(view: &View, quorum: &QuorumStatus, lost: &[String]) -> Result<Ou
     explain_by(view, quorum, lost, |id, _, node| view.serves(node, id))
 }
 
-/// Like [`explain`], and does not count on replicas that are stalled or lastingly behind.
+/// Like [`explain`], but does not rely on replicas that are stalled or persistently behind.
 pub(super) fn explain_now(
     health: &ClusterHealth,
     quorum: &QuorumStatus,
@@ -128,13 +128,17 @@ fn explain_by(
         lease: Duration::ZERO,
     };
     let (mut continues, mut stops) = what_goes_on(&seen, &[]);
-    tell_fates(&streams, &mut continues, &mut stops);
+    describe_effects(&streams, &mut continues, &mut stops);
     let (lost, age_ms) = (lost.to_vec(), quorum.age_ms);
     Ok(Outlook { lost, majority_held, live, needed, continues, stops, streams, age_ms })
 }
 
-/// Says of the partitions of each fate whether appends to them go on.
-fn tell_fates(streams: &[StreamOutlook], continues: &mut Vec<String>, stops: &mut Vec<String>) {
+/// Adds one line for each effect to `continues` or `stops`.
+fn describe_effects(
+    streams: &[StreamOutlook],
+    continues: &mut Vec<String>,
+    stops: &mut Vec<String>,
+) {
     let mut by_fate: BTreeMap<Fate, (u64, Vec<String>)> = BTreeMap::new();
     for stream in streams {
         for (fate, partitions) in &stream.partitions {
@@ -147,9 +151,9 @@ fn tell_fates(streams: &[StreamOutlook], continues: &mut Vec<String>, stops: &mu
         let (list, how) = match fate {
             Fate::GoesOn => (&mut *continues, ""),
             Fate::Moves => (&mut *continues, ", where another replica becomes the owner"),
-            Fate::ElectsItself => (&mut *continues, ", where a replica takes over by itself"),
+            Fate::ElectsItself => (&mut *continues, ", where a replica elects itself"),
             Fate::UntilLeaseEnds => (&mut *stops, ", as soon as their leases end"),
-            Fate::Waits => (&mut *stops, ": nobody can name another owner without the majority"),
+            Fate::Waits => (&mut *stops, ": no new owner can be elected without the majority"),
             Fate::Stops => (&mut *stops, ": too few of their replicas are left"),
         };
         let partitions = partitions_of(partitions, &names, names.len() as u64);
@@ -157,7 +161,8 @@ fn tell_fates(streams: &[StreamOutlook], continues: &mut Vec<String>, stops: &mu
     }
 }
 
-/// What a lost majority means for one partition (docs/FENCING.md). `serves` tells whose copies take part.
+/// Returns the effect on one partition (`docs/FENCING.md`). `serves` says whether a node's replica
+/// is available.
 fn fate(
     partition: &Partition,
     policy: Policy,
@@ -186,7 +191,7 @@ fn fate(
 #[derive(Debug)]
 pub(crate) struct Objection {
     pub(crate) refusal: Refusal,
-    /// The replicas of the partition it names that are not in sync, for people.
+    /// Descriptions of the named partition's replicas that are not in sync.
     faulty: Vec<String>,
 }
 
@@ -206,7 +211,7 @@ impl fmt::Display for Objection {
 }
 
 impl Objection {
-    /// The refusal for the caller, who may ask again soon if only a report is missing.
+    /// Returns the refusal for the caller. It is retryable if only a node's report is missing.
     pub(super) fn answer(&self, majority: &Majority) -> AdminAnswer {
         let lacks_report =
             matches!(self.refusal, Refusal::CannotKnow { .. }) && !self.faulty.is_empty();
@@ -219,20 +224,20 @@ impl Objection {
     }
 }
 
-/// Tells whether a voter or node can be stopped for a while without anything else stopping, by the
-/// metadata alone. [`AdminClient::can_stop`](super::AdminClient::can_stop) also counts what the
-/// nodes report of lag and disks, so ask that before you stop a node.
+/// Checks whether a voter or node can be stopped temporarily without making anything unavailable.
+/// It uses only the metadata. [`AdminClient::can_stop`](super::AdminClient::can_stop) also uses the
+/// nodes' reports on lag and disks, so call that before you stop a node.
 ///
 /// # Errors
 ///
-/// [`Refusal`]: what would stop, or what cannot be known from here.
+/// [`Refusal`]: something would become unavailable, or this voter cannot tell.
 pub fn can_stop(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), Refusal> {
     may_stop_voter(view, quorum, name)?;
     let stopped = first_stopped(view, name, |id, _, node| view.serves(node, id));
     stopped.map_or(Ok(()), |stopped| Err(stopped.refusal(name)))
 }
 
-/// Like [`can_stop`], and counts only on replicas that are known to be in sync.
+/// Like [`can_stop`], but relies only on replicas that are known to be in sync.
 pub(super) fn can_stop_now(
     health: &ClusterHealth,
     quorum: &QuorumStatus,
@@ -250,11 +255,12 @@ fn may_stop_voter(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), 
         return Err(Refusal::NodeNotFound { name: name::shorten(name) });
     }
     if !quorum.majority.held {
-        let what = "what goes on: no majority is held as seen from here".to_owned();
+        let what = "what would continue: this voter sees no majority".to_owned();
         return Err(Refusal::CannotKnow { what });
     }
     if quorum.age_ms > AGE_MS_MAX {
-        let what = format!("what goes on: what is known here is {} ms old", quorum.age_ms);
+        let what =
+            format!("what would continue: this voter's metadata is {} ms old", quorum.age_ms);
         return Err(Refusal::CannotKnow { what });
     }
     if is_voter {
@@ -274,7 +280,7 @@ fn seats(quorum: &QuorumStatus) -> Seats {
     Seats(voters.map(seat).collect())
 }
 
-/// A node may stop if each of its partitions goes on or moves with replicas that are in sync.
+/// A node may stop if each of its partitions can continue or fail over with in-sync replicas.
 pub(crate) fn may_stop_node(health: &ClusterHealth, name: &str) -> Result<(), Objection> {
     let stopped_with = |states: &[ReplicaState]| {
         first_stopped(health.view(), name, |id, it, node| {
@@ -286,7 +292,8 @@ pub(crate) fn may_stop_node(health: &ClusterHealth, name: &str) -> Result<(), Ob
         Some(stopped) => (stopped.refusal(name), stopped),
         None => {
             let what = format!(
-                "whether {} would go on without {name:?}: a node has sent no current report on it",
+                "whether {} would continue without {name:?}: a node has sent no current \
+                 report on it",
                 unsure.name
             );
             (Refusal::CannotKnow { what }, unsure)
@@ -312,8 +319,9 @@ impl Stopped<'_> {
     }
 }
 
-/// Finds what would stop with the node `name` while the majority is held, if only replicas count
-/// that are `counted_on`. What has stopped already by the metadata does not count.
+/// Finds the partitions that would stop with the node `name`, assuming that the majority is held
+/// and that only `counted_on` replicas are available. Ignores partitions that the metadata already
+/// shows as stopped.
 fn first_stopped<'v>(
     view: &'v View,
     name: &str,
@@ -365,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_without_its_only_node_is_told_among_what_stops() {
+    fn stream_that_loses_its_only_node_is_listed_as_stopping() {
         let stream = |name: &str, fate| StreamOutlook {
             stream: name.to_owned(),
             policy: Policy::ServeSettled,
@@ -374,7 +382,7 @@ mod tests {
         let (mut continues, mut stops) = (Vec::new(), Vec::new());
 
         let streams = [stream("orders", Fate::Stops), stream("payments", Fate::Moves)];
-        tell_fates(&streams, &mut continues, &mut stops);
+        describe_effects(&streams, &mut continues, &mut stops);
 
         assert_eq!(
             stops,
@@ -384,11 +392,12 @@ mod tests {
     }
 
     #[test]
-    fn the_table_of_policies_is_what_is_told() {
+    fn effects_match_the_table_of_policies() {
         use Fate::{ElectsItself, GoesOn, Moves, Stops, UntilLeaseEnds, Waits};
         let three = partition(&[1, 2, 3], 2, 1);
         let single = partition(&[1], 1, 1);
-        // Partition, who is gone, then per policy with the majority and without it.
+        // Each row: the partition, the lost nodes, and for each policy the effect with and without
+        // the majority.
         let table = [
             (&three, vec![], [(GoesOn, UntilLeaseEnds), (GoesOn, GoesOn), (GoesOn, GoesOn)]),
             (&three, vec![2], [(GoesOn, UntilLeaseEnds), (GoesOn, GoesOn), (GoesOn, GoesOn)]),

@@ -58,8 +58,8 @@ impl Addresses {
         self.bound_admin
     }
 
-    /// Returns the advertised data address. Until the port is open, the configured address stands in
-    /// for the bound one.
+    /// Returns the advertised data address. Until the port is open, the configured address stands
+    /// in for the bound one.
     pub(crate) fn advertised_data(&self) -> String {
         let bound = self.bound_data().unwrap_or(self.configured_data);
         advertised(self.options.advertise.as_deref(), bound)

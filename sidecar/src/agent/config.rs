@@ -1,4 +1,4 @@
-//! How a node is started, and why it could not be.
+//! The configuration of a node, and the errors that stop it from starting or running.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -10,39 +10,42 @@ use palisade_engine::partition::PartitionSettings;
 use super::directory::identity::IdentityError;
 use crate::role::Timings;
 
-/// How a node is started.
+/// The configuration of a node. [`NodeConfig::new`] fills in the defaults.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// The node's name, unique in the cluster; belongs to its data directory.
+    /// The node's name, unique in the cluster. A data directory is tied to the name that first used
+    /// it.
     pub name: String,
-    /// Where everything is stored.
+    /// The directory that holds all of the node's data.
     pub data_directory: PathBuf,
-    /// Where clients connect; port 0 takes a free one.
+    /// The address of the data port. Port 0 selects a free port.
     pub listen: SocketAddr,
-    /// Where the admin API listens; port 0 takes a free one.
+    /// The address of the admin API. Port 0 selects a free port.
     pub admin_listen: SocketAddr,
-    /// The voters, `host:port`, resolved anew at each attempt.
+    /// The voters as `host:port`. Host names are resolved again for each connection.
     pub sidecars: Vec<String>,
-    /// Which rack the node stands in; may be empty.
+    /// The node's rack or other failure domain. May be empty.
     pub rack: String,
-    /// How many pinned threads serve partitions.
+    /// The number of shards, which are the threads that serve partitions.
     pub shards: usize,
-    /// Whether each keeps to one core. Nodes that share a machine would all take the same ones.
+    /// Whether each shard is pinned to a core. Turn this off for nodes that share a machine,
+    /// because they would all choose the same cores.
     pub pin_shards: bool,
-    /// The ring or blocking calls.
+    /// Whether to use io_uring or blocking system calls.
     pub io: IoChoice,
-    /// The memory of one shard.
+    /// The size of each shard's memory arena.
     pub arena_bytes: usize,
-    /// Bytes a second that a shard reads of segments nobody reads, to find damage while other copies have what is lost; 0: none.
+    /// The rate at which each shard scrubs unread segments, to find corruption while other replicas
+    /// can still repair it. 0 disables scrubbing.
     pub scrub_bytes_per_second: usize,
-    /// How partitions are stored unless their stream says otherwise.
+    /// The default storage settings of partitions. A stream's own settings override them.
     pub settings: PartitionSettings,
-    /// The clock values, the same as the voters'.
+    /// The timeouts, which should match those of the voters.
     pub timings: Timings,
 }
 
 impl NodeConfig {
-    /// The defaults of a node on loopback with free ports.
+    /// Returns the default configuration, which listens on free loopback ports.
     #[must_use]
     pub fn new(name: &str, data_directory: PathBuf, sidecars: Vec<String>) -> NodeConfig {
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
@@ -80,14 +83,14 @@ pub struct NodeOptions {
     pub advertise_admin: Option<String>,
 }
 
-/// Why a node did not start, or ended.
+/// The reason why a node could not start, is not ready, or has stopped.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeError {
-    /// The configuration cannot work.
+    /// The configuration is invalid.
     #[error("{what}")]
     Config {
-        /// What is wrong, and what to do.
+        /// The problem and how to fix it.
         what: String,
     },
     /// The directory cannot be used by this node.
@@ -101,32 +104,32 @@ pub enum NodeError {
     Listen {
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The operating system's error.
         reason: String,
     },
-    /// The cluster refuses the node for good.
+    /// The cluster has rejected the node permanently.
     #[error("the cluster refuses this node: {reason}")]
     Refused {
-        /// Why.
+        /// The reason for the rejection.
         reason: String,
     },
-    /// The data directory is a backup or a clone that is older than the cluster remembers, and this
-    /// came out after the engine had opened. The node has stopped. Drop its handles and start it
-    /// again: it then takes a new storage id, and its replicas catch up.
+    /// The data directory is a backup or a clone that is older than the cluster remembers, and the
+    /// node found that out after opening its engine. The node has stopped. Drop its handles and
+    /// start it again: it then gets a new storage id, and its replicas catch up.
     #[error("{} is older than the cluster remembers; start the node again", path.display())]
     DirectoryBehind {
         /// The data directory.
         path: PathBuf,
     },
-    /// The system gives no thread.
-    #[error("no thread: {0}")]
+    /// A thread could not be spawned.
+    #[error("cannot spawn a thread: {0}")]
     Thread(Arc<std::io::Error>),
-    /// The node is not ready yet; it goes on trying.
+    /// The node is not ready yet, and keeps trying.
     #[error("not ready within {waited_ms} ms: {reason}")]
     NotReady {
-        /// How long was waited.
+        /// How long the caller waited.
         waited_ms: u64,
-        /// What it waits for.
+        /// What the node is waiting for.
         reason: String,
     },
     /// The node has been stopped.

@@ -1,4 +1,4 @@
-//! Measures what this node carries: rates from counters, and what is left of disk and connections.
+//! Measures the node's load: throughput, disk usage and client connections.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::sync::lock;
 use crate::descriptors::Descriptors;
 use crate::role::NodeLoad;
 
-/// Over how long rates are taken.
+/// The window over which rates are averaged.
 const WINDOW: Duration = Duration::from_secs(2);
 
 /// The latest load of a node. Reading it never waits for a measurement.
@@ -24,13 +24,13 @@ pub(crate) struct LoadMeter {
 /// Turns cumulative counters into rates.
 #[derive(Debug, Default)]
 struct RateWindow {
-    began: Option<(ClockReading, Counted)>,
-    rates: Counted,
+    began: Option<(ClockReading, ByteCounts)>,
+    rates: ByteCounts,
 }
 
-/// Bytes so far, or bytes a second.
+/// Byte counts, either cumulative or per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Counted {
+struct ByteCounts {
     appended: u64,
     read: u64,
 }
@@ -40,14 +40,15 @@ impl LoadMeter {
         *lock(&self.latest)
     }
 
-    /// Measures, unless that was done a moment ago.
+    /// Measures the load, at most once per window. Also adapts the limit on client connections to
+    /// the number of partitions, which need file descriptors too.
     pub(crate) fn tick(&self, context: &NodeContext, connections: &DataConnections) {
         let Some(engine) = context.engine() else { return };
         let now = context.now();
         let appended = engine.metrics().shards.iter().map(|shard| shard.append_bytes).sum();
         let read = connections.read_bytes();
         let mut window = lock(&self.window);
-        if !window.advance(now, Counted { appended, read }) {
+        if !window.advance(now, ByteCounts { appended, read }) {
             return;
         }
         let partitions = engine.partitions();
@@ -57,12 +58,12 @@ impl LoadMeter {
         let (disk_bytes, disk_free_bytes) =
             match rustix::fs::statvfs(&context.config().data_directory) {
                 Ok(disk) => {
-                    // What is reserved for root is neither used nor to be had; `df` counts the same way.
+                    // Blocks reserved for root count as neither used nor free, as in `df`.
                     let used = disk.f_blocks.saturating_sub(disk.f_bfree);
                     ((used + disk.f_bavail) * disk.f_frsize, disk.f_bavail * disk.f_frsize)
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "the room on the disk cannot be told");
+                    tracing::warn!(%error, "cannot read the free disk space");
                     (0, 0)
                 }
             };
@@ -80,8 +81,8 @@ impl LoadMeter {
 }
 
 impl RateWindow {
-    /// Takes in the counters; whether a window has ended, or the first begun.
-    fn advance(&mut self, now: ClockReading, so_far: Counted) -> bool {
+    /// Records the counters. Returns whether a new window has begun.
+    fn advance(&mut self, now: ClockReading, so_far: ByteCounts) -> bool {
         let Some((at, before)) = self.began else {
             self.began = Some((now, so_far));
             return true;
@@ -95,7 +96,7 @@ impl RateWindow {
             let rate = u128::from(now.saturating_sub(before)) * 1000 / millis;
             u64::try_from(rate).unwrap_or(u64::MAX)
         };
-        self.rates = Counted {
+        self.rates = ByteCounts {
             appended: rate(so_far.appended, before.appended),
             read: rate(so_far.read, before.read),
         };
@@ -114,7 +115,7 @@ mod tests {
             let now = Duration::from_millis(ms);
             ClockReading { boottime: now, monotonic_raw: now }
         };
-        let counted = |appended| Counted { appended, read: 0 };
+        let counted = |appended| ByteCounts { appended, read: 0 };
         let mut meter = RateWindow::default();
 
         assert!(meter.advance(at(0), counted(100)));

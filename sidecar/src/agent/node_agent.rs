@@ -1,6 +1,6 @@
-//! `NodeAgent`: one running node, with a thread for its session and one for its lease.
+//! [`NodeAgent`]: a running node, with one thread for its session and one for its lease.
 //!
-//! Neither is a shard, and the lease thread does nothing but renew: no load of any kind delays it.
+//! Neither thread is a shard. The lease thread only renews the lease, so load cannot delay it.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -30,8 +30,8 @@ use crate::admin::AdminServer;
 use crate::status::node::NodeStatus;
 use crate::stop_flag::raised;
 
-/// How long a node that stops waits for its clients to take their answers.
-const ANSWER_WAIT: Duration = Duration::from_secs(1);
+/// How long a stopping node waits for its clients to receive their responses.
+const RESPONSE_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A running node. Cheap to clone; dropping the last clone stops it in the background.
 #[derive(Clone, Debug)]
@@ -46,26 +46,61 @@ struct Running {
     stopped: Mutex<Option<oneshot::Receiver<StopReport>>>,
 }
 
-/// What a node did when it stopped.
+/// The result of stopping a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StopReport {
-    /// Epochs given back before the engine closed.
+    /// The number of epochs that were released before the engine closed.
     pub released: usize,
-    /// How the engine closed; `None` if it had not been opened, or not in order.
+    /// The engine's close report. `None` if the engine was never opened or did not close cleanly.
     pub closed: Option<CloseReport>,
 }
 
 impl NodeAgent {
-    /// Starts a node: takes its data directory, opens the engine if the node has been in a cluster before,
-    /// and goes on to find the voters in the background.
+    /// Starts a node. It locks the data directory, opens the engine and connects to the voters in
+    /// the background. Call [`ready`](Self::ready) to wait until the node serves.
     ///
-    /// A node that was never admitted opens its engine after its first contact. Neither start needs a
-    /// majority: what cannot be reached is tried again for as long as the node runs.
+    /// A node that has never joined a cluster opens its engine only after its first registration.
+    /// This call does not need a metadata majority: the node retries for as long as it runs.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use palisade_sidecar::role::{Timings, VoterConfig};
+    /// # use palisade_sidecar::voter::Voter;
+    /// use palisade_sidecar::agent::{NodeAgent, NodeConfig};
+    ///
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let directory = tempfile::tempdir()?;
+    /// # let voter_address = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    /// # let voter = Voter::start(VoterConfig {
+    /// #     name: "v1".to_owned(),
+    /// #     data_directory: directory.path().join("v1"),
+    /// #     listen: voter_address,
+    /// #     admin_listen: "127.0.0.1:0".parse()?,
+    /// #     peers: vec![("v1".to_owned(), voter_address.to_string())],
+    /// #     failure_domain: String::new(),
+    /// #     timings: Timings::default(),
+    /// # })
+    /// # .await?;
+    /// let voters = vec![voter_address.to_string()];
+    /// let config = NodeConfig::new("n1", directory.path().join("n1"), voters);
+    /// let node = NodeAgent::start(config).await?;
+    ///
+    /// node.ready(Duration::from_secs(30)).await?;
+    /// println!("clients connect to {:?}", node.data_address());
+    ///
+    /// node.stop().await?;
+    /// # voter.stop().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///
-    /// [`NodeError`]: the directory is in use, another node's or another cluster's, or the engine does not
-    /// open. Nothing is left running.
+    /// [`NodeError`]: the directory is in use or belongs to another node or cluster, or the engine
+    /// cannot be opened. Nothing is left running.
     pub async fn start(config: NodeConfig) -> Result<NodeAgent, NodeError> {
         NodeAgent::start_with(config, NodeOptions::default()).await
     }
@@ -112,12 +147,12 @@ impl NodeAgent {
         }
     }
 
-    /// Waits until the node has a session, has taken up its grants and holds a usable lease.
+    /// Waits until the node has a session, has applied its grants and holds a valid lease.
     ///
     /// # Errors
     ///
-    /// [`NodeError::NotReady`] after `deadline`, with what it waits for: it goes on trying. Any other: it has
-    /// given up.
+    /// [`NodeError::NotReady`] after `deadline`: the node keeps trying, and the error says what it
+    /// is waiting for. Any other error means that the node has failed permanently.
     pub async fn ready(&self, deadline: Duration) -> Result<(), NodeError> {
         let mut phase = self.running.node.context.lifecycle().watch_phase();
         let outcome = tokio::time::timeout(deadline, async {
@@ -128,7 +163,7 @@ impl NodeAgent {
                     Phase::Serving if self.status().lease.is_usable => return Ok(()),
                     _ => {}
                 }
-                // A lease comes without a change of phase, so the look is repeated now and then.
+                // Getting a lease does not change the phase, so this also polls.
                 let pause = self.running.node.context.timings().renew / 4;
                 drop(tokio::time::timeout(pause, phase.changed()).await);
             }
@@ -137,13 +172,14 @@ impl NodeAgent {
             Ok(outcome) => outcome,
             Err(_elapsed) => Err(NodeError::NotReady {
                 waited_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX),
-                reason: self.status().reason.unwrap_or_else(|| "no usable lease yet".to_owned()),
+                reason: self.status().reason.unwrap_or_else(|| "no valid lease yet".to_owned()),
             }),
         }
     }
 
-    /// Waits until the node has given up, and returns why: the cluster refuses it for good, for example. What it owned
-    /// is given back by then; it serves nothing any more and is to be stopped.
+    /// Waits until the node has failed permanently, for example because the cluster rejects it, and
+    /// returns the error. By then the node has released its partitions and serves nothing. Call
+    /// [`stop`](Self::stop) next.
     pub async fn failed(&self) -> NodeError {
         let mut phase = self.running.node.context.lifecycle().watch_phase();
         match phase.wait_for(|phase| matches!(phase, Phase::Failed(_))).await.as_deref() {
@@ -152,42 +188,43 @@ impl NodeAgent {
         }
     }
 
-    /// What the node says of itself now.
+    /// Returns the node's current status.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         node_status(&self.running.node)
     }
 
-    /// The counters of the node's shards; none before the engine is open.
+    /// Returns the metrics of the node's shards. They are empty until the engine is open.
     #[must_use]
     pub fn metrics(&self) -> EngineMetrics {
         self.running.node.context.engine().map(Engine::metrics).unwrap_or_default()
     }
 
-    /// Where clients connect, once the port is open.
+    /// Returns the address of the data port once the port is open.
     #[must_use]
     pub fn data_address(&self) -> Option<SocketAddr> {
         self.running.node.context.addresses().bound_data()
     }
 
-    /// Where the admin API listens.
+    /// Returns the address of the admin API.
     #[must_use]
     pub fn admin_address(&self) -> SocketAddr {
         self.running.node.context.addresses().bound_admin()
     }
 
-    /// The node's engine, once it is open: for those who serve its records themselves.
+    /// Returns the engine once it is open, for applications that access its partitions directly.
     #[must_use]
     pub fn engine(&self) -> Option<Engine> {
         self.running.node.context.engine().cloned()
     }
 
-    /// Stops the node in order: takes no more requests, answers those it took, gives back its epochs and its
-    /// lease, and closes the engine.
+    /// Stops the node gracefully. It stops accepting requests, answers those in flight, releases
+    /// its epochs and its lease, and closes the engine.
     ///
     /// # Errors
     ///
-    /// [`NodeError::Stopped`]: it had been stopped, or its thread had ended.
+    /// [`NodeError::Stopped`]: the node was already stopped, or one of its threads ended
+    /// abnormally.
     pub async fn stop(&self) -> Result<StopReport, NodeError> {
         self.running.node.context.lifecycle().stop();
         let stopped = lock(&self.running.stopped).take().ok_or(NodeError::Stopped)?;
@@ -210,14 +247,15 @@ impl Drop for Running {
     }
 }
 
-/// Opens the engine, under a new storage id if the directory turns out to be an old copy.
+/// Opens the engine, with a new storage id if the directory was rolled back.
 async fn open(node: &Components) -> Result<(), NodeError> {
-    refresh::recall(&node.context, &node.peers);
+    refresh::load_stored(&node.context, &node.peers);
     rollback::check_before_opening(&node.context, &node.peers).await?;
     node.engine_starter().open_once().await
 }
 
-/// Takes the admin port before anything else starts, so that the node can say from there what it waits for.
+/// Binds the admin port before anything else starts, so that the node can report what it is waiting
+/// for.
 fn bind_admin(address: SocketAddr) -> Result<(std::net::TcpListener, SocketAddr), NodeError> {
     let bind = || {
         let listener = std::net::TcpListener::bind(address)?;
@@ -257,15 +295,16 @@ fn block_on(main: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {
         Ok(runtime) => runtime.block_on(main),
-        Err(error) => tracing::error!(%error, "a thread of the node has no runtime"),
+        Err(error) => tracing::error!(%error, "cannot create the runtime of a node thread"),
     }
 }
 
-/// The main of the session thread: opens what is known already, serves until told to stop, closes.
+/// The session thread's main function. It opens the engine if the node is already a cluster member,
+/// runs the node's tasks until the node stops, and closes the engine.
 fn run_session(
     node: &Arc<Components>,
     admin: std::net::TcpListener,
-    asked: mpsc::Receiver<owner_lookup::Question>,
+    asked: mpsc::Receiver<owner_lookup::QueuedLookup>,
     started: oneshot::Sender<Result<(), NodeError>>,
     stopped: oneshot::Sender<StopReport>,
 ) {
@@ -294,7 +333,8 @@ fn run_session(
                     self_election::run(node.self_election())
                 );
             };
-            // A node that gave up keeps its threads until it is stopped, to say why.
+            // A failed node keeps its threads until it is stopped, so that it can report the
+            // failure.
             serving.await;
             raised(&mut stopping).await;
         }
@@ -303,25 +343,26 @@ fn run_session(
         if let Ok(admin) = admin {
             admin.stop().await;
         }
-        // Whoever dropped the node does not ask how it went.
+        // The receiver is gone if the `NodeAgent` was dropped.
         drop(stopped.send(report));
     });
 }
 
 async fn close(node: &Components) -> StopReport {
-    // A session has done that already, and told the voters. Without one there is nobody to tell.
+    // An open session has already released everything and notified the leader. This call covers a
+    // node that stops without a session.
     apply_loop::release_all(&node.context, &node.assignments).await;
     let released = node.assignments.released();
     let Some(engine) = node.context.engine() else { return StopReport::default() };
 
-    let answered = tokio::time::timeout(ANSWER_WAIT, node.connections.clients_closed());
+    let answered = tokio::time::timeout(RESPONSE_DRAIN_TIMEOUT, node.connections.clients_closed());
     if answered.await.is_err() {
-        tracing::warn!("closing the engine with connections that still wait for answers");
+        tracing::warn!("closing the engine while clients are still waiting for responses");
     }
     let closed = match engine.close().await {
         Ok(report) => Some(report),
         Err(error) => {
-            tracing::error!(%error, "the engine did not close in order");
+            tracing::error!(%error, "the engine did not close cleanly");
             None
         }
     };

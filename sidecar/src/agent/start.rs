@@ -1,4 +1,4 @@
-//! Opens the engine and the data port of a node, once its place in the cluster is known.
+//! Opens the engine and the data port once the node knows its cluster and its id.
 
 use std::sync::Arc;
 
@@ -22,8 +22,9 @@ pub(crate) struct EngineStarter {
 }
 
 impl EngineStarter {
-    /// Opens engine and data port, unless that has been done. Takes as long as recovery does. A node without a place in a
-    /// cluster only takes its address: the voters are about to be told of it.
+    /// Opens the engine and the data port, unless they are open. This includes crash recovery. A
+    /// node that is not a cluster member yet only reserves its data address, which it is about to
+    /// register.
     pub(crate) async fn open_once(&self) -> Result<(), NodeError> {
         let context = &self.context;
         if context.engine().is_some() {
@@ -37,8 +38,9 @@ impl EngineStarter {
             return context.addresses().reserve_data().map_err(failed);
         };
         let node = NodeId::new(membership.node);
-        let node =
-            node.ok_or(NodeError::Refused { reason: "a node id out of range".to_owned() })?;
+        let node = node.ok_or(NodeError::Refused {
+            reason: "the assigned node id is out of range".to_owned(),
+        })?;
         let config = context.config().clone();
         let clock = self.clock.clone();
         let opening = tokio::task::spawn_blocking(move || {
@@ -60,13 +62,17 @@ impl EngineStarter {
             Err(_ended) => return Err(NodeError::Stopped),
         };
         for set_aside in &engine.report().set_aside {
-            tracing::error!(path = %set_aside.path.display(), reason = ?set_aside.reason, "set aside");
+            tracing::error!(
+                path = %set_aside.path.display(), reason = ?set_aside.reason,
+                "the engine cannot use this path; nothing was deleted"
+            );
         }
         context.set_engine(engine.clone());
         self.listen(&engine).await
     }
 
-    /// Opens the data port. It lives on the first shard; partitions of the others are one hop away.
+    /// Opens the data port on the first shard. Requests for other shards' partitions take one
+    /// thread hop.
     async fn listen(&self, engine: &Engine) -> Result<(), NodeError> {
         let address = self.context.config().listen;
         let failed = |reason: String| NodeError::Listen { address, reason };

@@ -1,4 +1,4 @@
-//! How long to pause between attempts: doubling, with jitter, under a cap. Never a storm.
+//! Exponential backoff with jitter and a cap.
 
 use std::time::Duration;
 
@@ -28,9 +28,10 @@ impl Backoff {
         self.failures = 0;
     }
 
-    /// An attempt failed: returns how long to pause. `random` is uniform in 0..1.
+    /// Records a failure and returns the delay. `random` is uniform in 0..1.
     ///
-    /// Half of the pause is fixed and half drawn, so that many nodes that lost the same voter spread out.
+    /// Half of the delay is fixed and half is random, which spreads out nodes that lost the same
+    /// voter.
     pub(crate) fn next(&mut self, random: f64) -> Duration {
         let doubled = FIRST.saturating_mul(1 << self.failures.min(16));
         self.failures = self.failures.saturating_add(1);

@@ -5,44 +5,44 @@ use serde::{Deserialize, Serialize};
 use crate::wire::data::Watermarks;
 use crate::wire::session::MetadataPoint;
 
-/// A node at one instant.
+/// The status of a node, as `GET /v1/node` returns it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Its id, once it has been admitted.
+    /// The node's id, once it has joined a cluster.
     pub node: Option<u32>,
-    /// Its cluster, once it has been admitted.
+    /// The cluster id, once the node has joined a cluster.
     pub cluster: Option<String>,
-    /// Which run of it this is.
+    /// The current incarnation.
     pub incarnation: u64,
-    /// Where clients connect, once the port is open.
+    /// The advertised address of the data port, once the port is open.
     pub data_address: Option<String>,
-    /// Where its admin API is reached.
+    /// The advertised address of the admin API.
     pub admin_address: String,
-    /// Whether it has a session and has taken up its grants.
+    /// Whether the node has a session and has applied its grants.
     pub is_serving: bool,
-    /// What it waits for, or why it gave up.
+    /// What the node is waiting for, or why it failed.
     pub reason: Option<String>,
-    /// The voter its session is with.
+    /// The voter that the node has a session with.
     pub voter: Option<String>,
-    /// Sessions since the start.
+    /// The number of sessions since the process started.
     pub sessions: u64,
     /// The lease.
     pub lease: LeaseStatus,
-    /// How old the last word from the metadata majority is.
+    /// The time since the metadata majority last confirmed the lease.
     pub metadata_age_ms: Option<u64>,
-    /// The last state taken up.
+    /// The last metadata point that the node has applied.
     pub applied: MetadataPoint,
-    /// Pushes that came too late and were dropped.
+    /// The number of stale pushes that were dropped.
     pub pushes_dropped: u64,
-    /// Whether the ring is used; `false` for blocking calls.
+    /// Whether the engine uses io_uring. If not, it uses blocking system calls.
     pub is_ring: bool,
     /// Partitions on this node's disk.
     pub partitions: Vec<NodePartition>,
-    /// What was found at open and not understood; nothing of it was deleted.
+    /// The paths that the engine could not use when it opened. It deleted none of them.
     pub set_aside: Vec<String>,
-    /// Copies that were here and are gone, as `STREAM ID/NUMBER`: this node takes no part in them.
+    /// The replicas whose files are missing, as `STREAM ID/NUMBER`. They are offline.
     #[serde(default)]
     pub missing: Vec<String>,
     /// The counters of each shard.
@@ -52,19 +52,19 @@ pub struct NodeStatus {
 /// The lease of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseStatus {
-    /// Whether it may be used now.
+    /// Whether the lease is valid now.
     pub is_usable: bool,
-    /// What is left of it.
+    /// The remaining time of the lease.
     pub left_ms: u64,
-    /// How long each one lasts, as the voters say.
+    /// The lease duration, which the voters set.
     #[serde(default)]
     pub lasts_ms: u64,
-    /// How often it is renewed, as the voters say.
+    /// The renewal interval, which the voters set.
     #[serde(default)]
     pub renewed_every_ms: u64,
-    /// Renewals confirmed since the start.
+    /// The number of confirmed renewals since the process started.
     pub renewals: u64,
-    /// Renewals and pushes the gate dropped because they were older than what it had.
+    /// The number of renewals and pushes that the engine dropped as stale.
     pub dropped: u64,
 }
 
@@ -75,60 +75,63 @@ pub struct NodePartition {
     pub name: String,
     /// The stream's uuid, in hex.
     pub stream: String,
-    /// The epoch this run owns, as `term.ballot.node`; `None`: it owns none.
+    /// The epoch that this node owns, as `term.ballot.node`. `None` if the node is not the owner.
     pub epoch: Option<String>,
-    /// Whether the metadata grants it to this node; what it does not is kept, never deleted.
+    /// Whether the metadata grants the partition to this node. A partition is never deleted for
+    /// lack of a grant.
     pub is_granted: bool,
-    /// Its watermarks.
+    /// The partition's watermarks.
     pub watermarks: Watermarks,
-    /// Segments on disk.
+    /// The number of segments on disk.
     pub segments: u64,
-    /// Their bytes.
+    /// The total size of those segments.
     pub segment_bytes: u64,
-    /// Segments with records that cannot be read; they are mended where another copy has the records.
+    /// The number of segments with unreadable records. They are repaired if another replica has the
+    /// records.
     #[serde(default)]
     pub damaged_segments: u64,
-    /// Whether appends are refused for lack of room.
+    /// Whether appends are rejected because the disk is full.
     pub is_disk_full: bool,
-    /// Whether this node owns it and reaches too few copies to acknowledge an append.
+    /// Whether this node is the owner but reaches too few replicas to acknowledge appends.
     #[serde(default)]
     pub is_cut_off: bool,
-    /// The device error that stopped it.
+    /// The device error that stopped the partition, if any.
     pub stopped: Option<String>,
 }
 
 /// The counters of one shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardCounters {
-    /// Batches given an offset.
+    /// Batches that were assigned an offset.
     pub appends: u64,
-    /// Records in them.
+    /// Records in those batches.
     pub records: u64,
-    /// Their bytes.
+    /// Bytes in those batches.
     pub append_bytes: u64,
-    /// Groups handed to the device.
+    /// Group commits submitted to the device.
     pub groups: u64,
-    /// Their bytes, padding included.
+    /// Bytes in those group commits, including padding.
     pub group_bytes: u64,
-    /// Appends refused at a limit.
+    /// Appends rejected by backpressure.
     pub busy: u64,
-    /// Appends refused for another reason.
+    /// Appends rejected for another reason.
     pub refused: u64,
     /// Appends acknowledged.
     pub acknowledged: u64,
     /// Durable appends whose acknowledgement the gate withheld.
     pub withheld: u64,
-    /// Damaged segments that are whole again, with what other copies had.
+    /// Corrupt segments that were repaired from other replicas.
     #[serde(default)]
     pub repaired_segments: u64,
-    /// Turns of the shard's loop.
+    /// Iterations of the shard's event loop.
     pub turns: u64,
     /// Appends waiting for their acknowledgement.
     pub appends_in_flight: u64,
-    /// Bytes taken on the disk that hold no record yet: what is left of segments, next ones, recycled files, the journal.
+    /// Allocated disk space that holds no records yet: the unused parts of segments, prepared
+    /// segments, recycled files and the journal.
     #[serde(default)]
     pub preallocated_bytes: u64,
-    /// Those of them that are files of removed segments.
+    /// The part of `preallocated_bytes` that is in recycled segment files.
     #[serde(default)]
     pub recycled_bytes: u64,
 }

@@ -1,6 +1,8 @@
-//! A node without an engine: registers, takes pushes, renews its lease and keeps account of it.
+//! A node without an engine. It registers, discards pushes, renews its lease and keeps lease
+//! statistics.
 //!
-//! What tests and benches put on voters by the thousand. It chooses voters and pauses as real nodes do.
+//! Tests and benchmarks run thousands of them against the voters. It chooses voters and backs off
+//! like a real node.
 
 use std::time::Duration;
 
@@ -8,8 +10,8 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::agent::session::connect::{self, LinkError};
-use crate::agent::session::lease::patience_of;
+use crate::agent::session::connect::{self, ConnectError};
+use crate::agent::session::lease::renewal_timeout;
 use crate::agent::session::voter_choice::VoterChoice;
 use crate::net::backoff::Backoff;
 use crate::role::Timings;
@@ -26,28 +28,28 @@ use crate::wire::session::{
 /// One simulated node.
 #[derive(Clone, Debug)]
 pub struct SimulatedNode {
-    /// Its name, unique in the cluster.
+    /// The node's name, unique in the cluster.
     pub name: String,
-    /// Which run of it this is, from 1; a run that was declared gone is followed by the next.
+    /// The first incarnation, from 1. It rises each time that the node is declared gone.
     pub incarnation: u64,
     /// The voters, `host:port`.
     pub sidecars: Vec<String>,
-    /// The clock values of the cluster.
+    /// The cluster's timeouts.
     pub timings: Timings,
 }
 
-/// What became of the lease of one node.
+/// The lease statistics of one node.
 #[derive(Clone, Debug, Default)]
 pub struct LeaseAccount {
-    /// How long each renewal took from its sending to its answer.
+    /// The round-trip time of each renewal.
     pub renewals: Vec<Duration>,
-    /// How often the lease had run out before it was renewed.
+    /// How often the lease expired before it was renewed.
     pub lapses: u64,
-    /// How often the run was declared gone.
+    /// How often the node was declared gone.
     pub declared_gone: u64,
-    /// Registrations that were admitted.
+    /// The number of accepted registrations.
     pub sessions: u64,
-    /// Until when the last lease may be used.
+    /// When the last lease expires.
     usable_until: Option<Instant>,
 }
 
@@ -60,7 +62,7 @@ enum End {
 }
 
 impl SimulatedNode {
-    /// Keeps a session with whoever leads until `stopping` says so, and returns the account.
+    /// Keeps a session with the leader until `stopping` is set, and returns the statistics.
     pub async fn run(self, mut stopping: watch::Receiver<bool>) -> LeaseAccount {
         let mut account = LeaseAccount::default();
         let resolver = Resolver::default();
@@ -90,7 +92,7 @@ impl SimulatedNode {
                     false
                 }
                 Ok(End::Lost) | Err(_) => {
-                    voters.fell_silent(&voter);
+                    voters.mark_silent(&voter);
                     false
                 }
             };
@@ -108,11 +110,11 @@ impl SimulatedNode {
         voter: &str,
         incarnation: u64,
         account: &mut LeaseAccount,
-    ) -> Result<End, LinkError> {
+    ) -> Result<End, ConnectError> {
         let name = self.name.clone();
         let hello = Hello { lane: Lane::Control, cluster: None, name, node: None, incarnation };
-        let patience = self.timings.lease / 4;
-        let (mut control, welcome) = connect::open(resolver, voter, &hello, patience).await?;
+        let timeout = self.timings.lease / 4;
+        let (mut control, welcome) = connect::open(resolver, voter, &hello, timeout).await?;
         let sent = Instant::now();
         send(&mut control, &FromNode::Register(self.registration(incarnation))).await?;
         let answering = receive(&mut control, MESSAGE_BYTES_MAX);
@@ -140,11 +142,11 @@ impl SimulatedNode {
             node: Some(registered.node),
             ..hello
         };
-        let patience = patience_of(self.timings.lease, self.timings.renew);
-        let (mut lane, _) = connect::open(resolver, voter, &hello, patience).await?;
+        let timeout = renewal_timeout(self.timings.lease, self.timings.renew);
+        let (mut lane, _) = connect::open(resolver, voter, &hello, timeout).await?;
         tokio::select! {
             ended = take_pushes(control) => Err(ended.into()),
-            ended = self.renew(&mut lane, patience, account) => Ok(ended?),
+            ended = self.renew(&mut lane, timeout, account) => Ok(ended?),
         }
     }
 
@@ -162,24 +164,24 @@ impl SimulatedNode {
     async fn renew(
         &self,
         lane: &mut TcpStream,
-        patience: Duration,
+        timeout: Duration,
         account: &mut LeaseAccount,
     ) -> Result<End, WireError> {
-        let mut was_put_off = false;
+        let mut was_deferred = false;
         for sequence in 1.. {
             let sent = Instant::now();
             let (applied, load) = Default::default();
             let renewal = Renewal { sequence, applied, shards: Vec::new(), load };
             send(lane, &renewal).await?;
-            let answer: RenewalAnswer = within(patience, receive(lane, RENEWAL_BYTES_MAX)).await?;
+            let answer: RenewalAnswer = within(timeout, receive(lane, RENEWAL_BYTES_MAX)).await?;
             match answer.outcome {
                 RenewalOutcome::Renewed { lease_us, .. } => {
-                    was_put_off = false;
+                    was_deferred = false;
                     account.renewals.push(sent.elapsed());
                     account.use_lease(sent, lease_us);
                 }
-                RenewalOutcome::Later if !was_put_off => {
-                    was_put_off = true;
+                RenewalOutcome::Later if !was_deferred => {
+                    was_deferred = true;
                     continue;
                 }
                 RenewalOutcome::NotLeading(not_leading) => {
@@ -207,7 +209,7 @@ impl LeaseAccount {
     }
 }
 
-/// Reads pushes as fast as they come and drops them; returns why they ended.
+/// Reads and discards pushes, and returns the error that ended the connection.
 async fn take_pushes(mut control: TcpStream) -> WireError {
     loop {
         match read_frame(&mut control, MESSAGE_BYTES_MAX).await {

@@ -1,6 +1,7 @@
-//! The changes people can ask for, by names, and the command each one comes down to.
+//! The changes that the admin API accepts, and their translation from names to metadata commands.
 //!
-//! To add one: a variant here, what it resolves to, and a route or a subcommand that makes it.
+//! To add a change, add a variant and its translation here, and a route or subcommand that sends
+//! it.
 
 use serde::{Deserialize, Serialize};
 
@@ -21,55 +22,55 @@ const SEGMENT_BYTES_MAX: u64 = 4 << 30;
 pub struct ChangeRequest {
     /// What to change.
     pub change: AdminChange,
-    /// Only tells what would be answered.
+    /// Validates the change without applying it.
     #[serde(default)]
     pub dry_run: bool,
-    /// Repeat it to ask for the answer to an earlier try.
+    /// The idempotency key. Reuse the id of an earlier attempt to get that attempt's outcome.
     #[serde(default)]
     pub operation_id: Option<OperationId>,
 }
 
 impl ChangeRequest {
-    /// Asks for a change under a fresh operation id.
+    /// Creates a request without an operation id. A random one is assigned when it is sent.
     #[must_use]
     pub fn new(change: AdminChange) -> ChangeRequest {
         ChangeRequest { change, dry_run: false, operation_id: None }
     }
 }
 
-/// A change the admin API takes.
+/// A change to the cluster's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AdminChange {
     /// `POST /v1/streams`.
     CreateStream(CreateStreamRequest),
-    /// Gives a stream another policy, other sizes or another retention; what is left out stays.
+    /// Changes a stream's policy, segment size or retention. Omitted fields keep their values.
     AlterStream {
         /// The stream's name.
         name: String,
-        /// The version the caller saw.
+        /// If set, the change is refused unless the stream has this version.
         #[serde(default)]
         expected_version: Option<u64>,
-        /// Its new policy.
+        /// The new policy.
         #[serde(default)]
         policy: Option<Policy>,
-        /// Its largest segment from here on; 0: the engine's default.
+        /// The maximum size of new segments. 0 selects the engine's default.
         #[serde(default)]
         segment_bytes: Option<u64>,
-        /// Bytes each partition keeps; 0: no limit.
+        /// The bytes retained per partition. 0 means no limit.
         #[serde(default)]
         retention_bytes: Option<u64>,
-        /// Milliseconds each record is kept; 0: no limit.
+        /// How long records are retained. 0 means no limit.
         #[serde(default)]
         retention_ms: Option<u64>,
     },
-    /// Gives a stream more partitions.
+    /// Adds partitions to a stream.
     GrowStream {
         /// The stream's name.
         name: String,
-        /// How many it is to have.
+        /// The new total number of partitions.
         partitions: u32,
-        /// The version the caller saw.
+        /// If set, the change is refused unless the stream has this version.
         #[serde(default)]
         expected_version: Option<u64>,
     },
@@ -77,73 +78,75 @@ pub enum AdminChange {
     DeleteStream {
         /// The stream's name.
         name: String,
-        /// The version the caller saw.
+        /// If set, the change is refused unless the stream has this version.
         #[serde(default)]
         expected_version: Option<u64>,
     },
-    /// One setting of the cluster, see [`SETTINGS`](crate::state::SETTINGS).
+    /// Changes one cluster setting; see [`SETTINGS`](crate::state::SETTINGS).
     SetConfig {
-        /// Its key.
+        /// The setting's key.
         key: String,
-        /// Its new value.
+        /// The new value.
         value: String,
-        /// The version the caller saw.
+        /// If set, the change is refused unless the setting has this version.
         #[serde(default)]
         expected_version: Option<u64>,
     },
-    /// Hands a partition over to another of its replicas.
+    /// Transfers the ownership of a partition to another of its replicas.
     MovePartition {
         /// `STREAM/NUMBER`.
         partition: String,
-        /// The node that is to own it.
+        /// The name of the new owner.
         to: String,
-        /// The epoch the caller saw, `TERM.BALLOT.NODE`.
+        /// If set, the change is refused unless the partition has this epoch (`TERM.BALLOT.NODE`).
         #[serde(default)]
         expected_epoch: Option<String>,
     },
-    /// Gives a partition other replicas, one change at a time.
+    /// Reassigns a partition's replicas, one change at a time.
     ChangeReplicas {
         /// `STREAM/NUMBER`.
         partition: String,
-        /// The nodes that are to have it, the preferred owner first.
+        /// The nodes of the new replica set, the preferred owner first.
         replicas: Vec<String>,
-        /// The epoch the caller saw, `TERM.BALLOT.NODE`.
+        /// If set, the change is refused unless the partition has this epoch (`TERM.BALLOT.NODE`).
         #[serde(default)]
         expected_epoch: Option<String>,
     },
-    /// Goes on from one replica and gives up what only the others have.
+    /// Forces an unclean election: the partition continues from one replica, and loses the records
+    /// that only the other replicas have.
     AcceptLoss {
         /// `STREAM/NUMBER`.
         partition: String,
-        /// The node to go on from.
+        /// The node whose replica is kept.
         replica: String,
-        /// The epoch the caller saw, `TERM.BALLOT.NODE`.
+        /// The change is refused unless the partition has this epoch (`TERM.BALLOT.NODE`).
         expected_epoch: String,
     },
-    /// Says what a node may be given: `serving`, `drained`, `emptying` or `retired`.
+    /// Sets a node's duty: `serving`, `drained`, `emptying` or `retired`.
     SetDuty {
         /// The node's name.
         node: String,
-        /// Its duty from now on.
+        /// The new duty.
         duty: Duty,
-        /// The version the caller saw.
+        /// If set, the change is refused unless the node has this version.
         #[serde(default)]
         expected_version: Option<u64>,
     },
-    /// The voters themselves. Raft keeps its own membership, so this comes down to no command.
+    /// Changes the set of voters. Raft manages its own membership, so this has no metadata command.
     Voters(VoterChange),
 }
 
 impl AdminChange {
-    /// Puts names into the ids of `view`.
+    /// Resolves the names in this change against `view`, and returns the metadata command.
     ///
     /// # Errors
     ///
-    /// [`Refusal`]: `view` has no such thing; a newer one may.
+    /// [`Refusal`]: a value is invalid, or a name does not exist in `view`. A newer view may have
+    /// it.
     pub fn command(&self, view: &View) -> Result<Command, Refusal> {
         Ok(match self {
             AdminChange::Voters(_) => {
-                let what = "what becomes of the voters: only a voter can tell".to_owned();
+                let what = "the result of a voter change: only a voter can evaluate it".to_owned();
                 return Err(Refusal::CannotKnow { what });
             }
             AdminChange::CreateStream(request) => {
@@ -233,7 +236,8 @@ fn epoch(text: &str) -> Result<Epoch, Refusal> {
     })
 }
 
-/// Not a rule of `apply`: entries that broke it are in logs already, and the engine keeps to its own limits.
+/// The state machine does not enforce this limit, because existing Raft logs have entries that
+/// violate it. The engine applies its own bounds.
 fn check_segment_bytes(value: u64) -> Result<(), Refusal> {
     if value == 0 || (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&value) {
         return Ok(());

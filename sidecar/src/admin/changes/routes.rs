@@ -1,4 +1,4 @@
-//! What changes the metadata over HTTP. Every route is a short form of `POST /v1/changes`.
+//! The HTTP routes that change the metadata. Each is a shorthand for `POST /v1/changes`.
 
 use std::time::Duration;
 
@@ -16,35 +16,39 @@ use crate::admin::messages::{AdminAnswer, CreateStreamRequest};
 use crate::admin::server::{Source, bad_request};
 use crate::state::OperationId;
 
-/// The deadline of a change that names none.
+/// The deadline of a change that does not specify one.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(2);
 /// The longest deadline.
 const DEADLINE_MAX: Duration = Duration::from_secs(60);
 
-/// What every change can be asked with.
+/// The query parameters that every change accepts.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ChangeQuery {
     deadline_ms: Option<u64>,
     operation_id: Option<Uuid>,
-    /// Of `DELETE` alone, which has no body to say it in.
+    /// Only for `DELETE`, which has no body.
     expected_version: Option<u64>,
     dry_run: bool,
 }
 
-type Asked = Result<Query<ChangeQuery>, QueryRejection>;
+type ChangeParameters = Result<Query<ChangeQuery>, QueryRejection>;
 
 /// `POST /v1/changes`: any change, as [`ChangeRequest`].
-pub(crate) async fn change(State(source): State<Source>, query: Asked, body: Bytes) -> Response {
+pub(crate) async fn change(
+    State(source): State<Source>,
+    query: ChangeParameters,
+    body: Bytes,
+) -> Response {
     match read(&body) {
-        Ok(request) => make(&source, query, request).await,
+        Ok(request) => submit(&source, query, request).await,
         Err(message) => bad_request(&message),
     }
 }
 
 pub(crate) async fn create_stream(
     State(source): State<Source>,
-    query: Asked,
+    query: ChangeParameters,
     body: Bytes,
 ) -> Response {
     let request: CreateStreamRequest = match read(&body) {
@@ -53,46 +57,46 @@ pub(crate) async fn create_stream(
     };
     let (dry_run, operation_id) = (request.dry_run, request.operation_id);
     let change = AdminChange::CreateStream(request);
-    make(&source, query, ChangeRequest { change, dry_run, operation_id }).await
+    submit(&source, query, ChangeRequest { change, dry_run, operation_id }).await
 }
 
 pub(crate) async fn delete_stream(
     State(source): State<Source>,
     Path(name): Path<String>,
-    mut query: Asked,
+    mut query: ChangeParameters,
 ) -> Response {
     let expected_version =
         query.as_mut().ok().and_then(|Query(query)| query.expected_version.take());
     let change = AdminChange::DeleteStream { name, expected_version };
-    make(&source, query, ChangeRequest::new(change)).await
+    submit(&source, query, ChangeRequest::new(change)).await
 }
 
-/// Reads a body that is wholly understood, or says what is wrong with it.
+/// Parses a JSON object, or returns a description of the problem.
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
-    // serde takes the fields of a struct from a list as well, by their order: nobody means that here.
+    // serde would also accept a JSON array as the fields in order, which no caller intends.
     if body.iter().find(|byte| !byte.is_ascii_whitespace()) != Some(&b'{') {
-        return Err("the body is no JSON object".to_owned());
+        return Err("the body is not a JSON object".to_owned());
     }
     serde_json::from_slice(body).map_err(|error| error.to_string())
 }
 
-async fn make(source: &Source, query: Asked, request: ChangeRequest) -> Response {
+async fn submit(source: &Source, query: ChangeParameters, request: ChangeRequest) -> Response {
     let query = match query {
         Ok(Query(query)) => query,
         Err(error) => return bad_request(&error.body_text()),
     };
     if query.expected_version.is_some() {
-        return bad_request("expected_version belongs into the change");
+        return bad_request("expected_version belongs in the request body");
     }
     let operation = request.operation_id.or(query.operation_id.map(OperationId));
     let operation_id = Some(operation.unwrap_or_else(OperationId::random));
     let dry_run = request.dry_run || query.dry_run;
     let deadline = query.deadline_ms.map_or(DEADLINE_DEFAULT, Duration::from_millis);
     let request = ChangeRequest { dry_run, operation_id, ..request };
-    answered(source.change(request, deadline.min(DEADLINE_MAX)).await)
+    to_response(source.change(request, deadline.min(DEADLINE_MAX)).await)
 }
 
-fn answered(answer: AdminAnswer) -> Response {
+fn to_response(answer: AdminAnswer) -> Response {
     let status = match &answer {
         AdminAnswer::Admitted { .. } => StatusCode::OK,
         AdminAnswer::Unknown { .. } => StatusCode::GATEWAY_TIMEOUT,

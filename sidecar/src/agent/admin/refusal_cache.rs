@@ -1,5 +1,5 @@
-//! What this node holds back for the voters' sake: a change that a voter has just refused for now is answered here,
-//! until it can make sense to ask again. Pure.
+//! Caches a voter's retryable refusal, so that the node answers further changes itself until the
+//! retry time and does not add load to the voters. It does no I/O.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use palisade_engine::io::clock::ClockReading;
 
 use crate::admin::AdminAnswer;
 
-/// The last refusal that names a time to ask again.
+/// The last refusal that had a retry time.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Restraint {
+pub(crate) struct RefusalCache {
     last: Option<(AdminAnswer, ClockReading)>,
 }
 
-impl Restraint {
-    /// Takes in what a voter answered at `now`.
+impl RefusalCache {
+    /// Records a voter's answer, received at `now`.
     pub(crate) fn note(&mut self, answer: &AdminAnswer, now: ClockReading) {
         self.last = match answer {
             AdminAnswer::Refused { retry_after_ms: 1.., .. } => Some((answer.clone(), now)),
@@ -22,8 +22,8 @@ impl Restraint {
         };
     }
 
-    /// The answer to a change asked for at `now`, if no voter is to be asked. A majority that is back ends the wait
-    /// that its loss began.
+    /// Returns the cached refusal if it still applies at `now`. A refusal other than `busy` stops
+    /// applying as soon as the majority is held again.
     pub(crate) fn answer(&self, now: ClockReading, is_held: bool) -> Option<AdminAnswer> {
         let (refusal, at) = self.last.as_ref()?;
         let AdminAnswer::Refused { reason, retry_after_ms, .. } = refusal else { return None };
@@ -60,25 +60,25 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_for_now_holds_until_its_time_or_until_the_majority_is_back() {
-        let mut restraint = Restraint::default();
-        assert_eq!(restraint.answer(at(0), false), None);
+    fn refusal_is_cached_until_its_retry_time_or_the_majority_returns() {
+        let mut refusal_cache = RefusalCache::default();
+        assert_eq!(refusal_cache.answer(at(0), false), None);
 
-        restraint.note(&refused("no_majority", 1000), at(100));
+        refusal_cache.note(&refused("no_majority", 1000), at(100));
 
-        assert_eq!(restraint.answer(at(400), false), Some(refused("no_majority", 700)));
-        assert_eq!(restraint.answer(at(400), true), None);
-        assert_eq!(restraint.answer(at(1100), false), None);
+        assert_eq!(refusal_cache.answer(at(400), false), Some(refused("no_majority", 700)));
+        assert_eq!(refusal_cache.answer(at(400), true), None);
+        assert_eq!(refusal_cache.answer(at(1100), false), None);
     }
 
     #[test]
-    fn busy_voters_are_left_alone_although_they_have_a_majority() {
-        let mut restraint = Restraint::default();
+    fn busy_refusal_is_cached_even_with_a_majority() {
+        let mut refusal_cache = RefusalCache::default();
 
-        restraint.note(&refused("busy", 1000), at(0));
-        assert_eq!(restraint.answer(at(10), true), Some(refused("busy", 990)));
+        refusal_cache.note(&refused("busy", 1000), at(0));
+        assert_eq!(refusal_cache.answer(at(10), true), Some(refused("busy", 990)));
 
-        restraint.note(&refused("stream_exists", 0), at(20));
-        assert_eq!(restraint.answer(at(30), true), None);
+        refusal_cache.note(&refused("stream_exists", 0), at(20));
+        assert_eq!(refusal_cache.answer(at(30), true), None);
     }
 }

@@ -1,4 +1,5 @@
-//! A node as the source of its admin server: what it sees of the quorum, and itself; changes go to a voter.
+//! The node's [`AdminSource`]. It reports the node's own state and its view of the quorum, and
+//! forwards changes to a voter.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +10,7 @@ use palisade_engine::engine::PartitionStatus;
 use palisade_engine::partition::LeaseState;
 
 use super::metrics;
-use super::refusal_cache::Restraint;
+use super::refusal_cache::RefusalCache;
 use super::status::node_status;
 use crate::admin::{
     AdminAnswer, AdminClient, AdminSource, BoxFuture, ChangeRequest, MetricsText, NodeEntry, Page,
@@ -25,24 +26,25 @@ use crate::state::{Duty, Refusal, View};
 use crate::status::node::NodeStatus;
 use crate::wire::session::Policy;
 
-/// What a node shows over HTTP.
+/// The data behind a node's admin server.
 #[derive(Debug)]
 pub(crate) struct NodeAdmin {
     node: Arc<Components>,
-    restraint: Mutex<Restraint>,
-    /// Changes that no voter was asked for, because one had just refused.
+    refusal_cache: Mutex<RefusalCache>,
+    /// The number of changes that were answered from the refusal cache.
     changes_held_back: AtomicU64,
 }
 
-/// How long voters may take to fill a page for this node.
-const ELSEWHERE_WITHIN: Duration = Duration::from_millis(1000);
+/// How long the voters have to answer a proxied request.
+const PROXY_TIMEOUT: Duration = Duration::from_millis(1000);
 
-/// An owner whose followers lag less than this has only just been elected, and is not cut off.
+/// If all followers lag by less than this, the owner has only just been elected and does not count
+/// as cut off.
 const ELECTION_MS: u64 = 1000;
 
 impl AdminSource for NodeAdmin {
     fn status(&self) -> StatusReport {
-        let nodes = self.itself().into_iter().collect();
+        let nodes = self.own_entry().into_iter().collect();
         let mut quorum = self.quorum();
         quorum.stops.extend(self.cut_off());
         StatusReport::new(&self.node.context.config().name, quorum, nodes)
@@ -71,9 +73,9 @@ impl AdminSource for NodeAdmin {
                 Ready::No { reason: format!("its disk has not answered for {stalled_s} s") }
             }
             Phase::Serving => self.readiness_of_owner(),
-            // Without voters it goes on with what it owns: the loss of the metadata is no loss of the data.
-            Phase::Waiting { .. } if self.acknowledges_in(self.owned()) => Ready::Yes,
-            // What the last voter that was tried said is only a sign of this.
+            // Without voters, the node keeps serving the partitions that it owns.
+            Phase::Waiting { .. } if self.can_acknowledge(self.owned()) => Ready::Yes,
+            // The last voter's error is only a symptom of the lost majority.
             Phase::Waiting { reason } if live < needed => {
                 let reason = self.cut_off().unwrap_or(reason);
                 Ready::No { reason: format!("no metadata majority: {voters} ({reason})") }
@@ -88,14 +90,14 @@ impl AdminSource for NodeAdmin {
     fn metrics(&self, text: &mut MetricsText) {
         metrics::write(&self.node, text);
         let held_back = self.changes_held_back.load(Ordering::Relaxed);
-        let help = "Changes refused here, because a voter had just said when to ask again";
+        let help = "Changes refused locally because a voter had asked to retry later";
         text.counter("changes_held_back_total", help, held_back);
     }
 
     fn elsewhere(&self, path: String) -> BoxFuture<'_, Option<Page>> {
         Box::pin(async move {
             let voters = AdminClient::new(self.voters());
-            voters.pass_on(&path, ELSEWHERE_WITHIN).await.ok()
+            voters.proxy(&path, PROXY_TIMEOUT).await.ok()
         })
     }
 
@@ -110,7 +112,7 @@ impl AdminSource for NodeAdmin {
 
 impl NodeAdmin {
     pub(crate) fn new(node: Arc<Components>) -> NodeAdmin {
-        NodeAdmin { node, restraint: Mutex::default(), changes_held_back: AtomicU64::new(0) }
+        NodeAdmin { node, refusal_cache: Mutex::default(), changes_held_back: AtomicU64::new(0) }
     }
 
     fn owned(&self) -> Vec<PartitionStatus> {
@@ -120,25 +122,25 @@ impl NodeAdmin {
         owned
     }
 
-    /// A node with a session is ready, unless it owns partitions and can acknowledge in none.
+    /// A node with a session is ready, unless it owns partitions and none can acknowledge appends.
     fn readiness_of_owner(&self) -> Ready {
         let mut owned = self.owned();
         if self.node.health.report().lagging.iter().all(|peer| peer.lag_ms < ELECTION_MS) {
             owned.retain(|partition| !partition.is_cut_off);
         }
-        if owned.is_empty() || self.acknowledges_in(owned) {
+        if owned.is_empty() || self.can_acknowledge(owned) {
             return Ready::Yes;
         }
         let otherwise = || {
-            "no partition that it owns takes appends: the disk is full or has failed, or the \
+            "no partition that it owns accepts appends: the disk is full or has failed, or the \
              lease has ended"
                 .to_owned()
         };
         Ready::No { reason: self.cut_off().unwrap_or_else(otherwise) }
     }
 
-    /// Whether any of these partitions, which this run owns, takes appends now.
-    fn acknowledges_in(&self, mut able: Vec<PartitionStatus>) -> bool {
+    /// Returns whether any of these owned partitions accepts appends now.
+    fn can_acknowledge(&self, mut able: Vec<PartitionStatus>) -> bool {
         let Some(engine) = self.node.context.engine() else { return false };
         able.retain(|it| !it.is_cut_off && !it.is_disk_full && it.stopped.is_none());
         if matches!(engine.gate().status().lease, LeaseState::Usable { .. }) {
@@ -152,7 +154,8 @@ impl NodeAdmin {
         able.iter().any(|partition| !closed.contains(&partition.id))
     }
 
-    /// What stops because this node reaches too few copies. No voter may be left to know of it.
+    /// Describes the partitions that cannot acknowledge because this node reaches too few replicas.
+    /// The voters may not know about them.
     fn cut_off(&self) -> Option<String> {
         let mut cut_off = self.node.context.engine()?.partitions();
         cut_off.retain(|partition| partition.is_cut_off);
@@ -161,7 +164,7 @@ impl NodeAdmin {
         (!names.is_empty()).then(|| {
             let partitions = partitions_of(cut_off.len() as u64, &names, names.len() as u64);
             let node = &self.node.context.config().name;
-            format!("appends to {partitions}: {node} reaches too few copies to acknowledge")
+            format!("appends to {partitions}: {node} reaches too few replicas to acknowledge")
         })
     }
 
@@ -171,15 +174,15 @@ impl NodeAdmin {
         self.node.quorum.status(now, &self.node.context.config().sidecars, lease)
     }
 
-    /// The admin addresses of the voters that are live as far as this node knows.
+    /// Returns the admin URLs of the voters that this node believes to be live.
     fn voters(&self) -> Vec<String> {
         let voters = self.quorum().voters.into_iter().filter(|voter| voter.live);
         let addresses = voters.filter_map(|voter| voter.admin_address);
         addresses.map(|address| format!("http://{address}")).collect()
     }
 
-    /// This node as an entry of the list of nodes; the others are known to the voters.
-    fn itself(&self) -> Option<NodeEntry> {
+    /// Returns this node's entry for the node list. Only the voters know the other entries.
+    fn own_entry(&self) -> Option<NodeEntry> {
         let identity = self.node.context.directory().identity();
         let partitions =
             self.node.context.engine().map_or_else(Vec::new, |engine| engine.partitions());
@@ -203,7 +206,7 @@ impl NodeAdmin {
 
     async fn forward(&self, request: ChangeRequest, deadline: Duration) -> AdminAnswer {
         let majority = self.quorum().majority;
-        let held_back = lock(&self.restraint).answer(self.node.context.now(), majority.held);
+        let held_back = lock(&self.refusal_cache).answer(self.node.context.now(), majority.held);
         if let Some(refusal) = held_back {
             self.changes_held_back.fetch_add(1, Ordering::Relaxed);
             return refusal;
@@ -211,13 +214,13 @@ impl NodeAdmin {
         let voters = AdminClient::new(self.voters());
         let answer = voters.change(&request, deadline).await;
         let answer = answer.unwrap_or_else(|error| {
-            // Nothing was sent: that no voter answers is what a lost majority looks like from here.
-            tracing::debug!(%error, "no voter takes a change");
+            // Nothing was sent. To this node, unreachable voters are the same as a lost majority.
+            tracing::debug!(%error, "cannot forward the change to any voter");
             let retry_after = self.node.context.timings().retry_after.as_millis();
             let retry_after_ms = u64::try_from(retry_after).unwrap_or(u64::MAX);
             AdminAnswer::refused(&Refusal::NoMajority, &majority, retry_after_ms)
         });
-        lock(&self.restraint).note(&answer, self.node.context.now());
+        lock(&self.refusal_cache).note(&answer, self.node.context.now());
         answer
     }
 }

@@ -1,4 +1,4 @@
-//! What a node says of itself: who it is, its session and lease, and its partitions.
+//! Builds a [`NodeStatus`] from the node's components.
 
 use palisade_engine::engine::{PartitionStatus, ShardMetrics};
 use palisade_engine::partition::LeaseState;
@@ -17,7 +17,7 @@ pub(crate) fn node_status(node: &Components) -> NodeStatus {
         Phase::Failed(error) => (false, Some(error.to_string())),
     };
     let voter = node.session.voter();
-    // Taken out on its own: a guard inside the literal below would live to its end.
+    // A lock guard inside the struct literal below would be held until the literal's end.
     let pushes_dropped = node.assignments.inbox().dropped();
     let report = node.context.engine().map(palisade_engine::engine::Engine::report);
     NodeStatus {

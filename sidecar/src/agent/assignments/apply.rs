@@ -1,6 +1,8 @@
-//! Takes up what pushes change: revocations first, then the point is reached as far as leases go, then grants.
+//! Applies a push to the engine: first its revocations, then its metadata point (which leases wait
+//! for), then its grants.
 //!
-//! Never deletes: a partition that is no longer granted stays where it is, with its promise.
+//! This module never deletes data. A partition that is no longer granted keeps its records and its
+//! promise.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -25,89 +27,93 @@ use crate::wire::session::{
     self, GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Revocation,
 };
 
-/// Epochs given back at a time.
-const GIVEN_BACK_AT_A_TIME: usize = 256;
-/// Grants taken up at a time: they share the writes of their promises.
-const TAKEN_UP_AT_A_TIME: usize = 1024;
-/// How often a grant is tried again when the shard is at a limit.
+/// The most revocations in flight.
+const REVOCATIONS_IN_FLIGHT_MAX: usize = 256;
+/// The most grants in flight. Concurrent grants share the writes of their promises.
+const GRANTS_IN_FLIGHT_MAX: usize = 1024;
+/// The most retries of a request while its shard is busy.
 pub(crate) const BUSY_ATTEMPTS_MAX: u32 = 200;
-/// The time between two looks whether a shard stands still: after a pause of the whole process it needs a moment to turn.
-const LOOK_EVERY: Duration = Duration::from_millis(150);
+/// The interval between two checks for a stalled shard. After the whole process was paused, a
+/// healthy shard needs a moment to run again.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(150);
 
-/// A grant that is left to the next push.
+/// A grant that is deferred to the next push.
 #[derive(Debug)]
-pub(crate) enum Left {
-    /// Nobody was asked to take it up.
+pub(crate) enum Deferred {
+    /// The grant was not sent to its shard.
     Untried(PartitionKey),
-    /// Its shard stands still, and may take it up when it goes on.
-    InDoubt(PartitionKey),
+    /// The grant's shard is stalled, and may apply the grant when it resumes.
+    Unknown(PartitionKey),
 }
 
-/// Gives epochs back, many at a time: each may have to drain and to wait for its replicas. Resolves once nothing more
-/// is acknowledged in any of them.
+/// Releases epochs concurrently, because each may have to drain and wait for its replicas. When
+/// this resolves, none of the epochs acknowledges appends.
 pub(crate) async fn revoke_all(gate: &Gate, revoked: Vec<Revocation>) -> Vec<GrantReport> {
     let revoking = stream::iter(revoked).map(|revocation| revoke(gate, revocation));
-    revoking.buffer_unordered(GIVEN_BACK_AT_A_TIME).collect().await
+    revoking.buffer_unordered(REVOCATIONS_IN_FLIGHT_MAX).collect().await
 }
 
-/// Waits for the answer of a partition's shard, unless that stands still: others are well, and wait for their turn. `None`: it
-/// does what it was asked when it goes on.
-pub(crate) async fn unless_still<T>(
+/// Waits for a response from a partition's shard. Returns `None` if the shard is stalled, so that
+/// it does not delay the healthy shards. The stalled shard still executes the request when it
+/// resumes.
+pub(crate) async fn unless_stalled<T>(
     gate: &Gate,
     partition: &PartitionId,
     answer: impl Future<Output = T>,
 ) -> Option<T> {
     let mut answer = pin!(answer);
     loop {
-        let was_still = gate.stands_still(partition);
-        if let Ok(answer) = timeout(LOOK_EVERY, answer.as_mut()).await {
+        let was_stalled = gate.stands_still(partition);
+        if let Ok(answer) = timeout(STALL_CHECK_INTERVAL, answer.as_mut()).await {
             return Some(answer);
         }
-        if was_still && gate.stands_still(partition) {
+        if was_stalled && gate.stands_still(partition) {
             return None;
         }
     }
 }
 
-async fn is_still(gate: &Gate, partition: &PartitionId) -> bool {
+async fn is_stalled(gate: &Gate, partition: &PartitionId) -> bool {
     if !gate.stands_still(partition) {
         return false;
     }
-    tokio::time::sleep(LOOK_EVERY).await;
+    tokio::time::sleep(STALL_CHECK_INTERVAL).await;
     gate.stands_still(partition)
 }
 
-/// Takes up grants, and returns what became of each, or which it was if `is_over` said so before its turn or its shard stands
-/// still. To be called once everything has been given back that the state `at` takes from this node.
-pub(crate) async fn take_up_all(
+/// Applies grants and returns the result of each. A grant is deferred if the session ends before
+/// its turn or if its shard is stalled. Call this only after every revocation up to `at` is
+/// complete.
+pub(crate) async fn apply_grants(
     engine: &Engine,
     granted: Vec<GrantFrame>,
     at: MetadataPoint,
     is_over: &watch::Receiver<bool>,
-) -> Vec<Result<GrantReport, Left>> {
+) -> Vec<Result<GrantReport, Deferred>> {
     let gate = engine.gate();
-    // A lease waits for what was taken from this node, and not for what it is given (ADR-0018): that may be thousands.
+    // A lease waits for revocations but not for grants, of which there may be thousands
+    // (`docs/design/raft-and-leases.md`).
     gate.applied(at.lineage, at.index);
     let taking = stream::iter(granted).map(|grant| {
         let gate = &gate;
         async move {
             let (partition, id) = (grant.partition, partition_id(grant.partition));
             let is_over = *is_over.borrow();
-            if is_over || is_still(gate, &id).await {
-                return Err(Left::Untried(partition));
+            if is_over || is_stalled(gate, &id).await {
+                return Err(Deferred::Untried(partition));
             }
-            let taken = unless_still(gate, &id, take_up(engine, gate, grant, at)).await;
-            taken.ok_or(Left::InDoubt(partition))
+            let taken = unless_stalled(gate, &id, apply_grant(engine, gate, grant, at)).await;
+            taken.ok_or(Deferred::Unknown(partition))
         }
     });
-    taking.buffer_unordered(TAKEN_UP_AT_A_TIME).collect().await
+    taking.buffer_unordered(GRANTS_IN_FLIGHT_MAX).collect().await
 }
 
-/// Gives one epoch back; resolves once nothing more is acknowledged in it.
+/// Releases one epoch. When this resolves, the epoch no longer acknowledges appends.
 async fn revoke(gate: &Gate, revocation: Revocation) -> GrantReport {
     let partition = partition_id(revocation.partition);
     let epoch = Epoch::from_packed(revocation.epoch);
-    let giving_back = async {
+    let releasing = async {
         let mut outcome = gate.revoke(partition, epoch).await;
         for _ in 0..BUSY_ATTEMPTS_MAX {
             let Err(GrantError::Busy { retry_after }) = outcome else { break };
@@ -116,12 +122,12 @@ async fn revoke(gate: &Gate, revocation: Revocation) -> GrantReport {
         }
         outcome
     };
-    let outcome = unless_still(gate, &partition, giving_back).await;
-    // Its shard may not have come to it, or be about to take up this very epoch.
+    let outcome = unless_stalled(gate, &partition, releasing).await;
+    // The shard may not have processed the revocation yet, or may be about to activate this epoch.
     gate.take_back(partition, epoch);
     let outcome = match outcome {
         None | Some(Ok(_) | Err(GrantError::Busy { .. })) => GrantReportOutcome::Released,
-        // Whoever does not own the epoch acknowledges nothing in it either.
+        // A node that does not own the epoch cannot acknowledge in it.
         Some(Err(GrantError::NotOwner { .. } | GrantError::UnknownPartition { .. })) => {
             GrantReportOutcome::Released
         }
@@ -130,7 +136,7 @@ async fn revoke(gate: &Gate, revocation: Revocation) -> GrantReport {
     GrantReport { partition: revocation.partition, epoch: revocation.epoch, outcome }
 }
 
-async fn take_up(
+async fn apply_grant(
     engine: &Engine,
     gate: &Gate,
     frame: GrantFrame,
@@ -139,16 +145,16 @@ async fn take_up(
     let (partition, epoch) = (frame.partition, frame.epoch);
     let mut attempt = 0;
     let outcome = loop {
-        match try_take_up(engine, gate, &frame, at).await {
-            Err(TakeUpError::Busy(retry_after)) if attempt < BUSY_ATTEMPTS_MAX => {
+        match try_apply_grant(engine, gate, &frame, at).await {
+            Err(ApplyError::Busy(retry_after)) if attempt < BUSY_ATTEMPTS_MAX => {
                 attempt += 1;
                 tokio::time::sleep(retry_after).await;
             }
             Ok(outcome) => break outcome,
-            Err(TakeUpError::Fenced(promised)) => {
+            Err(ApplyError::Fenced(promised)) => {
                 break GrantReportOutcome::Fenced { promised: promised.packed() };
             }
-            Err(TakeUpError::Grant(GrantError::DiskFull)) => break GrantReportOutcome::DiskFull,
+            Err(ApplyError::Grant(GrantError::DiskFull)) => break GrantReportOutcome::DiskFull,
             Err(error) => break GrantReportOutcome::Failed { reason: error.to_string() },
         }
     };
@@ -156,12 +162,12 @@ async fn take_up(
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum TakeUpError {
-    #[error("the shard is at a limit; retry in {0:?}")]
+pub(crate) enum ApplyError {
+    #[error("the shard is busy; retry in {0:?}")]
     Busy(Duration),
     #[error("epoch {0} has been promised")]
     Fenced(Epoch),
-    #[error("the grant makes no sense: {0}")]
+    #[error("the grant is malformed: {0}")]
     Malformed(&'static str),
     #[error("bad stream name: {0}")]
     Name(#[from] palisade_engine::id::NameError),
@@ -173,23 +179,24 @@ pub(crate) enum TakeUpError {
     Grant(GrantError),
 }
 
-async fn try_take_up(
+async fn try_apply_grant(
     engine: &Engine,
     gate: &Gate,
     frame: &GrantFrame,
     at: MetadataPoint,
-) -> Result<GrantReportOutcome, TakeUpError> {
+) -> Result<GrantReportOutcome, ApplyError> {
     let id = partition_id(frame.partition);
     if let Some(partition) = engine.partition(&id) {
-        retune(&partition, settings_of(engine.config().settings, frame)).await?;
+        update_settings(&partition, settings_of(engine.config().settings, frame)).await?;
     } else {
         let name = name_of(frame)?;
         let settings = settings_of(engine.config().settings, frame);
         match engine.create_partition(PartitionSpec { id, name, settings }).await {
             Ok(_) => {}
-            // An operator has the partition go on from this copy, which is gone: it begins anew if that was accepted.
-            Err(CreateError::Missing { .. }) => begin_anew(engine, gate, frame).await?,
-            Err(error) => return Err(TakeUpError::from_create(error)),
+            // An unclean election has chosen this replica, but its files are missing. It restarts
+            // empty if the operator accepted that loss.
+            Err(CreateError::Missing { .. }) => recreate_missing(engine, gate, frame).await?,
+            Err(error) => return Err(ApplyError::from_create(error)),
         }
     }
     let descriptor = descriptor_of(frame)?;
@@ -204,53 +211,61 @@ async fn try_take_up(
             .start
             .map(|start| LogPoint::new(Epoch::from_packed(start.epoch), Offset(start.end))),
     };
-    let taken = gate.grant(grant).await.map_err(TakeUpError::from_grant)?;
+    let taken = gate.grant(grant).await.map_err(ApplyError::from_grant)?;
     Ok(if taken.ready { GrantReportOutcome::Ready } else { GrantReportOutcome::Taken })
 }
 
-/// Has an empty copy promise the term of a grant in the place of one that is gone.
-async fn begin_anew(engine: &Engine, gate: &Gate, frame: &GrantFrame) -> Result<(), TakeUpError> {
+/// Replaces a missing replica with an empty one that promises the grant's term.
+async fn recreate_missing(
+    engine: &Engine,
+    gate: &Gate,
+    frame: &GrantFrame,
+) -> Result<(), ApplyError> {
     let mut request = request_of(engine, frame)?;
     request.epoch = Epoch::promise_of(request.descriptor.term);
     match gate.promise(vec![request]).await.remove(0) {
         Ok(_) => Ok(()),
-        Err(PromiseError::Busy { retry_after }) => Err(TakeUpError::Busy(retry_after)),
-        Err(PromiseError::Refused { promised, .. }) => Err(TakeUpError::Fenced(promised)),
-        Err(error) => Err(TakeUpError::Promise(error)),
+        Err(PromiseError::Busy { retry_after }) => Err(ApplyError::Busy(retry_after)),
+        Err(PromiseError::Refused { promised, .. }) => Err(ApplyError::Fenced(promised)),
+        Err(error) => Err(ApplyError::Promise(error)),
     }
 }
 
-/// What people call the partition.
-pub(crate) fn name_of(frame: &GrantFrame) -> Result<PartitionName, TakeUpError> {
+/// Returns the partition's human-readable name.
+pub(crate) fn name_of(frame: &GrantFrame) -> Result<PartitionName, ApplyError> {
     let stream = StreamName::new(frame.stream_name.clone())?;
     Ok(PartitionName { stream, index: PartitionIndex(frame.partition.index) })
 }
 
-/// Gives a partition the settings of its grant. It is served with its old ones rather than not at all.
-async fn retune(partition: &Partition, settings: PartitionSettings) -> Result<(), TakeUpError> {
+/// Applies a grant's settings to a partition. If that fails, the partition is served with its old
+/// settings.
+async fn update_settings(
+    partition: &Partition,
+    settings: PartitionSettings,
+) -> Result<(), ApplyError> {
     match partition.alter(settings).await {
         Ok(()) => Ok(()),
-        Err(ChangeError::Busy { retry_after }) => Err(TakeUpError::Busy(retry_after)),
+        Err(ChangeError::Busy { retry_after }) => Err(ApplyError::Busy(retry_after)),
         Err(error) => {
-            tracing::error!(partition = %partition.name(), %error, "its new settings were not stored");
+            tracing::error!(partition = %partition.name(), %error, "cannot store the new settings");
             Ok(())
         }
     }
 }
 
-impl TakeUpError {
-    fn from_create(error: CreateError) -> TakeUpError {
+impl ApplyError {
+    fn from_create(error: CreateError) -> ApplyError {
         match error {
-            CreateError::Busy { retry_after } => TakeUpError::Busy(retry_after),
-            error => TakeUpError::Create(error),
+            CreateError::Busy { retry_after } => ApplyError::Busy(retry_after),
+            error => ApplyError::Create(error),
         }
     }
 
-    fn from_grant(error: GrantError) -> TakeUpError {
+    fn from_grant(error: GrantError) -> ApplyError {
         match error {
-            GrantError::Busy { retry_after } => TakeUpError::Busy(retry_after),
-            GrantError::Fenced { promised } => TakeUpError::Fenced(promised),
-            error => TakeUpError::Grant(error),
+            GrantError::Busy { retry_after } => ApplyError::Busy(retry_after),
+            GrantError::Fenced { promised } => ApplyError::Fenced(promised),
+            error => ApplyError::Grant(error),
         }
     }
 }
@@ -268,7 +283,7 @@ pub(crate) fn settings_of(defaults: PartitionSettings, frame: &GrantFrame) -> Pa
     settings.bounded()
 }
 
-pub(crate) fn descriptor_of(frame: &GrantFrame) -> Result<Descriptor, TakeUpError> {
+pub(crate) fn descriptor_of(frame: &GrantFrame) -> Result<Descriptor, ApplyError> {
     let successors: Option<Vec<NodeId>> =
         frame.successors.iter().map(|node| NodeId::new(*node)).collect();
     Ok(Descriptor {
@@ -285,11 +300,11 @@ pub(crate) fn descriptor_of(frame: &GrantFrame) -> Result<Descriptor, TakeUpErro
             session::Policy::SelfElect => Policy::SelfElect,
         },
         loss_generation: u64::from(frame.loss_generation),
-        successors: successors.ok_or(TakeUpError::Malformed("a successor without an id"))?,
+        successors: successors.ok_or(ApplyError::Malformed("a successor without an id"))?,
     })
 }
 
-fn set_of(replicas: &[session::Replica], ack_quorum: u8) -> Result<ReplicaSet, TakeUpError> {
+fn set_of(replicas: &[session::Replica], ack_quorum: u8) -> Result<ReplicaSet, ApplyError> {
     let members: Option<Vec<Member>> = replicas
         .iter()
         .map(|replica| {
@@ -297,17 +312,17 @@ fn set_of(replicas: &[session::Replica], ack_quorum: u8) -> Result<ReplicaSet, T
             NodeId::new(replica.node).map(|node| Member { node, storage })
         })
         .collect();
-    let members = members.ok_or(TakeUpError::Malformed("a replica without an id"))?;
+    let members = members.ok_or(ApplyError::Malformed("a replica without an id"))?;
     if members.is_empty() || members.len() > palisade_engine::format::REPLICAS_MAX {
-        return Err(TakeUpError::Malformed("an empty or oversized replica set"));
+        return Err(ApplyError::Malformed("an empty or oversized replica set"));
     }
     if !(1..=members.len()).contains(&usize::from(ack_quorum)) {
-        return Err(TakeUpError::Malformed("an ack quorum outside its set"));
+        return Err(ApplyError::Malformed("an ack quorum outside its set"));
     }
     Ok(ReplicaSet { members, ack_quorum })
 }
 
-/// The engine's id of a partition.
+/// Converts a wire key to the engine's partition id.
 pub(crate) fn partition_id(key: PartitionKey) -> PartitionId {
     PartitionId { stream: StreamId(key.stream), index: PartitionIndex(key.index) }
 }

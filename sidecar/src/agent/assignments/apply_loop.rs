@@ -1,14 +1,16 @@
-//! Takes up the voters' pushes, one after the other, and reports what became of them; gives everything back at the end.
+//! Applies the leader's pushes one at a time and reports the results. Releases all epochs when the
+//! node stops.
 //!
-//! When the session ends, what is being taken up is finished, and the rest left to the next session, whose first push has it
-//! again: thousands of grants take seconds, and until then nobody would renew the lease.
+//! When a session ends, grants in flight complete, and the rest wait for the next session's first
+//! push. Applying thousands of grants takes seconds, and the lease is not renewed without a
+//! session.
 
 use std::collections::BTreeSet;
 
 use palisade_engine::engine::Engine;
 use tokio::sync::{mpsc, watch};
 
-use super::apply::{self, Left};
+use super::apply::{self, Deferred};
 use super::inbox::OutOfSequence;
 use super::state::{Assignments, is_release};
 use crate::agent::context::NodeContext;
@@ -19,11 +21,12 @@ use crate::wire::session::{
     FromNode, GrantFrame, GrantReport, GrantReportOutcome, PartitionKey, Push, Revocation, SealSet,
 };
 
-/// Takes up every push until the session is over.
+/// Applies pushes until the session ends.
 ///
 /// # Errors
 ///
-/// [`WireError`]: the voter says what no session says, or cannot be told anything any more. `pushes` is closed then.
+/// [`WireError`]: the voter violated the protocol, or the connection is closed. `pushes` is then
+/// closed too.
 pub(crate) async fn run(
     context: &NodeContext,
     assignments: &Assignments,
@@ -44,13 +47,13 @@ pub(crate) async fn run(
             push = next => push,
         };
         let Some(push) = push else { return Ok(()) };
-        take(context, assignments, engine, push, &outbox, &is_over)
+        apply_push(context, assignments, engine, push, &outbox, &is_over)
             .await
             .inspect_err(|_| pushes.close())?;
     }
 }
 
-async fn take(
+async fn apply_push(
     context: &NodeContext,
     assignments: &Assignments,
     engine: &Engine,
@@ -67,12 +70,13 @@ async fn take(
     let is_revoking = !effect.revoked.is_empty();
     if has_change {
         let (revoked, granted) = (effect.revoked.len(), effect.granted.len());
-        tracing::debug!(revoked, granted, "grants are changed");
+        tracing::debug!(revoked, granted, "applying a push");
     }
-    // Others wait to be owners: they hear of it before this node turns to what it is to own itself.
+    // The next owners are waiting for these releases, so they are reported before any grant is
+    // applied.
     let released = apply::revoke_all(&engine.gate(), effect.revoked).await;
     assignments.record_revocations(&released, &effect.granted);
-    let is_told = tell(outbox, released).await;
+    let sent = send_reports(outbox, released).await;
     if is_revoking {
         assignments.notify_revoked();
     }
@@ -80,28 +84,32 @@ async fn take(
     let to_settle: BTreeSet<_> =
         effect.granted.iter().filter(is_to_settle).map(|grant| grant.partition).collect();
     let mut reports = Vec::new();
-    for outcome in apply::take_up_all(engine, effect.granted, effect.at, is_over).await {
+    for outcome in apply::apply_grants(engine, effect.granted, effect.at, is_over).await {
         match outcome {
             Ok(report) => reports.push(report),
-            Err(Left::Untried(partition)) => assignments.give_back(partition),
-            Err(Left::InDoubt(partition)) => assignments.mark_unknown(partition),
+            Err(Deferred::Untried(partition)) => assignments.mark_unapplied(partition),
+            Err(Deferred::Unknown(partition)) => assignments.mark_unknown(partition),
         }
     }
     for report in &reports {
         match &report.outcome {
-            // Only the answer to its grant says so of a lone replica, and a leader that is gone may not have settled the term.
+            // A sole replica reports readiness only in response to its grant, and the leader may
+            // fail before it has settled the term.
             GrantReportOutcome::Ready if to_settle.contains(&report.partition) => {
                 assignments.retain_ready(report);
                 assignments.clear_disk_full(report.partition);
                 continue;
             }
             GrantReportOutcome::Failed { reason } => {
-                tracing::error!(partition = ?report.partition, reason, "a grant was not taken up");
+                tracing::error!(partition = ?report.partition, reason, "cannot apply a grant");
             }
             GrantReportOutcome::DiskFull => {
-                let is_news = assignments.mark_disk_full(report.partition);
-                if is_news {
-                    tracing::error!(partition = ?report.partition, "the disk is full: read only");
+                let is_new = assignments.mark_disk_full(report.partition);
+                if is_new {
+                    tracing::error!(
+                        partition = ?report.partition,
+                        "the disk is full; the partition is read-only"
+                    );
                 }
             }
             _ => {
@@ -109,16 +117,16 @@ async fn take(
                 continue;
             }
         }
-        assignments.give_back(report.partition);
+        assignments.mark_unapplied(report.partition);
     }
     if !reports.is_empty() {
-        tracing::debug!(granted = reports.len(), "grants were taken up");
+        tracing::debug!(granted = reports.len(), "applied grants");
     }
     assignments.set_applied(effect.at);
     context.lifecycle().set_phase(Phase::Serving);
-    is_told?;
-    tell(outbox, reports).await?;
-    // A point without a change is told with the next renewal.
+    sent?;
+    send_reports(outbox, reports).await?;
+    // A point that changed nothing is reported with the next lease renewal.
     if has_change {
         let applied = outbox.send(FromNode::Applied(effect.at)).await;
         applied.map_err(|_unsent: mpsc::error::SendError<FromNode>| WireError::Closed)?;
@@ -126,7 +134,7 @@ async fn take(
     Ok(())
 }
 
-/// Tells whether a set to be sealed is the term's own.
+/// Returns whether a seal set equals the grant's own replica set.
 fn is_own(set: &SealSet, grant: &GrantFrame) -> bool {
     set.replicas == grant.replicas && set.ack_quorum == grant.ack_quorum
 }
@@ -136,7 +144,7 @@ fn is_own(set: &SealSet, grant: &GrantFrame) -> bool {
 /// # Errors
 ///
 /// [`WireError::Closed`]: the connection is over.
-pub(crate) async fn tell(
+pub(crate) async fn send_reports(
     outbox: &mpsc::Sender<FromNode>,
     reports: Vec<GrantReport>,
 ) -> Result<(), WireError> {
@@ -147,7 +155,8 @@ pub(crate) async fn tell(
     told.map_err(|_unsent: mpsc::error::SendError<FromNode>| WireError::Closed)
 }
 
-/// Gives back every epoch this node owns, whoever gave it, and its lease: nothing is acknowledged in them afterwards.
+/// Releases every epoch that this node owns, including self-elected ones, and drops the lease.
+/// Afterwards the node acknowledges no appends.
 pub(crate) async fn release_all(
     context: &NodeContext,
     assignments: &Assignments,

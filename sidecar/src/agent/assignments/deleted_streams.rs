@@ -1,6 +1,7 @@
-//! Frees what a majority has deleted: asks the leader which of the streams on this disk are gone, and deletes their copies.
+//! Deletes the local replicas of deleted streams. The node asks the leader which of its streams
+//! have been deleted.
 //!
-//! By question and answer: data goes on the word of a committed tombstone, never because the metadata does not name it.
+//! Data is deleted only on a committed tombstone, never because the metadata does not mention it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,20 +13,21 @@ use palisade_engine::partition::ChangeError;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::apply::{BUSY_ATTEMPTS_MAX, unless_still};
+use super::apply::{BUSY_ATTEMPTS_MAX, unless_stalled};
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
 use crate::role::Timings;
 use crate::wire::session::FromNode;
 
-/// Copies deleted at a time.
-const DELETED_AT_A_TIME: usize = 16;
+/// The most deletions in flight.
+const DELETIONS_IN_FLIGHT_MAX: usize = 16;
 
-/// Asks when something was taken from this node, and every two leases, for as long as the session lasts.
+/// Asks the leader after each revocation and every two lease periods, until the session ends.
 ///
-/// The question names every stream with a copy here. So a thousand nodes that have found a new leader do not ask at once, and
-/// whatever is taken away at a time is asked about once.
-pub(crate) async fn keep_asking(
+/// The request lists every stream with a local replica, so it can be large. The first request is
+/// therefore jittered, which spreads out the nodes that have just found a new leader, and
+/// revocations that arrive together cause only one request.
+pub(crate) async fn run(
     context: Arc<NodeContext>,
     assignments: Arc<Assignments>,
     engine: Engine,
@@ -38,7 +40,7 @@ pub(crate) async fn keep_asking(
             () = assignments.revoked() => {}
             () = sleep(pause) => {}
         }
-        // What is being deleted is still here, and would be asked about again.
+        // Replicas that are being deleted still exist, and would be listed again.
         if !assignments.is_deleting() {
             ask(&assignments, &engine, &outbox).await;
         }
@@ -47,53 +49,61 @@ pub(crate) async fn keep_asking(
     }
 }
 
-/// Names the streams that have copies here and of which this node owns nothing.
+/// Sends the streams that have local replicas but no grant for this node.
 async fn ask(assignments: &Assignments, engine: &Engine, outbox: &mpsc::Sender<FromNode>) {
-    let mut streams: BTreeSet<u128> = copies(engine).map(|id| id.stream.0).collect();
+    let mut streams: BTreeSet<u128> = replicas(engine).map(|id| id.stream.0).collect();
     for grant in assignments.inbox().held() {
         streams.remove(&grant.partition.stream);
     }
     if !streams.is_empty() {
-        // A session that has ended asks again in the next.
+        // If this session has ended, the next one asks again.
         drop(outbox.send(FromNode::Holds(streams.into_iter().collect())).await);
     }
 }
 
-/// Every copy of this node, also those that are missing.
-fn copies(engine: &Engine) -> impl Iterator<Item = PartitionId> {
+/// Returns all replicas of this node, including missing ones.
+fn replicas(engine: &Engine) -> impl Iterator<Item = PartitionId> {
     let here = engine.partitions().into_iter().map(|partition| partition.id);
     here.chain(engine.missing_copies())
 }
 
-/// Deletes every copy of these streams. Their uuids never come back; what fails is asked about again.
+/// Deletes every local replica of these streams. Stream uuids are never reused. A failed deletion
+/// is retried after the next request.
 pub(crate) async fn delete(assignments: Arc<Assignments>, engine: Engine, streams: Vec<u128>) {
     let _one_at_a_time = assignments.begin_deletion().await;
     let streams: BTreeSet<u128> = streams.into_iter().collect();
     assignments.forget_streams(&streams);
-    let copies: Vec<_> = copies(&engine).filter(|id| streams.contains(&id.stream.0)).collect();
-    let deleting = stream::iter(copies).map(|id| delete_one(&engine, id));
-    let deleted = deleting.buffer_unordered(DELETED_AT_A_TIME).filter(|deleted| {
+    let replicas: Vec<_> = replicas(&engine).filter(|id| streams.contains(&id.stream.0)).collect();
+    let deleting = stream::iter(replicas).map(|id| delete_one(&engine, id));
+    let deleted = deleting.buffer_unordered(DELETIONS_IN_FLIGHT_MAX).filter(|deleted| {
         let is_deleted = *deleted;
         async move { is_deleted }
     });
     let partitions = deleted.count().await;
     if partitions > 0 {
-        tracing::info!(streams = streams.len(), partitions, "deleted what a majority has deleted");
+        tracing::info!(
+            streams = streams.len(),
+            partitions,
+            "deleted the replicas of deleted streams"
+        );
     }
 }
 
 async fn delete_one(engine: &Engine, id: PartitionId) -> bool {
     for _ in 0..BUSY_ATTEMPTS_MAX {
         let gate = engine.gate();
-        let Some(deleted) = unless_still(&gate, &id, engine.delete_partition(id)).await else {
-            // It is asked about again.
+        let Some(deleted) = unless_stalled(&gate, &id, engine.delete_partition(id)).await else {
+            // The next request lists the stream again.
             return false;
         };
         match deleted {
             Ok(()) => return true,
             Err(ChangeError::Busy { retry_after }) => sleep(retry_after).await,
             Err(error) => {
-                tracing::error!(partition = %id, %error, "a copy of a deleted stream is still here");
+                tracing::error!(
+                    partition = %id, %error,
+                    "cannot delete a replica of a deleted stream"
+                );
                 return false;
             }
         }

@@ -1,7 +1,8 @@
-//! Puts pushes in order and says what they change. Pure.
+//! Orders the leader's pushes and computes what each one changes. It does no I/O.
 //!
-//! A session's pushes describe one set; it takes effect only at a point not older than the last one taken
-//! up, whichever voter sent it. Older ones are dropped and counted (I8).
+//! The pushes of one session describe one set of grants. A push takes effect only if its metadata
+//! point is not older than the last one applied, whichever voter sent it. Older pushes are dropped
+//! and counted (I8).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,40 +10,42 @@ use crate::wire::session::{
     GrantChange, GrantFrame, MetadataPoint, PartitionKey, Push, Revocation,
 };
 
-/// The grants of this node: as told in this session, and as taken up.
+/// The node's grants, both as announced in this session and as passed on to the engine.
 #[derive(Debug, Default)]
 pub(crate) struct PushInbox {
     applied: MetadataPoint,
     dropped: u64,
-    /// What the current session says, complete once a push without `more` is in.
-    told: Told,
-    /// What has been handed on to be taken up.
+    /// The grants announced in this session. Complete after a push without `more`.
+    announced: Announced,
+    /// The grants that have been passed on to the engine.
     held: BTreeMap<PartitionKey, GrantFrame>,
-    /// What was held before the last effect in the place of what it grants.
-    before: BTreeMap<PartitionKey, GrantFrame>,
-    /// Grants that were not taken up, or of which nobody knows: they are offered again, though they may be held.
-    open: BTreeSet<PartitionKey>,
+    /// The grants that the last effect replaced.
+    previous: BTreeMap<PartitionKey, GrantFrame>,
+    /// Grants that failed or have an unknown result. They are offered again even if they are in
+    /// `held`.
+    to_retry: BTreeSet<PartitionKey>,
 }
 
 #[derive(Debug, Default)]
-struct Told {
+struct Announced {
     grants: BTreeMap<PartitionKey, GrantFrame>,
     changed: Changed,
     is_started: bool,
     is_within_full: bool,
 }
 
-/// Where what is told may differ from what is held. A node holds thousands of grants, and most pushes change few.
+/// The partitions whose announced grant may differ from the held one. A node holds thousands of
+/// grants, and most pushes change only a few.
 #[derive(Debug, Default)]
 enum Changed {
-    /// Anywhere: the session is new.
+    /// Any partition, because the session is new or has sent a full set.
     #[default]
     All,
-    /// In these.
+    /// Only these partitions.
     Some(BTreeSet<PartitionKey>),
 }
 
-/// What to take up, in order: revocations, then grants, then the point is reached.
+/// The changes of one push. Apply the revocations first, then the grants.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Effect {
     pub(crate) at: MetadataPoint,
@@ -50,20 +53,20 @@ pub(crate) struct Effect {
     pub(crate) granted: Vec<GrantFrame>,
 }
 
-/// A push that no session sends.
+/// A delta arrived before a complete full set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OutOfSequence;
 
 impl PushInbox {
-    /// A new session begins: it starts with the full set.
+    /// Starts a new session, whose first push must be a full set.
     pub(crate) fn begin_session(&mut self) {
-        self.told = Told::default();
+        self.announced = Announced::default();
     }
 
-    /// Takes in one push and returns what it changes, once it is whole. `None`: more is to come, or the push
-    /// was dropped because a newer state is held.
+    /// Receives one push and returns its effect. Returns `None` if more parts follow, or if the
+    /// push is stale and was dropped.
     pub(crate) fn take(&mut self, push: Push) -> Result<Option<Effect>, OutOfSequence> {
-        self.told.take(push.change, push.more)?;
+        self.announced.take(push.change, push.more)?;
         if push.more {
             return Ok(None);
         }
@@ -74,67 +77,69 @@ impl PushInbox {
         Ok(Some(self.effect_of(push.at)))
     }
 
-    /// Drops a push of a session that is over. Parts of one state count once.
-    pub(crate) fn drop_late(&mut self, push: &Push) {
+    /// Counts a push from an ended session as dropped. The parts of one push count once.
+    pub(crate) fn drop_stale(&mut self, push: &Push) {
         self.dropped += u64::from(!push.more);
     }
 
-    /// The last point handed on.
+    /// Returns the point of the last effect.
     #[cfg(test)]
     pub(crate) fn applied(&self) -> MetadataPoint {
         self.applied
     }
 
-    /// Pushes dropped since the start.
+    /// Returns the number of pushes dropped since the process started.
     pub(crate) fn dropped(&self) -> u64 {
         self.dropped
     }
 
-    /// The grants handed on.
+    /// Returns the grants that have been passed on to the engine.
     pub(crate) fn held(&self) -> impl Iterator<Item = &GrantFrame> {
         self.held.values()
     }
 
-    /// How many copies a partition has whose grant was handed on.
-    pub(crate) fn copies(&self, partition: PartitionKey) -> Option<usize> {
+    /// Returns the number of replicas in a partition's held grant.
+    pub(crate) fn replica_count(&self, partition: PartitionKey) -> Option<usize> {
         self.held.get(&partition).map(|grant| grant.replicas.len())
     }
 
-    /// A grant could not be taken up: the next push offers it again. What was held before still is, and may have to be revoked.
-    pub(crate) fn give_back(&mut self, partition: PartitionKey) {
-        match self.before.remove(&partition) {
-            Some(before) => drop(self.held.insert(partition, before)),
+    /// Records that a grant was not applied, so the next push offers it again. The previous grant
+    /// is still held, and may have to be revoked.
+    pub(crate) fn mark_unapplied(&mut self, partition: PartitionKey) {
+        match self.previous.remove(&partition) {
+            Some(previous) => drop(self.held.insert(partition, previous)),
             None => drop(self.held.remove(&partition)),
         }
         self.mark_unknown(partition);
     }
 
-    /// Nobody knows whether a grant is taken up: the next push offers it again, or revokes it.
+    /// Records that a grant may or may not have been applied. The next push offers it again or
+    /// revokes it.
     pub(crate) fn mark_unknown(&mut self, partition: PartitionKey) {
-        self.open.insert(partition);
-        self.told.changed.add([partition]);
+        self.to_retry.insert(partition);
+        self.announced.changed.add([partition]);
     }
 
     fn effect_of(&mut self, at: MetadataPoint) -> Effect {
-        let (told, held) = (&mut self.told, &mut self.held);
+        let (announced, held) = (&mut self.announced, &mut self.held);
         let nothing = Changed::Some(BTreeSet::new());
-        let changed = match std::mem::replace(&mut told.changed, nothing) {
-            Changed::All => held.keys().chain(told.grants.keys()).copied().collect(),
+        let changed = match std::mem::replace(&mut announced.changed, nothing) {
+            Changed::All => held.keys().chain(announced.grants.keys()).copied().collect(),
             Changed::Some(changed) => changed,
         };
         let mut effect = Effect { at, revoked: Vec::new(), granted: Vec::new() };
-        self.before.clear();
+        self.previous.clear();
         for partition in changed {
-            let is_open = self.open.remove(&partition);
-            match (held.get(&partition), told.grants.get(&partition)) {
-                (Some(before), None) => {
-                    effect.revoked.push(Revocation { partition, epoch: before.epoch });
+            let must_retry = self.to_retry.remove(&partition);
+            match (held.get(&partition), announced.grants.get(&partition)) {
+                (Some(previous), None) => {
+                    effect.revoked.push(Revocation { partition, epoch: previous.epoch });
                     held.remove(&partition);
                 }
-                (before, Some(grant)) if is_open || before != Some(grant) => {
+                (previous, Some(grant)) if must_retry || previous != Some(grant) => {
                     effect.granted.push(grant.clone());
-                    if let Some(before) = held.insert(partition, grant.clone()) {
-                        self.before.insert(partition, before);
+                    if let Some(previous) = held.insert(partition, grant.clone()) {
+                        self.previous.insert(partition, previous);
                     }
                 }
                 _ => {}
@@ -153,7 +158,7 @@ impl Changed {
     }
 }
 
-impl Told {
+impl Announced {
     fn take(&mut self, change: GrantChange, more: bool) -> Result<(), OutOfSequence> {
         match change {
             GrantChange::Full(grants) => {
@@ -273,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_one_state_take_effect_together() {
+    fn parts_of_one_push_take_effect_together() {
         let mut inbox = PushInbox::default();
 
         let first = Push { more: true, ..full(5, vec![grant(0, 1)]) };
@@ -284,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_without_a_full_set_is_refused() {
+    fn delta_without_a_full_set_is_refused() {
         let mut inbox = PushInbox::default();
 
         assert_eq!(inbox.take(delta(5, vec![], vec![])), Err(OutOfSequence));
@@ -293,11 +298,11 @@ mod tests {
     }
 
     #[test]
-    fn what_was_held_before_a_grant_that_was_not_taken_up_is_still_revoked() {
+    fn previous_grant_is_still_revoked_after_its_replacement_failed() {
         let mut inbox = PushInbox::default();
         inbox.take(full(5, vec![grant(0, 1)])).unwrap();
         inbox.take(delta(6, vec![grant(0, 2)], vec![])).unwrap();
-        inbox.give_back(grant(0, 2).partition);
+        inbox.mark_unapplied(grant(0, 2).partition);
         inbox.begin_session();
 
         let effect = inbox.take(full(7, vec![])).unwrap().unwrap();
@@ -306,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_in_doubt_is_offered_again_or_revoked() {
+    fn grant_with_unknown_result_is_offered_again_or_revoked() {
         let mut inbox = PushInbox::default();
         inbox.take(full(5, vec![grant(0, 1), grant(1, 1)])).unwrap();
         inbox.mark_unknown(grant(0, 1).partition);
@@ -314,18 +319,18 @@ mod tests {
 
         let effect = inbox.take(delta(6, vec![], vec![revocation(1, 1)])).unwrap().unwrap();
         assert_eq!((effect.granted, effect.revoked), (vec![grant(0, 1)], vec![revocation(1, 1)]));
-        // It could not be taken up this time either.
-        inbox.give_back(grant(0, 1).partition);
+        // The second attempt fails too.
+        inbox.mark_unapplied(grant(0, 1).partition);
 
         let effect = inbox.take(delta(7, vec![], vec![])).unwrap().unwrap();
         assert_eq!((effect.granted, effect.revoked), (vec![grant(0, 1)], vec![]));
     }
 
     #[test]
-    fn what_could_not_be_taken_up_is_offered_again() {
+    fn failed_grant_is_offered_again() {
         let mut inbox = PushInbox::default();
         inbox.take(full(5, vec![grant(0, 1)])).unwrap();
-        inbox.give_back(grant(0, 1).partition);
+        inbox.mark_unapplied(grant(0, 1).partition);
 
         let effect = inbox.take(delta(6, vec![], vec![])).unwrap().unwrap();
 

@@ -1,5 +1,5 @@
-//! Has copies brought up that are to become members: the owner sends them its log before any term counts on them
-//! (`PROTOCOL.md` 21), and says when they follow.
+//! Catches up learners. The owner replicates its log to them before any term counts them as members
+//! (`PROTOCOL.md` 21), and reports when they are following.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use palisade_engine::id::{Epoch, NodeId, StorageId};
 use palisade_engine::partition::GrantError;
 use tokio::sync::mpsc;
 
-use super::apply::{partition_id, unless_still};
+use super::apply::{partition_id, unless_stalled};
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
 use crate::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
 
-/// Looks after the partitions of this node whose set is to change, until the session ends.
-pub(crate) async fn bring_up(
+/// Manages the learners of this node's partitions until the session ends.
+pub(crate) async fn run(
     context: Arc<NodeContext>,
     assignments: Arc<Assignments>,
     engine: Engine,
     outbox: mpsc::Sender<FromNode>,
 ) {
     let gate = engine.gate();
-    // Partitions whose owner was told of newcomers, and in which epoch.
+    // The partitions whose engine was given learners, with the epoch.
     let mut watched: BTreeMap<PartitionKey, u64> = BTreeMap::new();
     loop {
         tokio::time::sleep(context.timings().renew).await;
@@ -34,17 +34,20 @@ pub(crate) async fn bring_up(
             changing.map(|grant| (grant.partition, grant.clone())).collect()
         };
         for (partition, epoch) in &watched {
-            // The change was withdrawn, or the epoch is over and there is nobody to tell.
+            // The change was withdrawn, or the epoch has ended and the call has no effect.
             if !changing.contains_key(partition) {
                 drop(follow(&gate, *partition, *epoch, Vec::new()).await);
             }
         }
         let mut reports = Vec::new();
         for grant in changing.values() {
-            match follow(&gate, grant.partition, grant.epoch, newcomers(grant)).await {
+            match follow(&gate, grant.partition, grant.epoch, learners(grant)).await {
                 Ok(report) => reports.push(report),
                 Err(error) => {
-                    tracing::debug!(partition = ?grant.partition, %error, "no copy is brought up yet");
+                    tracing::debug!(
+                        partition = ?grant.partition, %error,
+                        "cannot set the learners yet"
+                    );
                 }
             }
         }
@@ -55,27 +58,27 @@ pub(crate) async fn bring_up(
     }
 }
 
-/// Those who are to be members and are not.
-fn newcomers(grant: &GrantFrame) -> Vec<Member> {
-    let newcomers = grant.joining.iter().filter(|member| !grant.replicas.contains(member));
+/// Returns the joining replicas that are not members yet.
+fn learners(grant: &GrantFrame) -> Vec<Member> {
+    let learners = grant.joining.iter().filter(|member| !grant.replicas.contains(member));
     let member = |replica: &crate::wire::session::Replica| {
         let storage = StorageId(replica.storage_id);
         NodeId::new(replica.node).map(|node| Member { node, storage })
     };
-    newcomers.filter_map(member).collect()
+    learners.filter_map(member).collect()
 }
 
 async fn follow(
     gate: &Gate,
     partition: PartitionKey,
     epoch: u64,
-    newcomers: Vec<Member>,
+    learners: Vec<Member>,
 ) -> Result<CopiesReport, GrantError> {
     let id = partition_id(partition);
-    let asked = gate.set_learners(id, Epoch::from_packed(epoch), newcomers);
-    let is_still = GrantError::Busy { retry_after: Duration::ZERO };
-    let copies = unless_still(gate, &id, asked).await.ok_or(is_still)??;
-    let following = copies.iter().filter(|copy| copy.is_following);
-    let following = following.map(|copy| copy.member.node.get()).collect();
+    let asked = gate.set_learners(id, Epoch::from_packed(epoch), learners);
+    let is_stalled = GrantError::Busy { retry_after: Duration::ZERO };
+    let replicas = unless_stalled(gate, &id, asked).await.ok_or(is_stalled)??;
+    let following = replicas.iter().filter(|replica| replica.is_following);
+    let following = following.map(|replica| replica.member.node.get()).collect();
     Ok(CopiesReport { partition, epoch, following })
 }

@@ -1,4 +1,5 @@
-//! Answers the coordinator's requests for promises: what the engine made durable, or why it did not.
+//! Handles the leader's requests for promises, and reports what the engine made durable or why it
+//! refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,39 +11,39 @@ use palisade_engine::partition::{PromiseError, PromiseRequest};
 use tokio::sync::mpsc;
 
 use super::apply::{
-    BUSY_ATTEMPTS_MAX, TakeUpError, descriptor_of, name_of, partition_id, settings_of,
+    ApplyError, BUSY_ATTEMPTS_MAX, descriptor_of, name_of, partition_id, settings_of,
 };
 use crate::wire::session::{
     FromNode, GrantFrame, LogPlace, PartitionKey, PromiseOutcome, PromiseReport, Replica, SealSet,
     TermFrame, TermReport,
 };
 
-/// Promises that are being given in one session. Making thousands of partitions takes seconds; asked for again meanwhile, each is
-/// given and told once.
+/// The promises in flight in one session. Creating thousands of partitions takes seconds. If the
+/// leader repeats a request meanwhile, the promise is still made and reported only once.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct UnderWay(Arc<Mutex<BTreeSet<(PartitionKey, u64)>>>);
+pub(crate) struct PromisesInFlight(Arc<Mutex<BTreeSet<(PartitionKey, u64)>>>);
 
-impl UnderWay {
-    /// Notes these terms, and leaves out those that are under way already.
+impl PromisesInFlight {
+    /// Marks these terms as in flight, and removes from `terms` those that already were.
     fn begin(&self, terms: &mut Vec<GrantFrame>) {
-        let mut under_way = self.lock();
-        terms.retain(|term| under_way.insert((term.partition, term.epoch)));
+        let mut in_flight = self.lock();
+        terms.retain(|term| in_flight.insert((term.partition, term.epoch)));
     }
 
     fn end(&self, terms: impl Iterator<Item = (PartitionKey, u64)>) {
-        let mut under_way = self.lock();
+        let mut in_flight = self.lock();
         for term in terms {
-            under_way.remove(&term);
+            in_flight.remove(&term);
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<(PartitionKey, u64)>> {
-        // Each insertion and removal leaves it whole.
+        // The set is valid at every step, so poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Parts what concerns many partitions by their shards: one that stands still withholds nothing of the others.
+/// Groups requests by shard, so that a stalled shard does not delay the others' responses.
 pub(crate) fn by_shard<T>(
     engine: &Engine,
     asked: Vec<T>,
@@ -56,19 +57,19 @@ pub(crate) fn by_shard<T>(
     parts.into_values()
 }
 
-/// Promises every term that was asked for and tells how it went. What waits for a limit is asked again.
+/// Promises the requested terms and reports the results. Retries while a shard is busy.
 pub(crate) async fn answer(
     engine: Engine,
     mut terms: Vec<GrantFrame>,
-    under_way: UnderWay,
+    in_flight: PromisesInFlight,
     outbox: mpsc::Sender<FromNode>,
 ) {
     let gate = engine.gate();
-    under_way.begin(&mut terms);
+    in_flight.begin(&mut terms);
     if terms.is_empty() {
         return;
     }
-    tracing::debug!(terms = terms.len(), "promises are asked for");
+    tracing::debug!(terms = terms.len(), "the leader requested promises");
     for _ in 0..BUSY_ATTEMPTS_MAX {
         let mut reports = Vec::with_capacity(terms.len());
         let mut asked = Vec::with_capacity(terms.len());
@@ -108,19 +109,20 @@ pub(crate) async fn answer(
             };
             reports.push(report(&term, outcome));
         }
-        tracing::debug!(reports = reports.len(), "promises were looked at");
-        under_way.end(reports.iter().map(|report| (report.partition, report.epoch)));
-        // A session that has ended asks again in the next.
+        tracing::debug!(reports = reports.len(), "processed promise requests");
+        in_flight.end(reports.iter().map(|report| (report.partition, report.epoch)));
+        // If this session has ended, the leader asks again in the next one.
         if !reports.is_empty() && outbox.send(FromNode::Promised(reports)).await.is_err() {
             return;
         }
         let Some(pause) = pause else { return };
         tokio::time::sleep(pause).await;
     }
-    under_way.end(terms.iter().map(|term| (term.partition, term.epoch)));
+    in_flight.end(terms.iter().map(|term| (term.partition, term.epoch)));
 }
 
-/// Tells which terms were promised here, and changes nothing. What nobody can be sure of now is asked again.
+/// Reports which terms these partitions have promised, and changes nothing. A partition whose state
+/// is uncertain is left out, and the leader asks again.
 pub(crate) async fn describe(
     engine: Engine,
     partitions: Vec<PartitionKey>,
@@ -142,7 +144,7 @@ pub(crate) async fn describe(
             }),
         })
     });
-    // A session that has ended asks again in the next.
+    // If this session has ended, the leader asks again in the next one.
     drop(outbox.send(FromNode::Described(reports.collect())).await);
 }
 
@@ -156,10 +158,7 @@ fn report(term: &GrantFrame, outcome: PromiseOutcome) -> PromiseReport {
     PromiseReport { partition: term.partition, epoch: term.epoch, outcome }
 }
 
-pub(crate) fn request_of(
-    engine: &Engine,
-    term: &GrantFrame,
-) -> Result<PromiseRequest, TakeUpError> {
+pub(crate) fn request_of(engine: &Engine, term: &GrantFrame) -> Result<PromiseRequest, ApplyError> {
     Ok(PromiseRequest {
         partition: partition_id(term.partition),
         name: name_of(term)?,
@@ -175,7 +174,7 @@ mod tests {
     use crate::wire::session::{Policy, Retention};
 
     #[test]
-    fn promise_that_is_being_given_is_not_begun_again() {
+    fn promise_in_flight_is_not_started_again() {
         let term = |index, epoch| GrantFrame {
             partition: PartitionKey { stream: 1, index },
             stream_name: "s".to_owned(),
@@ -190,16 +189,16 @@ mod tests {
             start: None,
             joining: vec![],
         };
-        let under_way = UnderWay::default();
+        let in_flight = PromisesInFlight::default();
         let begin = |mut terms: Vec<GrantFrame>| {
-            under_way.begin(&mut terms);
+            in_flight.begin(&mut terms);
             terms.len()
         };
 
         assert_eq!(begin((0..1_000).map(|index| term(index, 1)).collect()), 1_000);
         assert_eq!(begin((0..1_001).map(|index| term(index, 1)).collect()), 1, "the new one");
         assert_eq!(begin(vec![term(0, 2)]), 1, "a later term is another promise");
-        under_way.end(std::iter::once((term(0, 1).partition, 1)));
-        assert_eq!(begin(vec![term(0, 1), term(1, 1)]), 1, "one was told, and may have been lost");
+        in_flight.end(std::iter::once((term(0, 1).partition, 1)));
+        assert_eq!(begin(vec![term(0, 1), term(1, 1)]), 1, "a reported promise can be asked again");
     }
 }

@@ -1,6 +1,8 @@
-//! Tells the leader what the engine tells by itself: epochs that are ready or have ended, copies that failed.
+//! Forwards the engine's events to the leader: epochs that became ready or ended, and replicas that
+//! failed.
 //!
-//! The newest of each partition is kept and told again in every session: a leader that is gone may not have acted on it.
+//! The newest report of each partition is retained and sent again in every session, because a
+//! failed leader may not have acted on it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,20 +15,20 @@ use tokio::sync::mpsc;
 use super::state::Assignments;
 use crate::wire::session::{FromNode, GrantReport, GrantReportOutcome, PartitionKey};
 
-/// What happens within so long of a message goes together into the next: when a node fails, the others have thousands of
-/// epochs to tell of.
-const TELL_PAUSE: Duration = Duration::from_millis(5);
-/// What one message tells at most.
-const REPORTS_TOGETHER_MAX: usize = 4096;
+/// The pause after each message, during which events are batched. When a node fails, the other
+/// nodes report thousands of epochs.
+const BATCH_PAUSE: Duration = Duration::from_millis(5);
+/// The most reports in one message.
+const REPORTS_PER_MESSAGE_MAX: usize = 4096;
 
-/// Tells everything that stands, then what happens, until the session ends.
-pub(crate) async fn tell(
+/// Sends the retained reports, then new events, until the session ends.
+pub(crate) async fn run(
     assignments: Arc<Assignments>,
     engine: Engine,
     outbox: mpsc::Sender<FromNode>,
 ) {
     let retained = assignments.retained_reports();
-    for part in retained.chunks(REPORTS_TOGETHER_MAX) {
+    for part in retained.chunks(REPORTS_PER_MESSAGE_MAX) {
         if outbox.send(FromNode::Reports(part.to_vec())).await.is_err() {
             return;
         }
@@ -34,7 +36,7 @@ pub(crate) async fn tell(
     drop(retained);
     let events = engine.gate().events();
     while let Some(event) = events.next().await {
-        let reports = gather(event, || events.next().now_or_never().flatten());
+        let reports = batch_events(event, || events.next().now_or_never().flatten());
         if reports.is_empty() {
             continue;
         }
@@ -42,14 +44,14 @@ pub(crate) async fn tell(
         if outbox.send(FromNode::Reports(reports)).await.is_err() {
             return;
         }
-        tokio::time::sleep(TELL_PAUSE).await;
+        tokio::time::sleep(BATCH_PAUSE).await;
     }
 }
 
-/// Puts what has happened by now into one message.
-fn gather(first: GateEvent, mut next: impl FnMut() -> Option<GateEvent>) -> Vec<GrantReport> {
+/// Collects the pending events into one message.
+fn batch_events(first: GateEvent, mut next: impl FnMut() -> Option<GateEvent>) -> Vec<GrantReport> {
     let events = std::iter::once(first).chain(std::iter::from_fn(&mut next));
-    events.take(REPORTS_TOGETHER_MAX).filter_map(report_of).collect()
+    events.take(REPORTS_PER_MESSAGE_MAX).filter_map(report_of).collect()
 }
 
 fn report_of(event: GateEvent) -> Option<GrantReport> {
@@ -64,28 +66,31 @@ fn report_of(event: GateEvent) -> Option<GrantReport> {
             (epoch, GrantReportOutcome::Fenced { promised: promised.packed() })
         }
         GateEvent::CutOff { epoch, .. } => {
-            tracing::warn!(partition = %id, %epoch, "too few copies can be reached: nothing is acknowledged");
+            tracing::warn!(
+                partition = %id, %epoch,
+                "too few replicas are reachable; appends are not acknowledged"
+            );
             (epoch, GrantReportOutcome::CutOff)
         }
         GateEvent::Stopped { epoch, reason, .. } | GateEvent::NotBegun { epoch, reason, .. } => {
             (epoch, GrantReportOutcome::Failed { reason })
         }
         GateEvent::NoSource { epoch, .. } => {
-            let reason = "nobody can supply the records it starts from".to_owned();
+            let reason = "no replica can supply the records that the epoch starts from".to_owned();
             (epoch, GrantReportOutcome::Failed { reason })
         }
         GateEvent::TooLittleMemory { epoch, bytes, .. } => {
             let reason = format!(
-                "a batch takes a piece of memory of {bytes} bytes: open the engine with a larger arena"
+                "a batch needs a buffer of {bytes} bytes: open the engine with a larger arena"
             );
             (epoch, GrantReportOutcome::Failed { reason })
         }
         GateEvent::Halted { committed, asked, .. } => {
             tracing::error!(
                 partition = %id, %committed, %asked,
-                "ALARM: this copy was asked to cut committed records and has halted itself"
+                "ALARM: this replica was asked to truncate committed records and has halted"
             );
-            let reason = format!("asked to cut to {asked} below committed {committed}");
+            let reason = format!("asked to truncate to {asked}, below committed {committed}");
             (committed.epoch, GrantReportOutcome::Failed { reason })
         }
         _ => return None,
@@ -100,20 +105,20 @@ mod tests {
     use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
 
     #[test]
-    fn what_thousands_of_partitions_have_to_tell_takes_few_messages() {
+    fn thousands_of_events_are_batched_into_few_messages() {
         let fenced = |index| GateEvent::Fenced {
             partition: PartitionId { stream: StreamId(1), index: PartitionIndex(index) },
             epoch: Epoch::named(1, NodeId::STANDALONE),
             promised: Epoch::promise_of(2),
         };
         let mut events = (0..10_000).map(fenced);
-        let (mut messages, mut told) = (0, 0);
+        let (mut messages, mut reported) = (0, 0);
 
         while let Some(first) = events.next() {
             messages += 1;
-            told += gather(first, || events.next()).len();
+            reported += batch_events(first, || events.next()).len();
         }
 
-        assert_eq!((messages, told), (3, 10_000));
+        assert_eq!((messages, reported), (3, 10_000));
     }
 }

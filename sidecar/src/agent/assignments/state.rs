@@ -48,14 +48,14 @@ impl Assignments {
         lock(&self.inbox).take(push)
     }
 
-    /// See [`PushInbox::drop_late`].
-    pub(crate) fn drop_late(&self, push: &Push) {
-        lock(&self.inbox).drop_late(push);
+    /// See [`PushInbox::drop_stale`].
+    pub(crate) fn drop_stale(&self, push: &Push) {
+        lock(&self.inbox).drop_stale(push);
     }
 
-    /// See [`PushInbox::give_back`].
-    pub(crate) fn give_back(&self, partition: PartitionKey) {
-        lock(&self.inbox).give_back(partition);
+    /// See [`PushInbox::mark_unapplied`].
+    pub(crate) fn mark_unapplied(&self, partition: PartitionKey) {
+        lock(&self.inbox).mark_unapplied(partition);
     }
 
     /// See [`PushInbox::mark_unknown`].

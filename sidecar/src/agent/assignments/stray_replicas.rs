@@ -1,8 +1,9 @@
-//! Frees what copies take that were moved to other nodes: asks the leader on which of those here no set counts any more, and
-//! drops their records.
+//! Removes replicas that were reassigned to other nodes. The node asks the leader which local
+//! replicas are no longer in any replica set, and deletes their records.
 //!
-//! By question and answer: records go on the word of a settled term that does without them, never because the metadata does
-//! not name them. The order names that term, and one that comes late is refused by what was promised since.
+//! Records are deleted only when a settled term excludes this replica, never because the metadata
+//! does not mention it. The leader's order names that term, so a late order is rejected by any
+//! newer promise.
 
 use std::sync::Arc;
 
@@ -16,26 +17,23 @@ use super::promises::request_of;
 use crate::agent::context::NodeContext;
 use crate::wire::session::{FromNode, GRANTS_PER_PUSH_MAX, GrantFrame, PartitionKey};
 
-/// Copies removed at a time.
-const REMOVED_AT_A_TIME: usize = 16;
+/// The most removals in flight.
+const REMOVALS_IN_FLIGHT_MAX: usize = 16;
 
-/// Asks now, and again every four leases, for as long as the session lasts.
-pub(crate) async fn keep_asking(
-    context: Arc<NodeContext>,
-    engine: Engine,
-    outbox: mpsc::Sender<FromNode>,
-) {
-    let has_records = |copy: &PartitionStatus| {
-        copy.owned.is_none() && (copy.segments > 0 || copy.preallocated_bytes > 0)
+/// Asks the leader at once and then every four lease periods, until the session ends.
+pub(crate) async fn run(context: Arc<NodeContext>, engine: Engine, outbox: mpsc::Sender<FromNode>) {
+    let has_records = |replica: &PartitionStatus| {
+        replica.owned.is_none() && (replica.segments > 0 || replica.preallocated_bytes > 0)
     };
     loop {
-        let copies = engine.partitions().into_iter().filter(has_records).map(|copy| copy.id);
-        // One that is missing can begin anew once no set counts on it.
-        let copies = copies
+        let replicas =
+            engine.partitions().into_iter().filter(has_records).map(|replica| replica.id);
+        // A missing replica can restart empty once no replica set includes it.
+        let replicas = replicas
             .chain(engine.missing_copies())
             .map(|id| PartitionKey { stream: id.stream.0, index: id.index.0 })
             .collect::<Vec<_>>();
-        for part in copies.chunks(GRANTS_PER_PUSH_MAX) {
+        for part in replicas.chunks(GRANTS_PER_PUSH_MAX) {
             if outbox.send(FromNode::HasCopies(part.to_vec())).await.is_err() {
                 return;
             }
@@ -44,14 +42,14 @@ pub(crate) async fn keep_asking(
     }
 }
 
-/// Drops the records of these copies. What fails is asked about again.
+/// Deletes the records of these replicas. A failed removal is retried after the next request.
 pub(crate) async fn remove(engine: Engine, terms: Vec<GrantFrame>) {
     let removing = stream::iter(terms).map(|term| remove_one(&engine, term));
-    let removed = removing.buffer_unordered(REMOVED_AT_A_TIME);
+    let removed = removing.buffer_unordered(REMOVALS_IN_FLIGHT_MAX);
     let removed = removed.fold(0, |count, removed| async move { count + usize::from(removed) });
     let partitions = removed.await;
     if partitions > 0 {
-        tracing::info!(partitions, "removed copies that were moved to other nodes");
+        tracing::info!(partitions, "removed replicas that were moved to other nodes");
     }
 }
 
@@ -59,7 +57,7 @@ async fn remove_one(engine: &Engine, term: GrantFrame) -> bool {
     let request = match request_of(engine, &term) {
         Ok(request) => request,
         Err(error) => {
-            tracing::error!(partition = ?term.partition, %error, "a copy is not removed");
+            tracing::error!(partition = ?term.partition, %error, "cannot remove a replica");
             return false;
         }
     };
@@ -69,11 +67,17 @@ async fn remove_one(engine: &Engine, term: GrantFrame) -> bool {
             Ok(()) => return true,
             Err(PromiseError::Busy { retry_after }) => tokio::time::sleep(retry_after).await,
             Err(PromiseError::Refused { promised, .. }) => {
-                tracing::debug!(partition = ?term.partition, %promised, "a copy is in use again");
+                tracing::debug!(
+                    partition = ?term.partition, %promised,
+                    "the replica is in use again"
+                );
                 return false;
             }
             Err(error) => {
-                tracing::warn!(partition = ?term.partition, %error, "a copy that was moved away is still here");
+                tracing::warn!(
+                    partition = ?term.partition, %error,
+                    "cannot remove a replica that was moved away"
+                );
                 return false;
             }
         }

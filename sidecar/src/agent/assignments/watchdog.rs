@@ -1,6 +1,8 @@
-//! Gives up what a shard owns that stands still: this node renews its lease all the same, and its other shards are well.
+//! Reports the partitions of stalled shards as failed, so that the leader moves them. The lease
+//! does not cover this case, because the node keeps renewing it.
 //!
-//! A disk that hangs answers nothing and fails nothing, so the engine cannot know.
+//! The engine cannot detect the stall itself: a hung disk neither completes nor fails its
+//! operations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,38 +15,37 @@ use tokio::sync::mpsc;
 use crate::agent::context::NodeContext;
 use crate::wire::session::{FromNode, GrantReport, GrantReportOutcome, PartitionKey};
 
-/// How long each shard has not turned. Pure.
+/// The loop count of each shard, and when that count last changed.
 #[derive(Debug, Default)]
-struct Standstill(BTreeMap<usize, (u64, ClockReading)>);
+struct ShardActivity(BTreeMap<usize, (u64, ClockReading)>);
 
-/// Looks at the shards until the session ends, and tells the leader what those that stand still own.
-pub(crate) async fn tell(
-    context: Arc<NodeContext>,
-    engine: Engine,
-    outbox: mpsc::Sender<FromNode>,
-) {
-    // A session has begun: the voters have told theirs.
+/// Checks the shards until the session ends, and reports the partitions that stalled shards own.
+pub(crate) async fn run(context: Arc<NodeContext>, engine: Engine, outbox: mpsc::Sender<FromNode>) {
+    // A session is open, so these are the voters' timings.
     let timings = context.timings();
-    let mut standstill = Standstill::default();
-    let mut told_at = None;
+    let mut activity = ShardActivity::default();
+    let mut reported_at = None;
     loop {
         tokio::time::sleep(timings.renew).await;
         let now = context.now();
-        let stuck = standstill.look(&engine.metrics().shards, now, timings.lease);
-        let is_news = told_at.is_none_or(|at| now.elapsed_for_waiter(at) > timings.lease);
-        if stuck.is_empty() || !is_news {
+        let stalled = activity.check(&engine.metrics().shards, now, timings.lease);
+        let is_new = reported_at.is_none_or(|at| now.elapsed_for_waiter(at) > timings.lease);
+        if stalled.is_empty() || !is_new {
             continue;
         }
-        told_at = Some(now);
-        tracing::error!(shards = ?stuck, "ALARM: shards stand still; other nodes are to take over");
-        // Clients and other nodes come in by the first shard's thread.
-        let is_cut_off = standstill.is_still(0, now, timings.lease);
-        let is_concerned = |shard| is_cut_off || stuck.contains(&shard);
+        reported_at = Some(now);
+        tracing::error!(
+            shards = ?stalled,
+            "ALARM: shards are stalled; asking the leader to move their partitions"
+        );
+        // The first shard serves all connections from clients and other nodes.
+        let is_cut_off = activity.is_stalled(0, now, timings.lease);
+        let is_concerned = |shard| is_cut_off || stalled.contains(&shard);
         let owned = engine.partitions().into_iter().filter(|p| is_concerned(p.shard.0));
         let reports = owned.filter_map(|partition| {
-            let reason = match stuck.contains(&partition.shard.0) {
-                true => "its shard stands still",
-                false => "the shard that answers clients stands still",
+            let reason = match stalled.contains(&partition.shard.0) {
+                true => "its shard is stalled",
+                false => "the shard that serves clients is stalled",
             };
             Some(GrantReport {
                 partition: PartitionKey {
@@ -61,14 +62,15 @@ pub(crate) async fn tell(
     }
 }
 
-impl Standstill {
-    /// Tells whether a shard had not turned for longer than `limit` at the last look.
-    fn is_still(&self, shard: usize, now: ClockReading, limit: Duration) -> bool {
+impl ShardActivity {
+    /// Returns whether, as of the last check, a shard's loop had not run for longer than `limit`.
+    fn is_stalled(&self, shard: usize, now: ClockReading, limit: Duration) -> bool {
         self.0.get(&shard).is_some_and(|(_, since)| now.elapsed_for_waiter(*since) > limit)
     }
 
-    /// The shards that have not turned, or have waited for one write, for longer than `limit`.
-    fn look(&mut self, shards: &[ShardMetrics], now: ClockReading, limit: Duration) -> Vec<usize> {
+    /// Returns the shards whose loop has not run, or whose oldest write has been in flight, for
+    /// longer than `limit`.
+    fn check(&mut self, shards: &[ShardMetrics], now: ClockReading, limit: Duration) -> Vec<usize> {
         let is_stuck = |(number, shard): &(usize, &ShardMetrics)| {
             let (turns, since) = self.0.entry(*number).or_insert((shard.turns, now));
             if *turns != shard.turns {
@@ -91,25 +93,25 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_is_stuck_when_it_does_not_turn_or_waits_for_a_write() {
+    fn shard_is_stalled_when_its_loop_or_a_write_hangs() {
         let limit = Duration::from_secs(1);
         let shard = |turns, oldest_write: Option<u64>| ShardMetrics {
             turns,
             oldest_write: oldest_write.map(Duration::from_millis),
             ..ShardMetrics::default()
         };
-        let mut standstill = Standstill::default();
+        let mut activity = ShardActivity::default();
 
         let first = [shard(7, None), shard(7, None), shard(7, None)];
-        assert!(standstill.look(&first, at(5000), limit).is_empty());
+        assert!(activity.check(&first, at(5000), limit).is_empty());
         let later = [shard(8, None), shard(7, None), shard(9, Some(5100))];
-        assert!(standstill.look(&later, at(6000), limit).is_empty());
+        assert!(activity.check(&later, at(6000), limit).is_empty());
         let last = [shard(9, None), shard(7, None), shard(10, Some(5100))];
-        assert_eq!(standstill.look(&last, at(6101), limit), [1, 2]);
-        assert!(standstill.is_still(1, at(6101), limit));
-        assert!(!standstill.is_still(2, at(6101), limit), "its thread is well");
+        assert_eq!(activity.check(&last, at(6101), limit), [1, 2]);
+        assert!(activity.is_stalled(1, at(6101), limit));
+        assert!(!activity.is_stalled(2, at(6101), limit), "its loop still runs");
 
         let well = [shard(10, None), shard(8, None), shard(11, None)];
-        assert!(standstill.look(&well, at(6200), limit).is_empty());
+        assert!(activity.check(&well, at(6200), limit).is_empty());
     }
 }

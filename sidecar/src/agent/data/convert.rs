@@ -1,4 +1,4 @@
-//! Puts the engine's answers into the data port's words. Pure.
+//! Converts between the engine's types and the data port's messages. It does no I/O.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use palisade_engine::partition::{
 
 use crate::wire::data::{self, AppendRequest, BatchHead, DataError, Response};
 
-/// The options an append asks for.
+/// Returns the engine options for an append request.
 pub(crate) fn options_of(request: &AppendRequest) -> AppendOptions {
     AppendOptions {
         durability: match request.durability {
@@ -30,7 +30,7 @@ pub(crate) fn options_of(request: &AppendRequest) -> AppendOptions {
     }
 }
 
-/// An acknowledgement.
+/// Converts an acknowledgement.
 pub(crate) fn appended(appended: Appended) -> Response {
     Response::Appended(data::Appended {
         base_offset: appended.base_offset.0,
@@ -40,11 +40,12 @@ pub(crate) fn appended(appended: Appended) -> Response {
     })
 }
 
-/// How long a client waits after the node had no file descriptor for its append. The engine has
-/// waited already.
+/// How long a client should wait after an append failed for lack of file descriptors. The engine
+/// has already waited for one.
 const TOO_FEW_FILES_RETRY_AFTER_MS: u64 = 200;
 
-/// A refused append. What the engine does not promise to be unwritten is reported as unknown.
+/// Converts an append error. Unless the engine guarantees that nothing was written, the outcome is
+/// reported as unknown.
 pub(crate) fn append_failed(error: AppendError) -> Response {
     Response::Failed(match error {
         AppendError::Busy { retry_after } | AppendError::NotReady { retry_after } => {
@@ -69,7 +70,7 @@ pub(crate) fn append_failed(error: AppendError) -> Response {
         AppendError::TooFewFiles { .. } => {
             DataError::Busy { retry_after_ms: TOO_FEW_FILES_RETRY_AFTER_MS }
         }
-        // Clients of every release end their run on this refusal.
+        // Clients of every release end their producer epoch on this error.
         AppendError::SequenceReused { sequence, .. } => {
             DataError::OutOfOrder { expected: sequence.saturating_add(1), got: sequence }
         }
@@ -78,7 +79,7 @@ pub(crate) fn append_failed(error: AppendError) -> Response {
     })
 }
 
-/// An answered read: the batches' payloads follow the head uncopied.
+/// Converts a read result. The batch payloads follow the header without being copied.
 pub(crate) fn read_answer(
     answer: ReadAnswer,
     metadata_age: Option<Duration>,
@@ -106,7 +107,7 @@ pub(crate) fn read_answer(
     (response, payloads)
 }
 
-/// A refused read. `has_others` tells whether there are other copies of the partition.
+/// Converts a read error. `has_others` says whether the partition has other replicas.
 pub(crate) fn read_failed(error: ReadError, has_others: bool) -> DataError {
     match error {
         ReadError::BelowLogStart { log_start, .. } => {
@@ -127,7 +128,7 @@ pub(crate) fn read_failed(error: ReadError, has_others: bool) -> DataError {
     }
 }
 
-/// The four watermarks.
+/// Converts the four watermarks.
 pub(crate) fn watermarks(watermarks: Watermarks) -> data::Watermarks {
     data::Watermarks {
         log_start: watermarks.log_start.0,

@@ -1,5 +1,5 @@
-//! Answers who owns the partitions of a stream: from any voter that can be reached, else from what this node
-//! knows of itself.
+//! Looks up the owners of a stream's partitions. It asks any reachable voter, and falls back to the
+//! partitions that this node owns.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -8,39 +8,39 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::agent::context::NodeContext;
-use crate::agent::session::lookup::{LookupLink, Worth};
+use crate::agent::session::lookup::{AnswerQuality, LookupConnection};
 use crate::agent::session::quorum_view::QuorumView;
 use crate::stop_flag::raised;
 use crate::wire::data::DataError;
 use crate::wire::session::{Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners};
 
-/// Questions that may wait; beyond them clients are told that the node is busy.
-const QUESTIONS_MAX: usize = 256;
-/// After no voter could be reached, questions are answered locally for so long.
-const DOWN_WAIT: Duration = Duration::from_millis(500);
+/// The most queued lookups. Beyond that, clients get a busy error.
+const LOOKUPS_QUEUED_MAX: usize = 256;
+/// How long lookups are answered locally after no voter could be reached.
+const LOCAL_ANSWER_PERIOD: Duration = Duration::from_millis(500);
 
-/// A question on its way to the thread that may wait for voters; shards never do.
+/// A lookup that is queued for the session thread, because shards must never wait for a voter.
 #[derive(Debug)]
-pub(crate) struct Question {
+pub(crate) struct QueuedLookup {
     stream: String,
     reply: oneshot::Sender<Result<StreamOwners, DataError>>,
 }
 
 /// The sending side of the lookup queue.
 #[derive(Clone, Debug)]
-pub(crate) struct OwnerLookups(mpsc::Sender<Question>);
+pub(crate) struct OwnerLookups(mpsc::Sender<QueuedLookup>);
 
 impl OwnerLookups {
     /// Creates the queue. Pass the receiver to [`run`].
-    pub(crate) fn new() -> (OwnerLookups, mpsc::Receiver<Question>) {
-        let (sender, receiver) = mpsc::channel(QUESTIONS_MAX);
+    pub(crate) fn new() -> (OwnerLookups, mpsc::Receiver<QueuedLookup>) {
+        let (sender, receiver) = mpsc::channel(LOOKUPS_QUEUED_MAX);
         (OwnerLookups(sender), receiver)
     }
 
     /// Looks up the owners of a stream's partitions. Any thread may call this.
     pub(crate) async fn ask(&self, stream: String) -> Result<StreamOwners, DataError> {
         let (reply, answer) = oneshot::channel();
-        match self.0.try_send(Question { stream, reply }) {
+        match self.0.try_send(QueuedLookup { stream, reply }) {
             Ok(()) => answer.await.unwrap_or(Err(DataError::Stopping)),
             Err(mpsc::error::TrySendError::Full(_)) => Err(DataError::Busy { retry_after_ms: 50 }),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(DataError::Stopping),
@@ -48,43 +48,43 @@ impl OwnerLookups {
     }
 }
 
-/// Answers questions one after the other, over one connection, until the node stops. One answer does for all who had asked about
-/// a stream before it was looked for: when an owner is gone every client asks.
+/// Answers lookups one at a time over one connection, until the node stops. All lookups of a stream
+/// that are already queued share one answer, because every client asks when an owner fails.
 pub(crate) async fn run(
     context: &NodeContext,
     quorum: &QuorumView,
-    mut questions: mpsc::Receiver<Question>,
+    mut lookups: mpsc::Receiver<QueuedLookup>,
 ) {
     let mut stopping = context.lifecycle().watch_stop();
-    let link = LookupLink::new(context.config().sidecars.clone());
-    let mut voters = Voters { link, is_down_until: None };
-    let mut waiting: Vec<Question> = Vec::new();
+    let link = LookupConnection::new(context.config().sidecars.clone());
+    let mut voters = Voters { link, down_until: None };
+    let mut waiting: Vec<QueuedLookup> = Vec::new();
     loop {
         if waiting.is_empty() {
-            let question = tokio::select! {
-                question = questions.recv() => question,
+            let lookup = tokio::select! {
+                lookup = lookups.recv() => lookup,
                 () = raised(&mut stopping) => return,
             };
-            let Some(question) = question else { return };
-            waiting.push(question);
+            let Some(lookup) = lookup else { return };
+            waiting.push(lookup);
         }
-        while waiting.len() < QUESTIONS_MAX
-            && let Ok(question) = questions.try_recv()
+        while waiting.len() < LOOKUPS_QUEUED_MAX
+            && let Ok(lookup) = lookups.try_recv()
         {
-            waiting.push(question);
+            waiting.push(lookup);
         }
         let stream = waiting[0].stream.clone();
         let answer = voters.ask(context, quorum, stream.clone()).await;
-        for question in waiting.extract_if(.., |question| question.stream == stream) {
-            // A client that has left needs no answer.
-            drop(question.reply.send(answer.clone()));
+        for lookup in waiting.extract_if(.., |lookup| lookup.stream == stream) {
+            // The client may have disconnected.
+            drop(lookup.reply.send(answer.clone()));
         }
     }
 }
 
 struct Voters {
-    link: LookupLink,
-    is_down_until: Option<Instant>,
+    link: LookupConnection,
+    down_until: Option<Instant>,
 }
 
 impl Voters {
@@ -97,27 +97,30 @@ impl Voters {
         let own = own_partitions(context, &stream);
         // Successors and clients that look for an owner must not wait for voters that are known to
         // be silent.
-        let is_only_witness = own.is_some() && quorum.is_silent();
-        if is_only_witness || self.is_down_until.is_some_and(|until| Instant::now() < until) {
-            return own.ok_or_else(nobody_answers);
+        let must_answer_locally = own.is_some() && quorum.is_silent();
+        if must_answer_locally || self.down_until.is_some_and(|until| Instant::now() < until) {
+            return own.ok_or_else(no_voter_answers);
         }
-        // The one that sees most of the others.
+        // Prefer the voter that sees the most other voters.
         let voter = quorum.voter();
         voter.iter().for_each(|voter| self.link.follow(voter));
-        match self.link.ask(context, &Lookup::Stream { name: stream }, |_answer| Worth::Good).await
+        match self
+            .link
+            .ask(context, &Lookup::Stream { name: stream }, |_answer| AnswerQuality::Authoritative)
+            .await
         {
             Some(mut answer) => {
                 if !quorum.is_held() {
-                    doubt(
+                    mark_uncertain(
                         &mut answer,
-                        context.directory().identity().membership.map(|place| place.node),
+                        context.directory().identity().membership.map(|position| position.node),
                     );
                 }
                 merge(answer, own)
             }
             None => {
-                self.is_down_until = Some(Instant::now() + DOWN_WAIT);
-                own.ok_or_else(nobody_answers)
+                self.down_until = Some(Instant::now() + LOCAL_ANSWER_PERIOD);
+                own.ok_or_else(no_voter_answers)
             }
         }
     }
@@ -142,49 +145,53 @@ fn own_partitions(context: &NodeContext, stream: &str) -> Option<StreamOwners> {
     (!owners.owners.is_empty()).then_some(owners)
 }
 
-/// Without a majority, successors elect themselves and no voter knows: its word is that of one of many, and says nothing
-/// of this node, which knows better. Nor does it say that there is no stream: others may have admitted it.
-fn doubt(answer: &mut LookupAnswer, own: Option<u32>) {
+/// Marks a voter's answer as not authoritative, because the majority is lost. Successors may have
+/// elected themselves without any voter knowing, so this node trusts only itself about its own
+/// partitions. An unknown stream may also have been created through other voters.
+fn mark_uncertain(answer: &mut LookupAnswer, own: Option<u32>) {
     match answer {
-        LookupAnswer::Stream(told) => {
-            told.at = MetadataPoint::default();
-            told.owners.retain(|owner| Some(owner.node) != own);
+        LookupAnswer::Stream(reported) => {
+            reported.at = MetadataPoint::default();
+            reported.owners.retain(|owner| Some(owner.node) != own);
         }
         LookupAnswer::UnknownStream { at } => *at = MetadataPoint::default(),
         LookupAnswer::Quorum(_) => {}
     }
 }
 
-/// A voter may lag behind: what this node owns for certain is never taken back by an older answer.
+/// Merges a voter's answer with this node's own partitions. The voter may lag, so its older epoch
+/// never replaces one that this node owns.
 fn merge(answer: LookupAnswer, own: Option<StreamOwners>) -> Result<StreamOwners, DataError> {
     match (answer, own) {
-        (LookupAnswer::Stream(mut told), Some(own)) if told.stream == own.stream => {
-            // By their places: streams have thousands of partitions, and clients ask for all at the worst moment.
-            let places = told.owners.iter().enumerate().map(|(place, known)| (known.index, place));
-            let places: HashMap<u32, usize> = places.collect();
+        (LookupAnswer::Stream(mut reported), Some(own)) if reported.stream == own.stream => {
+            // An index avoids a quadratic search. Streams have thousands of partitions, and all
+            // clients ask at once during a failover.
+            let positions =
+                reported.owners.iter().enumerate().map(|(position, known)| (known.index, position));
+            let positions: HashMap<u32, usize> = positions.collect();
             for owner in own.owners {
-                match places.get(&owner.index) {
-                    Some(place) if told.owners[*place].epoch <= owner.epoch => {
-                        told.owners[*place] = owner;
+                match positions.get(&owner.index) {
+                    Some(position) if reported.owners[*position].epoch <= owner.epoch => {
+                        reported.owners[*position] = owner;
                     }
                     Some(_) => {}
-                    None => told.owners.push(owner),
+                    None => reported.owners.push(owner),
                 }
             }
-            Ok(told)
+            Ok(reported)
         }
-        (LookupAnswer::Stream(told), _) => Ok(told),
+        (LookupAnswer::Stream(reported), _) => Ok(reported),
         (LookupAnswer::UnknownStream { .. }, Some(own)) => Ok(own),
         (LookupAnswer::UnknownStream { at }, None) if at == MetadataPoint::default() => {
-            Err(nobody_answers())
+            Err(no_voter_answers())
         }
         (LookupAnswer::UnknownStream { at }, None) => Err(DataError::UnknownStream { at }),
-        (LookupAnswer::Quorum(_), own) => own.ok_or_else(nobody_answers),
+        (LookupAnswer::Quorum(_), own) => own.ok_or_else(no_voter_answers),
     }
 }
 
-fn nobody_answers() -> DataError {
-    let reason = "no majority of voters answers, and this node owns nothing of the stream";
+fn no_voter_answers() -> DataError {
+    let reason = "no majority of voters answers, and this node owns no partition of the stream";
     let reason = reason.to_owned();
     DataError::Unavailable { reason }
 }
@@ -204,9 +211,9 @@ mod tests {
 
     #[test]
     fn a_lagging_voter_does_not_hide_what_the_node_owns() {
-        let told = LookupAnswer::Stream(owners(5, 3, "old"));
+        let reported = LookupAnswer::Stream(owners(5, 3, "old"));
 
-        let merged = merge(told, Some(owners(0, 4, "mine"))).unwrap();
+        let merged = merge(reported, Some(owners(0, 4, "mine"))).unwrap();
 
         assert_eq!(merged.owners[0].address, "mine");
         assert_eq!((merged.at.index, merged.partitions), (5, 1));
@@ -215,23 +222,23 @@ mod tests {
     }
 
     #[test]
-    fn without_a_majority_a_voter_says_nothing_of_the_node_and_clients_ask_on() {
-        let mut told = LookupAnswer::Stream(owners(5, 3, "old"));
+    fn without_a_majority_a_voters_answer_is_not_authoritative() {
+        let mut reported = LookupAnswer::Stream(owners(5, 3, "old"));
 
-        doubt(&mut told, Some(2));
+        mark_uncertain(&mut reported, Some(2));
         assert_eq!(
-            told,
+            reported,
             LookupAnswer::Stream(StreamOwners { partitions: 1, ..owners(0, 3, "old") })
         );
-        doubt(&mut told, Some(1));
-        assert!(merge(told, None).unwrap().owners.is_empty());
+        mark_uncertain(&mut reported, Some(1));
+        assert!(merge(reported, None).unwrap().owners.is_empty());
     }
 
     #[test]
-    fn a_newer_owner_wins_over_what_the_node_thinks() {
-        let told = LookupAnswer::Stream(owners(5, 6, "new"));
+    fn newer_owner_overrides_the_local_epoch() {
+        let reported = LookupAnswer::Stream(owners(5, 6, "new"));
 
-        let merged = merge(told, Some(owners(0, 4, "mine"))).unwrap();
+        let merged = merge(reported, Some(owners(0, 4, "mine"))).unwrap();
 
         assert_eq!(merged.owners[0].address, "new");
     }

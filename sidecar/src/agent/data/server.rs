@@ -1,6 +1,8 @@
-//! The data port: takes requests on a shard's own thread and runs them on the engine without a hop.
+//! The data port's server. It runs on a shard's thread, so requests reach that shard without a
+//! thread hop.
 //!
-//! Appends are handed over in the order in which they arrive on a connection; answers come as they are ready.
+//! Appends are submitted in the order in which they arrive on a connection. Responses are sent as
+//! they become ready.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -39,25 +41,26 @@ use crate::wire::session::PartitionKey;
 use crate::wire::version::{NEWEST_VERSION, VERSION_10};
 use crate::wire::{WireError, decode_as, encode_as};
 
-/// Connections of other nodes' replicas. Clients, however many, take no place of theirs.
+/// The most replication connections from other nodes. Clients do not count against this limit.
 const LINKS_MAX: usize = 4_096;
-/// Requests of one connection that have no answer yet; beyond them the connection is not read.
+/// The most requests in flight on one connection. At this limit the node stops reading from the
+/// connection.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 1_024;
-/// Reads of one connection that have no answer yet; beyond them a read is refused as busy.
+/// The most reads in flight on one connection. Further reads are rejected as busy.
 pub const READS_IN_FLIGHT_MAX: usize = 64;
-/// The longest answer to one read, in bytes of batches, unless the first batch alone is longer.
+/// The most batch bytes in one read response, unless the first batch alone is larger.
 pub const READ_BYTES_MAX: usize = 1 << 20;
 
-/// The longest that a read waits for a record, whatever it asks for: nobody may wait for its answer any more.
+/// The longest time that a read waits for a record, whatever it requests. Its client may be gone.
 const READ_WAIT_MAX: Duration = Duration::from_secs(30);
 
-const HELLO_WAIT: Duration = Duration::from_secs(5);
-/// How long to pause after the system refused to accept, for lack of file descriptors for example.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// A pause that is just long enough to let the ring submit and complete what is waiting.
 const RING_TURN: Duration = Duration::from_micros(200);
 
-/// Where the port listens, or why it does not.
+/// Receives the bound address, or the error from binding.
 type Started = oneshot::Sender<Result<std::net::SocketAddr, TransportError>>;
 
 /// The components that the data port uses.
@@ -76,22 +79,22 @@ pub(crate) struct DataService {
 /// The data port of one node.
 #[derive(Debug)]
 pub(crate) struct DataPort {
-    served: Arc<Served>,
+    shared: Arc<Shared>,
     started: Started,
 }
 
-/// What every connection needs.
+/// The state that all connections share.
 #[derive(Debug)]
-struct Served {
+struct Shared {
     service: DataService,
     engine: Engine,
-    /// Places for connections of other nodes' replicas.
+    /// The slots for replication connections from other nodes.
     links: Arc<Semaphore>,
 }
 
 /// One connection with its limits.
 struct Client<C> {
-    served: Arc<Served>,
+    shared: Arc<Shared>,
 
     connection: C,
     runtime: Rc<dyn Runtime>,
@@ -102,17 +105,17 @@ struct Client<C> {
 impl DataPort {
     pub(crate) fn new(service: DataService, engine: Engine, started: Started) -> DataPort {
         let links = Arc::new(Semaphore::new(LINKS_MAX));
-        DataPort { served: Arc::new(Served { service, engine, links }), started }
+        DataPort { shared: Arc::new(Shared { service, engine, links }), started }
     }
 }
 
 impl ShardMain for DataPort {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
-        let address = self.served.service.context.config().listen;
+        let address = self.shared.service.context.config().listen;
         let listener = match environment.transport.listen(address).await {
             Ok(listener) => listener,
             Err(error) => {
-                // Whoever waits for the port learns it; if nobody does, the node is stopping.
+                // If the receiver is gone, the node is stopping.
                 drop(self.started.send(Err(error)));
                 return;
             }
@@ -120,18 +123,18 @@ impl ShardMain for DataPort {
         if self.started.send(Ok(listener.local_address())).is_err() {
             return;
         }
-        accept(self.served, listener, environment.runtime).await;
+        accept(self.shared, listener, environment.runtime).await;
     }
 }
 
-async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn Runtime>) {
-    let connections = &served.service.connections;
+async fn accept<L: Listener>(shared: Arc<Shared>, listener: L, runtime: Rc<dyn Runtime>) {
+    let connections = &shared.service.connections;
     let handshakes_max = connections.handshakes_max();
-    let mut stopping = served.service.context.lifecycle().watch_stop();
+    let mut stopping = shared.service.context.lifecycle().watch_stop();
     let not_accepted = RareWarning::default();
     for attempt in 1usize.. {
-        // A full queue is accepted without a turn of the ring. Until that turn no hello is read,
-        // and connections that gave way keep their descriptors.
+        // A full backlog is accepted without a turn of the ring. Until that turn, no hello is read
+        // and evicted connections keep their file descriptors.
         if attempt.is_multiple_of(handshakes_max / 2) {
             runtime.sleep(RING_TURN).await;
         }
@@ -153,29 +156,30 @@ async fn accept<L: Listener>(served: Arc<Served>, listener: L, runtime: Rc<dyn R
             }
         };
         let client = Client {
-            served: served.clone(),
+            shared: shared.clone(),
 
             connection,
             runtime: runtime.clone(),
             requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
             reads: Arc::new(Semaphore::new(READS_IN_FLIGHT_MAX)),
         };
-        // Seated before the next accept, so that a burst of connections waits in the kernel's queue
-        // and takes no descriptors.
+        // The connection gets its slot before the next `accept`. A burst of connections then waits
+        // in the kernel's backlog, where it uses no file descriptors.
         match connections.admit(Stage::Handshake, &client.requests, &*runtime).await {
-            Some(stranger) => runtime.spawn(Box::pin(serve(Rc::new(client), stranger))),
+            Some(handshake) => runtime.spawn(Box::pin(serve(Rc::new(client), handshake))),
             None => client.connection.close(),
         }
     }
 }
 
-async fn serve<C: Connection>(client: Rc<Client<C>>, stranger: Arc<Admitted>) {
+async fn serve<C: Connection>(client: Rc<Client<C>>, handshake: Arc<Admitted>) {
     let peer = client.connection.peer();
-    let mut stopping = client.served.service.context.lifecycle().watch_stop();
-    // Kept until the last answer has gone out: a node that stops waits for that.
-    let mut place = None;
+    let mut stopping = client.shared.service.context.lifecycle().watch_stop();
+    // The slot is held until the last response is sent, because a stopping node waits for all
+    // slots.
+    let mut slot = None;
     let outcome = tokio::select! {
-        outcome = converse(&client, stranger, &mut place) => outcome,
+        outcome = serve_connection(&client, handshake, &mut slot) => outcome,
         () = raised(&mut stopping) => {
             drain(&client).await;
             Ok(())
@@ -185,13 +189,13 @@ async fn serve<C: Connection>(client: Rc<Client<C>>, stranger: Arc<Admitted>) {
         tracing::debug!(%peer, %error, "a data connection ended");
     }
     client.connection.close();
-    drop(place);
+    drop(slot);
 }
 
-/// Waits until every request that was taken has its answer.
+/// Waits until every request in flight has been answered.
 async fn drain<C>(client: &Client<C>) {
     let all = u32::try_from(REQUESTS_IN_FLIGHT_MAX).unwrap_or(u32::MAX);
-    // Fails only if the semaphore is closed, which nobody does.
+    // This fails only if the semaphore is closed, which never happens.
     drop(client.requests.acquire_many(all).await);
 }
 
@@ -207,49 +211,50 @@ enum ConnectionError {
     Refused(HelloRefusal),
 }
 
-async fn converse<C: Connection>(
+async fn serve_connection<C: Connection>(
     client: &Rc<Client<C>>,
-    stranger: Arc<Admitted>,
-    place: &mut Option<Arc<Admitted>>,
+    handshake: Arc<Admitted>,
+    slot: &mut Option<Arc<Admitted>>,
 ) -> Result<(), ConnectionError> {
-    let Some(first) = first_word(client, &stranger).await? else { return Ok(()) };
+    let Some(first) = first_frame(client, &handshake).await? else { return Ok(()) };
     if is_hello(&first) {
-        drop(stranger);
+        drop(handshake);
         return serve_replica(client, first).await;
     }
     if first.first() == Some(&VERSION_10)
-        && let Some(answer) = rollback::answer_peer(&client.served.service.context, &first)
+        && let Some(answer) = rollback::answer_peer(&client.shared.service.context, &first)
     {
         return Ok(client.connection.send(vec![answer.into()]).await?);
     }
-    let connections = &client.served.service.connections;
-    *place = connections.admit(Stage::Client, &client.requests, &*client.runtime).await;
-    drop(stranger);
-    greet(client, first, place.is_some()).await?;
-    let Some(guest) = place else { return Ok(()) };
+    let connections = &client.shared.service.connections;
+    *slot = connections.admit(Stage::Client, &client.requests, &*client.runtime).await;
+    drop(handshake);
+    answer_hello(client, first, slot.is_some()).await?;
+    let Some(admitted) = slot else { return Ok(()) };
     let watch_nodes = Notify::new();
     tokio::select! {
-        outcome = take_requests(client, guest, &watch_nodes) => outcome,
-        outcome = tell_nodes(client, &watch_nodes) => outcome,
-        () = guest.evicted() => Ok(()),
+        outcome = receive_requests(client, admitted, &watch_nodes) => outcome,
+        outcome = send_node_lists(client, &watch_nodes) => outcome,
+        () = admitted.evicted() => Ok(()),
     }
 }
 
-/// What the connection says first; `None`: nothing, for so long that somebody else gets its place.
-async fn first_word<C: Connection>(
+/// Receives the connection's first frame. Returns `None` if the connection closes, times out or is
+/// evicted first.
+async fn first_frame<C: Connection>(
     client: &Client<C>,
-    stranger: &Admitted,
+    handshake: &Admitted,
 ) -> Result<Option<Bytes>, ConnectionError> {
     let first = tokio::select! {
         biased;
         frame = client.connection.receive_up_to(HELLO_BYTES_MAX) => frame,
-        () = client.runtime.sleep(HELLO_WAIT) => return Ok(None),
-        () = stranger.evicted() => return Ok(None),
+        () = client.runtime.sleep(HELLO_TIMEOUT) => return Ok(None),
+        () = handshake.evicted() => return Ok(None),
     };
     if let Err(TransportError::FrameTooLarge { bytes, .. }) = &first
-        && let Some(wanted) = wanted(*bytes)
+        && let Some(wanted) = wanted_port(*bytes)
     {
-        // The connection has ended with that frame: who came finds out by itself.
+        // The oversized frame has closed the connection, so the caller cannot be sent this refusal.
         return Err(ConnectionError::Refused(HelloRefusal::OtherPort {
             reached: Port::Data,
             wanted,
@@ -258,9 +263,9 @@ async fn first_word<C: Connection>(
     Ok(first?)
 }
 
-async fn take_requests<C: Connection>(
+async fn receive_requests<C: Connection>(
     client: &Rc<Client<C>>,
-    guest: &Admitted,
+    admitted: &Admitted,
     watch_nodes: &Notify,
 ) -> Result<(), ConnectionError> {
     while let Some(frame) = client.connection.receive().await? {
@@ -269,7 +274,7 @@ async fn take_requests<C: Connection>(
             watch_nodes.notify_one();
             continue;
         }
-        client.served.service.connections.touch(guest);
+        client.shared.service.connections.touch(admitted);
         let (number, request, payload) = split::<Request>(frame)?;
         let Ok(permit) = client.requests.clone().acquire_owned().await else { return Ok(()) };
         handle(client, number, request, payload, permit);
@@ -277,22 +282,23 @@ async fn take_requests<C: Connection>(
     Ok(())
 }
 
-/// Once the client has `asked`, tells it where the other nodes are, and again after each change.
-async fn tell_nodes<C: Connection>(
+/// Once the client has `asked`, sends it the addresses of the other nodes, and again after each
+/// change.
+async fn send_node_lists<C: Connection>(
     client: &Client<C>,
     asked: &Notify,
 ) -> Result<(), ConnectionError> {
     asked.notified().await;
-    let mut peers = client.served.service.peers.watch();
-    let mut told = Vec::new();
+    let mut peers = client.shared.service.peers.watch();
+    let mut sent = Vec::new();
     loop {
         let addresses: Vec<String> = {
             let peers = peers.borrow_and_update();
             // The newest nodes are the least likely to have been retired.
             peers.values().rev().take(TOLD_NODES_MAX).map(|peer| peer.address.clone()).collect()
         };
-        if addresses != told {
-            told.clone_from(&addresses);
+        if addresses != sent {
+            sent.clone_from(&addresses);
             let message = encode_as(VERSION_10, &ToClient::Nodes(addresses));
             client.connection.send(vec![message.into()]).await?;
         }
@@ -302,44 +308,46 @@ async fn tell_nodes<C: Connection>(
     }
 }
 
-/// The port that was wanted by somebody whose first word reads as such a length.
-fn wanted(length: u64) -> Option<Port> {
+/// Recognises the first bytes of another port's protocol, which were parsed here as a frame length,
+/// and returns that port.
+fn wanted_port(length: u64) -> Option<Port> {
     Port::wanted_by(u32::try_from(length).ok()?.to_le_bytes())
 }
 
-/// Another node's copies of partitions: the engine speaks with them by itself.
+/// Passes a replication connection to the engine.
 async fn serve_replica<C: Connection>(
     client: &Client<C>,
     hello: Bytes,
 ) -> Result<(), ConnectionError> {
-    let Ok(_place) = client.served.links.try_acquire() else {
+    let Ok(_slot) = client.shared.links.try_acquire() else {
         return Err(ConnectionError::Refused(HelloRefusal::TooMany { connections: LINKS_MAX }));
     };
-    let (port, runtime) = (client.served.engine.replica_port(), client.runtime.clone());
+    let (port, runtime) = (client.shared.engine.replica_port(), client.runtime.clone());
     Ok(port.serve(runtime, client.connection.clone(), hello).await?)
 }
 
-/// Checks the first message of a client and answers it. An error: the connection is over.
-async fn greet<C: Connection>(
+/// Validates a client's hello and answers it. After an error the connection must be closed.
+async fn answer_hello<C: Connection>(
     client: &Client<C>,
     hello: Bytes,
-    has_place: bool,
+    has_slot: bool,
 ) -> Result<(), ConnectionError> {
-    let identity = client.served.service.context.directory().identity();
+    let identity = client.shared.service.context.directory().identity();
     let membership = identity.membership;
     let (cluster, node) = membership.map_or((0, 0), |known| (known.cluster, known.node));
     let (number, checked) = match split::<Request>(hello) {
         Ok((number, Request::Hello(hello), _)) => (number, hello.check(cluster, &[Lane::Data])),
         Ok((number, ..)) => (number, Err(HelloRefusal::Lane { asked: Lane::Control })),
-        // Of another release: it reads from the first byte of the answer which one this is.
+        // A client of another release learns this node's wire version from the first byte of the
+        // response.
         Err(WireError::Version { found, supported }) => {
             (0, Err(HelloRefusal::Version { yours: found, mine: supported }))
         }
         Err(error) => return Err(error.into()),
     };
     let is_full =
-        HelloRefusal::TooMany { connections: client.served.service.connections.clients_max() };
-    let checked = checked.and(if has_place { Ok(()) } else { Err(is_full) });
+        HelloRefusal::TooMany { connections: client.shared.service.connections.clients_max() };
+    let checked = checked.and(if has_slot { Ok(()) } else { Err(is_full) });
     let answer = match &checked {
         Ok(()) => HelloAnswer::Welcome(Welcome {
             cluster,
@@ -354,7 +362,7 @@ async fn greet<C: Connection>(
     checked.map_err(ConnectionError::Refused)
 }
 
-/// Starts one request. An append has its place in the log's order when this returns.
+/// Starts one request. When this returns, an append's position in the log order is fixed.
 fn handle<C: Connection>(
     client: &Rc<Client<C>>,
     number: u64,
@@ -362,10 +370,10 @@ fn handle<C: Connection>(
     payload: Bytes,
     permit: OwnedSemaphorePermit,
 ) {
-    let served = client.served.clone();
+    let shared = client.shared.clone();
     match request {
         Request::Append(request) => {
-            let started = start_append(&served, &request, payload);
+            let started = start_append(&shared, &request, payload);
             answer(client, number, permit, async move {
                 match started {
                     Ok(append) => (append.await.map_or_else(append_failed, appended), Vec::new()),
@@ -374,37 +382,38 @@ fn handle<C: Connection>(
             });
         }
         Request::Read(request) => match client.reads.clone().try_acquire_owned() {
-            // Until it is sent: whoever takes no answers is to pile up no more of them than that.
+            // The slot is held until the response is sent, which bounds the memory used for a
+            // client that does not read its responses.
             Ok(slot) => {
-                answer(client, number, (permit, slot), async move { read(&served, request).await })
+                answer(client, number, (permit, slot), async move { read(&shared, request).await })
             }
             Err(_full) => answer(client, number, permit, async {
                 (Response::Failed(DataError::Busy { retry_after_ms: 10 }), Vec::new())
             }),
         },
         Request::Watermarks(key) => answer(client, number, permit, async move {
-            let response = match find_to_read(&served, key) {
+            let response = match find_to_read(&shared, key) {
                 Ok(partition) => Response::Watermarks(watermarks(partition.watermarks())),
                 Err(error) => Response::Failed(error),
             };
             (response, Vec::new())
         }),
         Request::Owners { stream } => answer(client, number, permit, async move {
-            let owners = served.service.lookups.ask(stream).await;
+            let owners = shared.service.lookups.ask(stream).await;
             (owners.map_or_else(Response::Failed, Response::Owners), Vec::new())
         }),
         Request::Hello(_) => answer(client, number, permit, async {
-            let reason = "hello comes once".to_owned();
+            let reason = "a connection may send only one hello".to_owned();
             (Response::Failed(DataError::Malformed { reason }), Vec::new())
         }),
     }
 }
 
-/// Sends what `work` comes to, once it has.
+/// Spawns a task that awaits `work` and sends the result.
 fn answer<C: Connection>(
     client: &Rc<Client<C>>,
     number: u64,
-    places: impl Sized + 'static,
+    permits: impl Sized + 'static,
     work: impl Future<Output = (Response, Vec<Bytes>)> + 'static,
 ) {
     let connection = client.connection.clone();
@@ -414,26 +423,28 @@ fn answer<C: Connection>(
         parts.push(head(number, &response));
         parts.extend(payload);
         if let Err(error) = connection.send(parts).await {
-            tracing::debug!(%error, "an answer was not sent");
+            tracing::debug!(%error, "cannot send a response");
             connection.close();
         }
-        drop(places);
+        drop(permits);
     }));
 }
 
-fn find(served: &Served, key: PartitionKey) -> Result<Partition, DataError> {
-    served.engine.partition(&partition_id(key)).ok_or(DataError::NotOwner)
+fn find(shared: &Shared, key: PartitionKey) -> Result<Partition, DataError> {
+    shared.engine.partition(&partition_id(key)).ok_or(DataError::NotOwner)
 }
 
-/// Finds a partition whose records may be told. While there is a metadata majority, a node that owns no epoch of it has
-/// an old copy at best: who asks is sent to the owner. Without a majority any copy answers, and so does one whose node is the
-/// owner and has no room to say so on disk.
-fn find_to_read(served: &Served, key: PartitionKey) -> Result<Partition, DataError> {
-    let partition = find(served, key)?;
-    let is_old_copy =
-        || served.service.context.lifecycle().has_failed() || served.service.quorum.is_held();
+/// Finds a partition that this node may read from.
+///
+/// While the metadata majority is held, a replica that does not own the partition may be stale, so
+/// the client is redirected to the owner. Without a majority any replica serves reads. So does a
+/// replica that was granted ownership but whose disk is too full to record that.
+fn find_to_read(shared: &Shared, key: PartitionKey) -> Result<Partition, DataError> {
+    let partition = find(shared, key)?;
+    let may_be_stale =
+        || shared.service.context.lifecycle().has_failed() || shared.service.quorum.is_held();
     match partition.epoch() {
-        None if is_old_copy() && !served.service.assignments.is_disk_full(key) => {
+        None if may_be_stale() && !shared.service.assignments.is_disk_full(key) => {
             Err(DataError::NotOwner)
         }
         _ => Ok(partition),
@@ -441,18 +452,18 @@ fn find_to_read(served: &Served, key: PartitionKey) -> Result<Partition, DataErr
 }
 
 fn start_append(
-    served: &Served,
+    shared: &Shared,
     request: &AppendRequest,
     payload: Bytes,
 ) -> Result<Append, DataError> {
-    let partition = find(served, request.partition)?;
+    let partition = find(shared, request.partition)?;
     if partition.epoch().is_none() {
-        if served.service.assignments.is_disk_full(request.partition) {
-            let available_bytes = served.service.load.latest().disk_free_bytes;
+        if shared.service.assignments.is_disk_full(request.partition) {
+            let available_bytes = shared.service.load.latest().disk_free_bytes;
             return Err(DataError::DiskFull { available_bytes });
         }
-        // Its shard would say so only once it goes on.
-        if served.engine.gate().stands_still(&partition.id()) {
+        // A stalled shard would return this error only after it resumes.
+        if shared.engine.gate().stands_still(&partition.id()) {
             return Err(DataError::NotOwner);
         }
     }
@@ -461,8 +472,8 @@ fn start_append(
     Ok(partition.append(batch, options_of(request)))
 }
 
-async fn read(served: &Served, request: ReadRequest) -> (Response, Vec<Bytes>) {
-    let partition = match find_to_read(served, request.partition) {
+async fn read(shared: &Shared, request: ReadRequest) -> (Response, Vec<Bytes>) {
+    let partition = match find_to_read(shared, request.partition) {
         Ok(partition) => partition,
         Err(error) => return (Response::Failed(error), Vec::new()),
     };
@@ -474,16 +485,16 @@ async fn read(served: &Served, request: ReadRequest) -> (Response, Vec<Bytes>) {
     let from = palisade_engine::id::Offset(request.from);
     match partition.read(Read { bytes_max, wait, ..Read::from(from) }).await {
         Ok(answer) => {
-            let metadata_age = served.service.session.metadata_age(served.service.context.now());
+            let metadata_age = shared.service.session.metadata_age(shared.service.context.now());
             let (response, payload) = read_answer(answer, metadata_age);
             let bytes: usize = payload.iter().map(Bytes::len).sum();
-            served.service.connections.count_read(bytes);
+            shared.service.connections.count_read(bytes);
             (response, payload)
         }
         Err(error) => {
-            // Who elected itself without the metadata is named in no grant, and was one of several.
+            // A self-elected owner has no grant, and always has other replicas.
             let has_others =
-                served.service.assignments.inbox().copies(request.partition) != Some(1);
+                shared.service.assignments.inbox().replica_count(request.partition) != Some(1);
             (Response::Failed(read_failed(error, has_others)), Vec::new())
         }
     }

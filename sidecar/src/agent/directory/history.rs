@@ -1,7 +1,7 @@
 //! The file `generation`: the history of a node's data directory, and the stamps of its peers.
 //!
-//! A [framed file](crate::agent::directory::state_file) with magic `PALHIST1`; its content is a version byte and the
-//! postcard of [`Stored`]. It must never hand out a stamp that is not durable.
+//! It is a [state file](super::state_file) with magic `PALHIST1`. The content is a version byte
+//! followed by [`Stored`] in postcard. A stamp is never exposed before it is durable.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -40,7 +40,7 @@ struct Stored {
 #[derive(Debug)]
 pub(crate) struct HistoryFile {
     path: PathBuf,
-    /// What the file holds, and the peers' stamps that the next write adds.
+    /// The file's content, plus the peer stamps that the next write will add.
     stored: Mutex<Stored>,
     /// Held during a write.
     writing: Mutex<()>,
@@ -94,17 +94,17 @@ impl HistoryFile {
         self.stamps.subscribe()
     }
 
-    /// Moves on to the next generation. Blocks until it is durable.
+    /// Advances to the next generation. Blocks until that is durable.
     pub(crate) fn advance(&self) -> Result<(), IdentityError> {
         self.write(|stored| stored.history.advance())
     }
 
-    /// Records that the directory is an old copy, so that no restart forgets it. Blocks.
+    /// Durably records that the directory was rolled back. Blocks.
     pub(crate) fn mark_behind(&self) -> Result<(), IdentityError> {
         self.write(|stored| stored.is_behind = true)
     }
 
-    /// Begins a history under a new storage id if the directory is an old copy. Blocks.
+    /// Starts a new history with a new storage id if the directory was rolled back. Blocks.
     pub(crate) fn renew_if_behind(&self) -> Result<(), IdentityError> {
         if !lock(&self.stored).is_behind {
             return Ok(());
@@ -117,7 +117,7 @@ impl HistoryFile {
         })
     }
 
-    /// Takes note that the metadata leader has admitted this start.
+    /// Records that the metadata leader has admitted this start.
     pub(crate) fn admit(&self) {
         self.is_admitted.store(true, Ordering::Relaxed);
         self.confirm();
@@ -127,12 +127,13 @@ impl HistoryFile {
         self.is_admitted.load(Ordering::Relaxed)
     }
 
-    /// Takes note that a peer has found this start at the node's registered address.
+    /// Records that a peer has reached this start at the node's registered address.
     pub(crate) fn confirm(&self) {
         self.is_confirmed.store(true, Ordering::Relaxed);
     }
 
-    /// Tells whether this process is known to be the node, and not a clone that runs beside it.
+    /// Returns whether this process is known to be the node itself, and not a clone that runs
+    /// beside it.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Relaxed)
     }
@@ -142,8 +143,8 @@ impl HistoryFile {
         lock(&self.stored).peers.get(&peer).cloned().unwrap_or_default()
     }
 
-    /// Remembers the newest stamp of a peer, unless its directory is an old copy. Returns whether
-    /// the stamp is of a start that was not known.
+    /// Remembers a peer's newest stamp, unless the peer's directory was rolled back. Returns
+    /// whether the stamp belongs to a previously unknown start.
     pub(crate) fn remember(&self, peer: u32, history: &DirectoryHistory) -> bool {
         let mut stored = lock(&self.stored);
         let known = stored.peers.entry(peer).or_default();
@@ -208,11 +209,11 @@ mod tests {
         assert!(second.history().contains(first.history().stamp()));
         assert!(!second.history().stamp().is_same_start(first.history().stamp()));
         second.remember(2, &old_copy);
-        assert!(second.remembered(2)[0].is_ahead_of(&old_copy), "an old copy erases nothing");
+        assert!(second.remembered(2)[0].is_ahead_of(&old_copy), "a rollback erases nothing");
     }
 
     #[test]
-    fn old_copy_takes_one_new_storage_id_across_crashes() {
+    fn rolled_back_directory_gets_one_new_storage_id_across_crashes() {
         let directory = tempfile::tempdir().unwrap();
         let renewed = || {
             let file = HistoryFile::begin(directory.path(), STORAGE).unwrap();

@@ -1,8 +1,8 @@
-//! Who a node is, over restarts: its name, its storage, its ids in the cluster, and which run this is.
+//! The file `node`: a node's name, storage id, cluster membership and incarnation.
 //!
-//! A [framed file](crate::agent::directory::state_file) with magic `PALNODE1`; its content is a version byte and postcard of
-//! [`NodeIdentity`]. It must never be lost while the data directory lives, because the incarnation counter fences
-//! earlier runs.
+//! It is a [state file](super::state_file) with magic `PALNODE1`. The content is a version byte
+//! followed by [`NodeIdentity`] in postcard. The file must last as long as the data directory,
+//! because its incarnation counter fences earlier incarnations.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,35 +18,35 @@ use crate::locked_file::LockedFile;
 use crate::wire::{WireError, decode_as, encode_as};
 
 const MAGIC: &[u8; 8] = b"PALNODE1";
-/// The layout of [`NodeIdentity`]; the wire's version moves without it.
+/// The format version of [`NodeIdentity`], which is independent of the wire version.
 const VERSION: u8 = 2;
 const FILE_NAME: &str = "node";
 const LOCK_NAME: &str = "node.lock";
 
-/// What a node remembers of itself.
+/// The identity of a node, which persists across restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeIdentity {
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Drawn when the directory was first used, and again if it is found to be an old copy. Replicas
-    /// are members of sets under it.
+    /// A random id, generated when the directory is first used and again after a rollback. Replica
+    /// sets identify their members by it.
     pub storage_id: u128,
-    /// The number of this run.
+    /// The current incarnation. It rises with every start, and when the node is declared gone.
     pub incarnation: u64,
-    /// Its place in a cluster, from the first admitted registration on.
+    /// The node's cluster and id, set by its first accepted registration.
     pub membership: Option<Membership>,
 }
 
-/// The place of a node in its cluster; never changes.
+/// A node's cluster and its id in that cluster. Neither ever changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// The cluster.
+    /// The cluster id.
     pub cluster: u128,
-    /// The node's id in it.
+    /// The node id.
     pub node: u32,
 }
 
-/// The identity of a directory, held by this process alone.
+/// The identity file of a directory that this process has locked.
 #[derive(Debug)]
 pub(crate) struct IdentityFile {
     directory: PathBuf,
@@ -64,18 +64,21 @@ pub enum IdentityError {
         /// The lock file.
         path: PathBuf,
     },
-    /// The directory is another node's.
+    /// The directory belongs to another node.
     #[error("{}: this directory belongs to node {found:?}, not {expected:?}", path.display())]
     OtherNode {
         /// The identity file.
         path: PathBuf,
-        /// Whose it is.
+        /// The name stored in the directory.
         found: String,
-        /// Who wanted to use it.
+        /// The name of the node that tried to use the directory.
         expected: String,
     },
     /// The directory belongs to another cluster than the one that was reached.
-    #[error("{}: this directory belongs to cluster {mine:032x}; reached {reached:032x}", path.display())]
+    #[error(
+        "{}: this directory belongs to cluster {mine:032x}; reached {reached:032x}",
+        path.display()
+    )]
     OtherCluster {
         /// The identity file.
         path: PathBuf,
@@ -84,21 +87,21 @@ pub enum IdentityError {
         /// The cluster that was reached.
         reached: u128,
     },
-    /// The cluster knows this node by another id, and its replicas by this one.
+    /// The cluster assigned this node a different id from the one that its replicas use.
     #[error(
-        "{}: this directory is node {mine} of its cluster, which admitted it as {given}; start it on an empty directory under \
-         a new name",
+        "{}: this directory is node {mine} of its cluster, which admitted it as {given}; \
+         start it on an empty directory under a new name",
         path.display()
     )]
     OtherId {
         /// The identity file.
         path: PathBuf,
-        /// The directory's id.
+        /// The id stored in the directory.
         mine: u32,
-        /// The id that was given.
+        /// The id that the cluster assigned.
         given: u32,
     },
-    /// The identity file is damaged: restore it from a copy, or start with an empty directory.
+    /// The identity file is corrupt. Restore it from a backup, or start with an empty directory.
     #[error("{}: damaged identity", path.display())]
     Damaged {
         /// The identity file.
@@ -114,27 +117,27 @@ pub enum IdentityError {
         /// The file.
         path: PathBuf,
     },
-    /// The identity file's content cannot be read, by its version for example.
+    /// The file cannot be decoded, for example because of its version.
     #[error("{}: {source}", path.display())]
     Unreadable {
         /// The identity file.
         path: PathBuf,
-        /// What is wrong.
+        /// The decoding error.
         source: WireError,
     },
-    /// The system refused.
+    /// A file operation failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// Which file or directory.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
 impl IdentityFile {
-    /// Takes the directory for the node `name` and begins a new run: the incarnation rises, durably.
-    pub(crate) fn begin_run(directory: &Path, name: &str) -> Result<IdentityFile, IdentityError> {
+    /// Locks the directory for the node `name`, and durably increments the incarnation.
+    pub(crate) fn open(directory: &Path, name: &str) -> Result<IdentityFile, IdentityError> {
         fs::create_dir_all(directory).map_err(|source| io_error(directory, source))?;
         let lock_path = directory.join(LOCK_NAME);
         let lock = File::options().create(true).truncate(false).write(true).open(&lock_path);
@@ -163,32 +166,32 @@ impl IdentityFile {
         }
         let mut file =
             IdentityFile { directory: directory.to_owned(), identity, _lock: LockedFile(lock) };
-        file.next_run()?;
+        file.next_incarnation()?;
         Ok(file)
     }
 
-    /// What it holds.
+    /// Returns the stored identity.
     pub(crate) fn identity(&self) -> &NodeIdentity {
         &self.identity
     }
 
-    /// Begins another run without a new process: the one before was declared gone.
-    pub(crate) fn next_run(&mut self) -> Result<(), IdentityError> {
+    /// Durably increments the incarnation.
+    pub(crate) fn next_incarnation(&mut self) -> Result<(), IdentityError> {
         let incarnation = self.identity.incarnation + 1;
         self.replace(NodeIdentity { incarnation, ..self.identity.clone() })
     }
 
-    /// Takes the incarnation that the metadata has assigned to this run.
-    pub(crate) fn take_incarnation(&mut self, incarnation: u64) -> Result<(), IdentityError> {
+    /// Adopts the incarnation that the metadata leader has assigned.
+    pub(crate) fn set_incarnation(&mut self, incarnation: u64) -> Result<(), IdentityError> {
         match incarnation == self.identity.incarnation {
             true => Ok(()),
             false => self.replace(NodeIdentity { incarnation, ..self.identity.clone() }),
         }
     }
 
-    /// Gives the directory another storage id. The engine must be closed. Its file changes first,
-    /// so the next start repeats the step after a crash in between.
-    pub(crate) fn take_storage_id(&mut self, storage_id: u128) -> Result<(), NodeError> {
+    /// Changes the directory's storage id. The engine must be closed. The engine's file changes
+    /// first, so after a crash in between, the next start repeats this step.
+    pub(crate) fn set_storage_id(&mut self, storage_id: u128) -> Result<(), NodeError> {
         let before = self.identity.storage_id;
         if storage_id == before {
             return Ok(());
@@ -199,13 +202,13 @@ impl IdentityFile {
         self.replace(NodeIdentity { storage_id, ..self.identity.clone() })?;
         tracing::error!(
             directory = %self.directory.display(),
-            "the data directory is an old copy, and has taken a new storage id; its replicas count \
+            "the data directory is an old copy, and now has a new storage id; its replicas count \
              again once they have caught up; `palisade doctor` names partitions that cannot"
         );
         Ok(())
     }
 
-    /// Remembers the place in the cluster; a second, different one is refused.
+    /// Stores the node's membership. Fails if a different membership is already stored.
     pub(crate) fn join(&mut self, membership: Membership) -> Result<(), IdentityError> {
         match self.identity.membership {
             Some(known) if known == membership => Ok(()),
@@ -250,26 +253,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_run_has_a_higher_incarnation_and_the_same_storage() {
+    fn every_start_has_a_higher_incarnation_and_the_same_storage_id() {
         let directory = tempfile::tempdir().unwrap();
-        let first = IdentityFile::begin_run(directory.path(), "n1").unwrap();
+        let first = IdentityFile::open(directory.path(), "n1").unwrap();
         let (storage_id, incarnation) = (first.identity().storage_id, first.identity().incarnation);
         drop(first);
 
-        let mut second = IdentityFile::begin_run(directory.path(), "n1").unwrap();
+        let mut second = IdentityFile::open(directory.path(), "n1").unwrap();
 
         assert_eq!(second.identity().storage_id, storage_id);
         assert_eq!(second.identity().incarnation, incarnation + 1);
-        second.next_run().unwrap();
+        second.next_incarnation().unwrap();
         assert_eq!(second.identity().incarnation, incarnation + 2);
     }
 
     #[test]
     fn a_directory_serves_one_process_one_node_and_one_cluster() {
         let directory = tempfile::tempdir().unwrap();
-        let mut file = IdentityFile::begin_run(directory.path(), "n1").unwrap();
+        let mut file = IdentityFile::open(directory.path(), "n1").unwrap();
 
-        let second = IdentityFile::begin_run(directory.path(), "n1");
+        let second = IdentityFile::open(directory.path(), "n1");
         assert!(matches!(second, Err(IdentityError::Locked { .. })));
 
         file.join(Membership { cluster: 7, node: 1 }).unwrap();
@@ -280,16 +283,16 @@ mod tests {
         assert!(matches!(other, Err(IdentityError::OtherId { mine: 1, given: 2, .. })));
 
         drop(file);
-        let renamed = IdentityFile::begin_run(directory.path(), "n2");
+        let renamed = IdentityFile::open(directory.path(), "n2");
         assert!(matches!(renamed, Err(IdentityError::OtherNode { .. })));
-        let again = IdentityFile::begin_run(directory.path(), "n1").unwrap();
+        let again = IdentityFile::open(directory.path(), "n1").unwrap();
         assert_eq!(again.identity().membership, Some(Membership { cluster: 7, node: 1 }));
     }
 
     #[test]
     fn a_flipped_byte_is_noticed() {
         let directory = tempfile::tempdir().unwrap();
-        drop(IdentityFile::begin_run(directory.path(), "n1").unwrap());
+        drop(IdentityFile::open(directory.path(), "n1").unwrap());
         let path = directory.path().join(FILE_NAME);
         let bytes = fs::read(&path).unwrap();
 
@@ -297,7 +300,7 @@ mod tests {
             let mut flipped = bytes.clone();
             flipped[at] ^= 0x40;
             fs::write(&path, flipped).unwrap();
-            let refused = IdentityFile::begin_run(directory.path(), "n1").unwrap_err();
+            let refused = IdentityFile::open(directory.path(), "n1").unwrap_err();
             assert!(matches!(refused, IdentityError::Damaged { .. }), "byte {at}: {refused}");
         }
     }

@@ -29,7 +29,7 @@ pub(crate) struct DataDirectory {
 impl DataDirectory {
     /// Locks the directory for the node `name` and durably records a new start in it. Blocks.
     pub(crate) fn open(path: &Path, name: &str) -> Result<DataDirectory, IdentityError> {
-        let identity = IdentityFile::begin_run(path, name)?;
+        let identity = IdentityFile::open(path, name)?;
         let storage = StorageId(Uuid::from_u128(identity.identity().storage_id));
         let history = HistoryFile::begin(path, storage)?;
         Ok(DataDirectory {
@@ -47,7 +47,8 @@ impl DataDirectory {
         &self.history
     }
 
-    /// Records an accepted registration: the node's ids, and the incarnation that the leader assigned.
+    /// Records an accepted registration: the node's ids, and the incarnation that the leader
+    /// assigned.
     pub(crate) fn record_registration(
         &self,
         membership: Membership,
@@ -55,20 +56,21 @@ impl DataDirectory {
     ) -> Result<(), IdentityError> {
         let mut identity = lock(&self.identity);
         identity.join(membership)?;
-        identity.take_incarnation(incarnation)?;
+        identity.set_incarnation(incarnation)?;
         self.history.admit();
         Ok(())
     }
 
     /// Starts the next incarnation, after the leader has declared the current one gone.
     pub(crate) fn next_incarnation(&self) -> Result<(), IdentityError> {
-        lock(&self.identity).next_run()
+        lock(&self.identity).next_incarnation()
     }
 
-    /// Gives the directory a new storage id if it was rolled back. Blocks. The engine must be closed.
+    /// Gives the directory a new storage id if it was rolled back. Blocks. The engine must be
+    /// closed.
     pub(crate) fn renew_storage_id(&self) -> Result<(), NodeError> {
         self.history.renew_if_behind()?;
-        lock(&self.identity).take_storage_id(self.history.history().storage().0.as_u128())
+        lock(&self.identity).set_storage_id(self.history.history().storage().0.as_u128())
     }
 
     /// Reports that a peer's request has proved that this directory was rolled back.

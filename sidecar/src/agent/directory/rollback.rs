@@ -1,4 +1,5 @@
-//! Compares the history of a node's directory with what voters and other nodes remember of it.
+//! Detects a data directory that was restored from a backup or cloned, by comparing its history
+//! with the stamps that voters and peers remember.
 //!
 //! The leader does that at every registration. These checks also work without a majority. A node
 //! remembers only stamps that it fetched from a peer's registered address, so a clone that runs
@@ -12,7 +13,7 @@ use crate::agent::config::NodeError;
 use crate::agent::context::NodeContext;
 use crate::agent::lifecycle::Phase;
 use crate::agent::peers::PeerTable;
-use crate::agent::session::connect::{self, LinkError};
+use crate::agent::session::connect::{self, ConnectError};
 use crate::agent::session::registration::control_hello;
 use crate::stop_flag::raised;
 use crate::wire::directory::{
@@ -29,8 +30,8 @@ const PEERS_PER_ROUND: usize = 16;
 /// A directory advances its generation once in so many lease renewals: once a second by default.
 const RENEWALS_PER_GENERATION: u32 = 2;
 
-/// Asks the voters and the peers that answer at once, before the engine opens. An old copy takes a
-/// new storage id here, and so never speaks under its old one.
+/// Asks the voters and peers before the engine opens, and waits only briefly for them. A
+/// rolled-back directory gets a new storage id here, so it never replicates under its old one.
 pub(crate) async fn check_before_opening(
     context: &Arc<NodeContext>,
     peers: &PeerTable,
@@ -57,13 +58,14 @@ pub(crate) async fn run(context: Arc<NodeContext>, peers: &PeerTable) {
     let mut stopping = context.lifecycle().watch_stop();
     tokio::select! {
         () = keep_advancing(&context) => {}
-        () = until_behind(&context, peers) => stop_as_behind(&context).await,
+        () = until_rollback_detected(&context, peers) => stop_after_rollback(&context).await,
         () = raised(&mut stopping) => {}
     }
 }
 
-/// Stops a node whose engine is open on an old copy. Its next start takes a new storage id.
-pub(crate) async fn stop_as_behind(context: &Arc<NodeContext>) {
+/// Stops a node whose engine is open on a rolled-back directory. The next start gets a new storage
+/// id.
+pub(crate) async fn stop_after_rollback(context: &Arc<NodeContext>) {
     let marked = on_disk(context, |context| Ok(context.directory().history().mark_behind()?)).await;
     let path = context.config().data_directory.clone();
     context
@@ -91,14 +93,14 @@ async fn keep_advancing(context: &Arc<NodeContext>) {
         let advanced =
             on_disk(context, |context| Ok(context.directory().history().advance()?)).await;
         if let (Err(error), false) = (&advanced, has_failed) {
-            tracing::error!(%error, "the generation does not advance; a rollback could go unnoticed");
+            tracing::error!(%error, "cannot advance the generation; a rollback could go unnoticed");
         }
         has_failed = advanced.is_err();
     }
 }
 
 /// Resolves once a peer remembers a stamp that this directory lacks.
-async fn until_behind(context: &NodeContext, peers: &PeerTable) {
+async fn until_rollback_detected(context: &NodeContext, peers: &PeerTable) {
     let asking = async {
         loop {
             let peers = fastrand::Rng::new().choose_multiple(peers.all(), PEERS_PER_ROUND);
@@ -115,7 +117,8 @@ async fn until_behind(context: &NodeContext, peers: &PeerTable) {
     }
 }
 
-/// Judges what a peer remembers of this node.
+/// Returns whether the stamps that a peer remembers of this node prove a rollback. A stamp of the
+/// current start also confirms that this process is not a clone.
 fn is_behind(context: &NodeContext, remembered: &[Remembered]) -> bool {
     let history = context.directory().history().history();
     if remembered.iter().any(|known| known.is_start_of(&history)) {
@@ -124,9 +127,10 @@ fn is_behind(context: &NodeContext, remembered: &[Remembered]) -> bool {
     remembered.iter().any(|known| known.is_ahead_of(&history))
 }
 
-/// Returns whether a peer proves this directory to be an old copy. An absent peer proves nothing.
+/// Returns whether a peer proves that this directory was rolled back. An unreachable peer proves
+/// nothing.
 async fn compare(context: &NodeContext, peer: &Peer) -> bool {
-    // A peer that has started again learns from the second exchange that it was found.
+    // A peer that has restarted learns from the second exchange that this node has reached it.
     for _ in 0..2 {
         match within(context.timings().renew, exchange(context, peer)).await {
             Ok(Some(PeerAnswer::Compared { node, history, remembered })) => {
@@ -143,7 +147,7 @@ async fn compare(context: &NodeContext, peer: &Peer) -> bool {
                 break;
             }
             Err(error) => {
-                tracing::debug!(peer = peer.name, %error, "stamps were not compared");
+                tracing::debug!(peer = peer.name, %error, "cannot compare stamps");
                 break;
             }
         }
@@ -166,14 +170,14 @@ async fn exchange(context: &NodeContext, peer: &Peer) -> Result<Option<PeerAnswe
     }
 }
 
-/// Returns whether a voter proves this directory to be an old copy.
+/// Returns whether a voter proves that this directory was rolled back.
 async fn ask_voter(context: &NodeContext, voter: &str) -> bool {
     let asking = async {
         let (hello, wait) =
             (control_hello(&context.directory().identity()), context.timings().renew);
         let (mut stream, welcome) = connect::open(context.resolver(), voter, &hello, wait).await?;
         if !welcome.speaks_v10() {
-            return Ok::<_, LinkError>(false);
+            return Ok::<_, ConnectError>(false);
         }
         NodeMessage::V10(DirectoryRequest::Check(context.directory().history().history()))
             .send(&mut stream)
@@ -187,7 +191,7 @@ async fn ask_voter(context: &NodeContext, voter: &str) -> bool {
     })
 }
 
-/// Runs a step that waits for the disk on a thread where it delays nothing else.
+/// Runs blocking disk I/O on the blocking thread pool.
 async fn on_disk(
     context: &Arc<NodeContext>,
     step: impl FnOnce(&NodeContext) -> Result<(), NodeError> + Send + 'static,

@@ -1,10 +1,11 @@
-//! Small files that a node replaces as a whole: written aside, synced, renamed, their directory synced.
+//! Small files that are replaced atomically: write a temporary file, fsync it, rename it, and fsync
+//! the directory.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
-//! | 8 | magic, one a kind of file |
+//! | 8 | magic number of the file type |
 //! | 4 | CRC-32 of the rest |
-//! | rest | content |
+//! | rest | payload |
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -15,10 +16,10 @@ use rustix::io::Errno;
 
 const HEAD_BYTES: usize = 12;
 
-/// Replaces the file; after an error the old one is there or the new one.
+/// Replaces the file atomically. After an error, the file has either its old or its new content.
 ///
-/// The file before stays aside, and the next content is written over it: once there were two, that takes no room on a disk
-/// that is full.
+/// The old file becomes the next temporary file. Once both files exist, replacing needs no free
+/// disk space.
 pub(crate) fn replace(path: &Path, magic: &[u8; 8], content: &[u8]) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
     let aside = path.with_extension("new");
@@ -30,14 +31,14 @@ pub(crate) fn replace(path: &Path, magic: &[u8; 8], content: &[u8]) -> io::Resul
     file.sync_all()?;
     match renameat_with(CWD, &aside, CWD, path, RenameFlags::EXCHANGE) {
         Ok(()) => {}
-        // There is no file before, or the file system cannot exchange two.
+        // The target does not exist yet, or the file system does not support `RENAME_EXCHANGE`.
         Err(Errno::NOENT | Errno::INVAL | Errno::NOSYS) => fs::rename(&aside, path)?,
         Err(error) => return Err(error.into()),
     }
     File::open(directory)?.sync_all()
 }
 
-/// The content of a file that was read; `None`: it is damaged, or of another kind.
+/// Returns the payload of a file's bytes, or `None` if the magic number or the checksum is wrong.
 pub(crate) fn content<'b>(magic: &[u8; 8], bytes: &'b [u8]) -> Option<&'b [u8]> {
     let (head, content) = bytes.split_at_checked(HEAD_BYTES)?;
     let crc = crc32fast::hash(content).to_le_bytes();

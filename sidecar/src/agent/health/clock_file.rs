@@ -1,9 +1,11 @@
-//! The file `clock`: the cluster's time at which the machine booted, for a node that starts again
-//! while no voter answers. It counts only until the machine boots again, and may be lost.
+//! The file `clock`: the cluster's time at which this machine booted. A node that restarts while no
+//! voter answers gets its time from here. The file is valid only until the next boot, and is safe
+//! to lose.
 //!
-//! A [framed file](crate::agent::directory::state_file) with magic `PALCLOK1` and this content:
+//! It is a [state file](crate::agent::directory::state_file) with magic `PALCLOK1` and this
+//! payload:
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
 //! | 8 | microseconds since 1970, little-endian |
 //! | rest | the kernel's boot id, as text |
@@ -19,7 +21,7 @@ const FILE_NAME: &str = "clock";
 /// Source: random(4).
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
-/// Reads the file. `None`: there is none, or it is of another boot.
+/// Reads the file. Returns `None` if it does not exist or was written before the last boot.
 pub(super) fn load(directory: &Path) -> io::Result<Option<BootedAt>> {
     let bytes = match std::fs::read(directory.join(FILE_NAME)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

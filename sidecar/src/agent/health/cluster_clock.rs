@@ -1,7 +1,7 @@
-//! The clock of a node's engine: its wall time is the cluster's time, whatever the machine's is.
+//! The engine's clock on a node. Its wall time is the cluster's time, not the machine's.
 //!
-//! Wall time is kept as the cluster's time at which this machine booted, plus CLOCK_BOOTTIME. So
-//! setting the machine's clock changes nothing, also while no voter answers.
+//! Wall time is the cluster's time at which this machine booted, plus `CLOCK_BOOTTIME`. Setting the
+//! machine's clock therefore has no effect, even while no voter answers.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -15,23 +15,23 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::agent::sync::lock;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
-/// For how long a voter's answer counts.
-const ANSWER_COUNTS_FOR: Duration = Duration::from_secs(3);
+/// How long a voter's answer stays valid.
+const ANSWER_VALID_FOR: Duration = Duration::from_secs(3);
 
-/// When this machine booted by some clock, in microseconds since 1970. Unlike a reading of that
-/// clock it stays the same as time passes, so two clocks are compared by it.
+/// The boot time of this machine according to some clock, in microseconds since 1970. Unlike a
+/// clock reading it stays constant, so it is used to compare clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BootedAt(pub(super) u64);
 
 impl BootedAt {
-    /// By a clock that showed `time` at `boottime`.
+    /// Returns the boot time according to a clock that showed `time` at `boottime`.
     pub(super) fn of(time: Duration, boottime: Duration) -> BootedAt {
         BootedAt(micros(time.saturating_sub(boottime)).max(1))
     }
 
-    /// By this machine's own wall clock.
+    /// Returns the boot time according to this machine's wall clock.
     pub(super) fn by_machine() -> BootedAt {
-        // Losing the processor between the two readings only makes the result earlier.
+        // Preemption between the two clock readings can only make the result earlier.
         let read = || BootedAt::of(Duration::from_micros(SystemClock.wall().0), boottime());
         read().max(read())
     }
@@ -52,8 +52,8 @@ pub(super) struct ClusterClock {
 }
 
 impl ClusterClock {
-    /// Begins with what an earlier run learnt since the machine booted. That is good for append
-    /// times. Records expire by it only if the machine's clock, `own`, says the same.
+    /// Resumes with the time that an earlier process stored since the last boot. That time is used
+    /// for append timestamps, but retention trusts it only if the machine's clock, `own`, agrees.
     pub(super) fn resume(&self, stored: BootedAt, own: BootedAt) {
         match stored.agrees_with(own) {
             true => self.trust(own),
@@ -61,15 +61,15 @@ impl ClusterClock {
         }
     }
 
-    /// Takes the cluster's time as `voter` told it at `now`, on CLOCK_BOOTTIME.
-    pub(super) fn learn(&self, voter: &str, told: BootedAt, own: BootedAt, now: Duration) {
+    /// Records the cluster's time as `voter` reported it. `now` is on `CLOCK_BOOTTIME`.
+    pub(super) fn learn(&self, voter: &str, reported: BootedAt, own: BootedAt, now: Duration) {
         let mut answers = lock(&self.answers);
-        answers.retain(|_, (_, at)| now.saturating_sub(*at) <= ANSWER_COUNTS_FOR);
-        answers.insert(voter.to_owned(), (told, now));
-        let mut all: Vec<_> = answers.values().map(|(told, _)| *told).collect();
+        answers.retain(|_, (_, at)| now.saturating_sub(*at) <= ANSWER_VALID_FOR);
+        answers.insert(voter.to_owned(), (reported, now));
+        let mut all: Vec<_> = answers.values().map(|(reported, _)| *reported).collect();
         all.sort_unstable();
-        // A clock that is right is more exact than any answer, which has crossed the network.
-        let is_right = all.iter().any(|told| told.agrees_with(own));
+        // A correct local clock is more precise than an answer that has crossed the network.
+        let is_right = all.iter().any(|reported| reported.agrees_with(own));
         self.trust(if is_right { own } else { all[all.len() / 2] });
     }
 
@@ -78,7 +78,8 @@ impl ClusterClock {
         self.is_trusted.store(true, Ordering::Release);
     }
 
-    /// What the engine goes by; `None` while that is the machine's clock for want of another.
+    /// Returns the boot time that the engine uses, or `None` while it falls back to the machine's
+    /// clock.
     pub(super) fn booted_at(&self) -> Option<BootedAt> {
         Some(BootedAt(self.booted_at_us.load(Ordering::Relaxed))).filter(|at| at.0 != 0)
     }
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn time_of_an_earlier_run_expires_records_only_if_the_machine_agrees() {
+    fn stored_time_is_trusted_only_if_the_machine_clock_agrees() {
         let (agreeing, differing) = (ClusterClock::default(), ClusterClock::default());
 
         agreeing.resume(RIGHT, RIGHT);
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn engine_expires_nothing_by_a_time_that_nobody_has_confirmed() {
+    async fn retention_ignores_an_unconfirmed_time() {
         let (directory, clock) = (tempfile::tempdir().unwrap(), Arc::new(ClusterClock::default()));
         let mut config = EngineConfig::new(directory.path());
         (config.shards, config.pin_shards, config.io) = (1, false, IoChoice::Blocking);

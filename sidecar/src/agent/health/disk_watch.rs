@@ -1,7 +1,7 @@
-//! Finds out whether the node's disk still answers.
+//! Detects a stalled or failing disk.
 //!
-//! A disk that hangs fails no call, and an idle replica makes none. So the node also syncs a few
-//! bytes of its own at intervals, in a file without a name, on a thread that nobody waits for.
+//! A hung disk returns no errors, and an idle replica does no I/O. The node therefore also writes
+//! and fsyncs a few bytes periodically, in an unlinked file and on a background thread.
 
 use std::fs::File;
 use std::io;
@@ -18,37 +18,37 @@ use crate::agent::sync::lock;
 
 /// A disk is stalled once a write or a shard has waited this long.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
-/// The name that the probe's file has until it is open.
+/// The probe file's name until it is unlinked.
 const PROBE_NAME: &str = "disk-probe";
 
-/// What is known of the disk. Times are on CLOCK_BOOTTIME.
+/// The state of the disk. Times are on `CLOCK_BOOTTIME`.
 #[derive(Debug, Default)]
 pub(super) struct DiskWatch {
     file: Arc<Mutex<Option<File>>>,
-    /// When the probe began that has not ended yet.
+    /// When the probe in flight began.
     probing_since: Mutex<Option<Duration>>,
     /// Why the last probe failed.
     error: Mutex<Option<String>>,
-    /// The turns of each shard, and when that count was first seen.
+    /// The loop count of each shard, and when that count was first seen.
     turns: Mutex<Vec<(u64, Duration)>>,
 }
 
 impl DiskWatch {
-    /// Writes and syncs in `directory`. Takes as long as the disk does.
+    /// Writes and fsyncs a file in `directory`. There is no timeout.
     pub(super) async fn probe(&self, directory: &Path, now: Duration) {
         *lock(&self.probing_since) = Some(now);
         let (file, path) = (Arc::clone(&self.file), directory.join(PROBE_NAME));
         let probed = blocking(move || write(&mut lock(&file), &path)).await;
         *lock(&self.probing_since) = None;
-        *lock(&self.error) = probed.err().filter(is_of_device).map(|error| error.to_string());
+        *lock(&self.error) = probed.err().filter(is_device_error).map(|error| error.to_string());
     }
 
-    /// Why the disk refused the last probe, if it did.
+    /// Returns the last probe's error, if it failed.
     pub(super) fn error(&self) -> Option<String> {
         lock(&self.error).clone()
     }
 
-    /// For how long the disk has been stalled, if it is.
+    /// Returns how long the disk has been stalled, if it is.
     pub(super) fn stalled(&self, shards: &[ShardMetrics], now: Duration) -> Option<Duration> {
         let mut turns = lock(&self.turns);
         turns.resize(shards.len(), (0, now));
@@ -64,7 +64,7 @@ impl DiskWatch {
     }
 }
 
-/// Leaves no file open after an error, so that the next probe begins anew.
+/// Closes the file after an error, so that the next probe creates a new one.
 fn write(open: &mut Option<File>, path: &Path) -> io::Result<()> {
     let file = match open.take() {
         Some(file) => file,
@@ -80,8 +80,8 @@ fn write(open: &mut Option<File>, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// A lack of room or of descriptors is an answer of a healthy disk, and is reported elsewhere.
-fn is_of_device(error: &io::Error) -> bool {
+/// Running out of space or file descriptors is not a device failure, and is reported elsewhere.
+fn is_device_error(error: &io::Error) -> bool {
     let limits = [Errno::NOSPC, Errno::DQUOT, Errno::MFILE, Errno::NFILE];
     Errno::from_io_error(error).is_none_or(|errno| !limits.contains(&errno))
 }
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn probe_tells_of_an_error_until_it_succeeds_and_leaves_no_file() {
+    async fn probe_reports_an_error_until_it_succeeds_and_leaves_no_file() {
         let (watch, directory) = (DiskWatch::default(), tempfile::tempdir().unwrap());
 
         watch.probe(&directory.path().join("missing"), at(0)).await;

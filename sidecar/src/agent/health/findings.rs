@@ -1,4 +1,4 @@
-//! What a node finds about its own machine, for `palisade doctor` and for its log.
+//! Checks the node's own machine for problems, for `palisade doctor` and for the log.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,27 +12,27 @@ use crate::agent::context::NodeContext;
 use crate::role::Finding;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
-/// How long after its start a node may be without the cluster's time.
+/// How long after its start a node may lack the cluster's time before that is reported.
 const UNCONFIRMED_FOR_MAX: Duration = Duration::from_secs(10);
-/// For how long a lease that the clocks ended stays a finding.
-const PARTED_TOLD_FOR: Duration = Duration::from_secs(60);
+/// How long a lease that was dropped because of diverging clocks is reported.
+const DIVERGENCE_REPORTED_FOR: Duration = Duration::from_secs(60);
 
-/// Looks at the node again and again. Times are on CLOCK_BOOTTIME.
+/// The state between two checks. Times are on `CLOCK_BOOTTIME`.
 #[derive(Debug)]
 pub(super) struct Findings {
     started_at: Duration,
-    /// When the lease was last seen dropped because the lease clocks had parted.
-    parted_at: Option<Duration>,
-    /// The codes found at the last look, which the log has already.
+    /// When the lease was last seen dropped because the lease clocks had diverged.
+    diverged_at: Option<Duration>,
+    /// The codes from the last check, which have already been logged.
     logged: BTreeSet<String>,
 }
 
 impl Findings {
     pub(super) fn new(now: Duration) -> Findings {
-        Findings { started_at: now, parted_at: None, logged: BTreeSet::new() }
+        Findings { started_at: now, diverged_at: None, logged: BTreeSet::new() }
     }
 
-    /// Returns what is wrong now, and logs what is new.
+    /// Returns the current findings, and logs the new ones.
     pub(super) fn examine(
         &mut self,
         context: &NodeContext,
@@ -64,8 +64,8 @@ impl Findings {
         let is_far = |ms: &i64| ms.unsigned_abs() > millis(CLOCKS_AGREE_WITHIN);
         if let Some(ahead_ms) = health.clock_ahead_ms().filter(is_far) {
             let what = format!("the clock of node {name} is {}", Finding::clock_offset(ahead_ms));
-            let advice = "set that clock and let it follow a time server; meanwhile the node goes \
-                          by the cluster's time";
+            let advice = "set that clock and let it follow a time server; meanwhile the node uses \
+                          the cluster's time";
             return Some(Finding::new("node_clock_off", what, advice));
         }
         (!is_trusted && now.saturating_sub(self.started_at) > UNCONFIRMED_FOR_MAX).then(|| {
@@ -81,12 +81,12 @@ impl Findings {
 
     fn check_lease_clocks(&mut self, context: &NodeContext, now: Duration) -> Option<Finding> {
         if context.engine()?.gate().status().lease == LeaseState::ClocksParted {
-            self.parted_at = Some(now);
+            self.diverged_at = Some(now);
         }
-        (now.saturating_sub(self.parted_at?) <= PARTED_TOLD_FOR).then(|| {
+        (now.saturating_sub(self.diverged_at?) <= DIVERGENCE_REPORTED_FOR).then(|| {
             let what = format!(
                 "node {} dropped its lease within the last minute, because CLOCK_BOOTTIME and \
-                 CLOCK_MONOTONIC_RAW parted",
+                 CLOCK_MONOTONIC_RAW diverged",
                 context.config().name
             );
             let advice = "check whether its machine was suspended, and check its clock source";
@@ -107,11 +107,11 @@ fn check_disk(
         return Some(Finding::new("disk_stalled", what, advice));
     }
     let error = health.disk().error()?;
-    let what = format!("the data directory of node {name} takes no write: {error}");
+    let what = format!("the data directory of node {name} cannot be written: {error}");
     Some(Finding::new("disk_failing", what, advice))
 }
 
-/// Looks at the file system of the data directory.
+/// Checks the file system of the data directory.
 pub(super) async fn check_storage(context: &NodeContext) -> Vec<Finding> {
     let directory = context.config().data_directory.clone();
     let found = blocking(move || probe_storage(&directory)).await.unwrap_or_else(|error| {

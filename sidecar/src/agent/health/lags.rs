@@ -13,7 +13,7 @@ use crate::agent::assignments::state::Assignments;
 use crate::state::PartitionId;
 use crate::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
 
-/// Every replica that is not known to be in sync, with its node.
+/// Returns every replica that is not known to be in sync, with its node.
 pub(super) fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> {
     let owned = engine.partitions().into_iter().filter_map(|it| Some((it.id, it.owned?)));
     let owned: BTreeMap<_, _> = owned.collect();

@@ -1,5 +1,5 @@
-//! A node's health: its clock, its disk and the lag of its followers, measured here and reported to
-//! every voter. It needs no session, so it goes on while the majority is lost.
+//! Monitors the node's clock, its disk and its followers' lag, and reports them to every voter. It
+//! needs no session, so it continues while the majority is lost.
 
 mod clock_file;
 mod cluster_clock;
@@ -24,7 +24,7 @@ use tokio::time::sleep;
 
 use self::cluster_clock::BootedAt;
 use self::findings::Findings;
-use self::voter_connections::VoterLanes;
+use self::voter_connections::VoterConnections;
 use super::assignments::state::Assignments;
 use super::context::NodeContext;
 use super::peers::PeerTable;
@@ -50,7 +50,7 @@ pub(crate) struct HealthMonitor {
 pub(crate) async fn run(monitor: HealthMonitor) {
     let stored =
         clock_file::load(&monitor.context.config().data_directory).unwrap_or_else(|error| {
-            tracing::warn!(%error, "the file `clock` is not used; the voters tell the time again");
+            tracing::warn!(%error, "ignoring the file `clock`; waiting for the voters' time");
             None
         });
     if let Some(stored) = stored {
@@ -66,13 +66,13 @@ pub(crate) async fn run(monitor: HealthMonitor) {
     }
 }
 
-/// Ends when the node has given up: the cluster does not count on it any more.
+/// Ends when the node has failed permanently, because the cluster no longer relies on it.
 async fn keep_reporting(monitor: &HealthMonitor) {
-    let mut lanes = VoterLanes::default();
+    let mut connections = VoterConnections::default();
     let mut findings = Findings::new(monitor.context.now().boottime);
     while !monitor.context.lifecycle().has_failed() {
         monitor.health.publish(measure(monitor, &mut findings));
-        lanes.follow_voters(&monitor.context, &monitor.health, &monitor.quorum);
+        connections.follow_voters(&monitor.context, &monitor.health, &monitor.quorum);
         tokio::select! {
             () = sleep(monitor.context.timings().renew.max(REPORT_EVERY_MIN)) => {}
             () = monitor.health.report_requested() => {}
@@ -108,7 +108,7 @@ async fn keep_probing(monitor: &HealthMonitor) {
     }
 }
 
-/// Runs apart from the probe, which has to begin even if one of these calls hangs.
+/// Runs separately from the disk probe, which must start even if one of these calls hangs.
 async fn keep_examining_files(monitor: &HealthMonitor) {
     let found = findings::check_storage(&monitor.context).await;
     monitor.health.set_storage_findings(found);
@@ -124,7 +124,7 @@ async fn count_kept_files(monitor: &HealthMonitor) {
     let directory = monitor.context.config().data_directory.clone();
     match blocking(move || kept_files(&directory).map_err(io::Error::other)).await {
         Ok(files) => monitor.health.set_kept_files(files.len()),
-        // The probe reports a disk that fails, and the last count stands.
+        // The probe reports a failing disk. The previous count stays.
         Err(error) => tracing::debug!(%error, "the files of kept records were not counted"),
     }
 }
@@ -151,7 +151,7 @@ async fn keep_time_stored(monitor: &HealthMonitor, mut stored: Option<BootedAt>)
     }
 }
 
-/// The key `health` of `/v1/node`. Unlike a report it lists every lagging replica.
+/// Builds the key `health` of `/v1/node`. Unlike a report, it lists every lagging replica.
 pub(crate) fn describe(context: &NodeContext, health: &Health, peers: &PeerTable) -> Value {
     let report = health.report();
     let lagging = context.engine().map_or_else(Vec::new, |engine| {
@@ -177,7 +177,7 @@ pub(crate) fn describe(context: &NodeContext, health: &Health, peers: &PeerTable
     })
 }
 
-/// Runs a call that waits for the disk on a thread where that delays nothing else.
+/// Runs blocking disk I/O on the blocking thread pool.
 async fn blocking<T: Send + 'static>(
     call: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

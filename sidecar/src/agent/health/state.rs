@@ -13,20 +13,21 @@ use super::disk_watch::DiskWatch;
 use crate::role::Finding;
 use crate::wire::session::health::HealthReport;
 
-/// What the rest of the node may know of its health.
+/// The health of one node. Only the health monitor changes it.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     clock: Arc<ClusterClock>,
     disk: DiskWatch,
     /// Files with records that a replica dropped after an accepted loss.
     kept_files: AtomicUsize,
-    /// What endangers records on the file system of the data directory.
+    /// Properties of the data directory's file system that put records at risk.
     storage_findings: OnceLock<Vec<Finding>>,
     report: watch::Sender<Arc<HealthReport>>,
     /// Asks for a report before the next one is due.
     report_now: Notify,
     time_learnt: Notify,
-    /// Until when grants wait for the cluster's time; set by the first that does.
+    /// The deadline until which grants wait for the cluster's time. The first waiting grant sets
+    /// it.
     grants_wait_until: OnceLock<Instant>,
 }
 
@@ -51,17 +52,18 @@ impl Health {
         Arc::clone(&self.report.borrow())
     }
 
-    /// Waits until the cluster's time is known: a new owner stamps a marker at once, and append
-    /// times never fall along a log. A run waits `patience` in all, as the clocks may never agree.
-    pub(crate) async fn until_time_is_known(&self, patience: Duration) {
+    /// Waits until the cluster's time is known. A new owner writes a timestamped marker at once,
+    /// and append times never decrease within a log. The clocks may never agree, so all calls
+    /// together wait for at most `timeout`.
+    pub(crate) async fn until_time_is_known(&self, timeout: Duration) {
         let learnt = self.time_learnt.notified();
         if self.clock.is_wall_trusted() {
             return;
         }
-        let until = *self.grants_wait_until.get_or_init(|| Instant::now() + patience);
+        let until = *self.grants_wait_until.get_or_init(|| Instant::now() + timeout);
         self.report_now.notify_one();
         if timeout_at(until, learnt).await.is_err() {
-            tracing::debug!("grants are taken up although the cluster's time is not known");
+            tracing::debug!("applying grants although the cluster's time is unknown");
         }
     }
 
@@ -106,8 +108,8 @@ impl Health {
     }
 
     /// Records the cluster's time as a voter reported it.
-    pub(super) fn learn_time(&self, voter: &str, told: BootedAt, now: Duration) {
-        self.clock.learn(voter, told, BootedAt::by_machine(), now);
+    pub(super) fn learn_time(&self, voter: &str, reported: BootedAt, now: Duration) {
+        self.clock.learn(voter, reported, BootedAt::by_machine(), now);
         self.time_learnt.notify_waiters();
     }
 }

@@ -1,8 +1,8 @@
-//! Where the other nodes are: told by the voters, said to the engine, and kept in the file `peers`, so that replicas find
-//! each other after a power cut that no majority of the voters survived.
+//! Passes the peers' addresses to the engine and stores them in the file `peers`. Replicas can then
+//! find each other after a power failure, even if no majority of the voters returns.
 //!
-//! A [framed file](crate::agent::directory::state_file) with magic `PALPEER1`. Its addresses are hints: names are resolved again and
-//! again, and a file that is lost or damaged is made anew.
+//! It is a [state file](crate::agent::directory::state_file) with magic `PALPEER1`. The addresses
+//! are hints: host names are resolved periodically, and a lost or corrupt file is rebuilt.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,19 +18,20 @@ use crate::agent::context::NodeContext;
 use crate::wire::{decode_as, encode_as};
 
 const MAGIC: &[u8; 8] = b"PALPEER1";
-/// The layout of the map of nodes.
+/// The format version of the file.
 const VERSION: u8 = 2;
 const FILE_NAME: &str = "peers";
 
-/// Names are resolved again after so many renewals; after one if a name did not resolve.
+/// Host names are resolved again after this many renewal intervals, or after one if a name did not
+/// resolve.
 const RENEWALS_BETWEEN: u32 = 10;
 
-/// Starts from the addresses that the last run knew.
-pub(crate) fn recall(context: &NodeContext, peers: &PeerTable) {
+/// Loads the addresses that the previous process stored.
+pub(crate) fn load_stored(context: &NodeContext, peers: &PeerTable) {
     peers.update(load(&context.config().data_directory.join(FILE_NAME)).into_values());
 }
 
-/// Keeps the engine's picture and the file fresh until the node stops.
+/// Keeps the engine's peer list and the file up to date until the node stops.
 pub(crate) async fn run(context: &NodeContext, peers: &PeerTable) {
     let mut stopping = context.lifecycle().watch_stop();
     tokio::select! {
@@ -77,7 +78,7 @@ async fn store(path: &Path, known: &Peers) {
     let (file, content) = (path.to_owned(), encode_as(VERSION, known));
     let storing = tokio::task::spawn_blocking(move || state_file::replace(&file, MAGIC, &content));
     if let Ok(Err(error)) = storing.await {
-        tracing::warn!(path = %path.display(), %error, "where other nodes are was not stored");
+        tracing::warn!(path = %path.display(), %error, "cannot store the peer addresses");
     }
 }
 
@@ -86,13 +87,16 @@ fn load(path: &Path) -> Peers {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Peers::new(),
         Err(error) => {
-            tracing::warn!(path = %path.display(), %error, "where other nodes are is not readable");
+            tracing::warn!(path = %path.display(), %error, "cannot read the peer addresses");
             return Peers::new();
         }
     };
     let peers = state_file::content(MAGIC, &bytes);
     peers.and_then(|peers| decode_as(VERSION, peers).ok()).unwrap_or_else(|| {
-        tracing::warn!(path = %path.display(), "damaged; the voters tell it again");
+        tracing::warn!(
+            path = %path.display(),
+            "the peer file is corrupt; waiting for the voters' list"
+        );
         Peers::new()
     })
 }
@@ -107,7 +111,7 @@ mod tests {
     use crate::wire::session::Peer;
 
     #[tokio::test]
-    async fn addresses_outlive_the_process_and_damage_costs_only_them() {
+    async fn addresses_persist_and_a_corrupt_file_loads_as_empty() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(FILE_NAME);
         assert!(load(&path).is_empty());

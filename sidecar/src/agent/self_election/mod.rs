@@ -1,7 +1,9 @@
-//! Takes over partitions of `self-elect` streams when neither a metadata majority nor their owner is there.
+//! Self-election: takes over partitions of `self-elect` streams when both the metadata majority and
+//! the owner are unavailable.
 //!
-//! Decides only whose turn it is, by the order that was admitted: whether a successor can be owner is for the engine to
-//! find out, by promises (`PROTOCOL.md` 22 to 24). No wait in this file is needed for safety.
+//! This module only decides whose turn it is, by the committed order of successors. The engine
+//! decides through promises whether a successor can become the owner (`PROTOCOL.md` 22 to 24).
+//! Safety does not depend on any delay in this file.
 
 mod probes;
 
@@ -22,10 +24,11 @@ use super::session::state::SessionState;
 use crate::role::Timings;
 use crate::stop_flag::raised;
 
-/// Partitions taken over at a time.
-const TAKEN_AT_A_TIME: usize = 256;
-/// Partitions taken over between two checks that no other node has stood for the remaining ones.
-const TAKEN_PER_CHECK: usize = 1024;
+/// The most self-elections in flight.
+const ELECTIONS_IN_FLIGHT_MAX: usize = 256;
+/// The number of self-elections between two checks that no other node has become a candidate for
+/// the remaining partitions.
+const ELECTIONS_PER_CHECK: usize = 1024;
 
 /// The components that self-election uses.
 #[derive(Clone, Debug)]
@@ -36,23 +39,23 @@ pub(crate) struct SelfElection {
     pub(crate) peers: Arc<PeerTable>,
 }
 
-/// A partition that nobody serves.
+/// A partition without a serving owner.
 #[derive(Clone, Copy, Debug)]
 struct Vacant {
     id: PartitionId,
-    /// Changes whenever somebody stands for owner.
+    /// Changes whenever a node becomes a candidate.
     promised: Epoch,
     /// How many successors come before this node.
     rank: u32,
-    /// How long this node waits before it stands.
+    /// How long this node waits before it becomes a candidate.
     pause: Duration,
 }
 
-/// Since when partitions have been served by nobody. Pure.
+/// Tracks since when each partition has had no serving owner. It does no I/O.
 #[derive(Debug, Default)]
 struct Vacancies(BTreeMap<PartitionId, (Vacant, ClockReading)>);
 
-/// Watches majority and owners until the node stops.
+/// Watches the majority and the owners until the node stops.
 pub(crate) async fn run(election: SelfElection) {
     let mut stopping = election.context.lifecycle().watch_stop();
     tokio::select! {
@@ -81,28 +84,29 @@ async fn watch(election: &SelfElection) {
             .identity()
             .membership
             .and_then(|place| NodeId::new(place.node));
-        // A clone of this node could stand with the same ballot, and so hold the same epoch.
-        let may_stand = is_lost && election.context.directory().history().is_confirmed();
-        let (true, Some(engine), Some(me)) = (may_stand, election.context.engine(), me) else {
+        // A clone of this node could use the same ballot, and would then hold the same epoch.
+        let may_elect = is_lost && election.context.directory().history().is_confirmed();
+        let (true, Some(engine), Some(me)) = (may_elect, election.context.engine(), me) else {
             (probes, vacancies) = Default::default();
             continue;
         };
         let followed = find_followed(engine, me);
         probes.advance(&election.context, &election.peers, &followed, me);
-        let vacant = followed.iter().filter_map(|copy| {
-            let Followed { id, promised, rank, .. } = *copy;
-            let pause = pause_of(rank, promised, probes.absence(copy, me)?, timings.lease);
+        let vacant = followed.iter().filter_map(|replica| {
+            let Followed { id, promised, rank, .. } = *replica;
+            let pause = election_delay(rank, promised, probes.absence(replica, me)?, timings.lease);
             Some(Vacant { id, promised, rank, pause })
         });
-        let due = vacancies.look(&vacant.collect::<Vec<_>>(), &followed, now);
-        take_over(&election.quorum, engine, due).await;
+        let due = vacancies.update(&vacant.collect::<Vec<_>>(), &followed, now);
+        self_elect_all(&election.quorum, engine, due).await;
     }
 }
 
-/// Tells whether a majority that has not been held for `lost_for` counts as lost. Voters get a
-/// lease's time if enough of them are live to elect a leader, or if this node has only just started
-/// and they may be starting too. A recent lease renewal outweighs the word of a voter, which may be
-/// the one that is cut off.
+/// Returns whether a majority that has not been held for `lost_for` counts as lost.
+///
+/// The voters get one lease period to recover if enough of them are live to elect a leader, or if
+/// this node has just started and they may be starting too. A recent lease renewal overrides a
+/// voter's report, because that voter may be the one that is partitioned.
 fn is_majority_lost(
     lacks_voters: bool,
     lost_for: Duration,
@@ -117,33 +121,40 @@ fn is_majority_lost(
 }
 
 impl Vacancies {
-    /// Takes in what nobody serves now, and returns what has been so for longer than this node's pause. Whoever stands
-    /// for owner meanwhile, this node included, is given the whole pause to become it.
-    fn look(&mut self, vacant: &[Vacant], followed: &[Followed], now: ClockReading) -> Vec<Vacant> {
+    /// Records the partitions that are vacant now, and returns those that have been vacant for
+    /// longer than this node's delay. Any new candidate, including this node, restarts the delay.
+    fn update(
+        &mut self,
+        vacant: &[Vacant],
+        followed: &[Followed],
+        now: ClockReading,
+    ) -> Vec<Vacant> {
         let before = std::mem::take(&mut self.0);
         // A successor needs seconds for thousands of partitions. The later ones wait for as long as
         // it makes progress.
-        let is_earlier_at_work = followed.iter().any(|copy| {
-            let known = before.get(&copy.id);
-            known.is_some_and(|(known, _)| known.rank > 0 && known.promised != copy.promised)
+        let is_earlier_at_work = followed.iter().any(|replica| {
+            let known = before.get(&replica.id);
+            known.is_some_and(|(known, _)| known.rank > 0 && known.promised != replica.promised)
         });
         let mut due = Vec::new();
-        for copy in vacant {
-            let gives_way = is_earlier_at_work && copy.rank > 0;
-            let known = before.get(&copy.id).filter(|(known, _)| known.promised == copy.promised);
-            let mut since = known.filter(|_| !gives_way).map_or(now, |(_, since)| *since);
-            if now.elapsed_for_waiter(since) > copy.pause {
-                due.push(*copy);
+        for replica in vacant {
+            let must_wait = is_earlier_at_work && replica.rank > 0;
+            let known =
+                before.get(&replica.id).filter(|(known, _)| known.promised == replica.promised);
+            let mut since = known.filter(|_| !must_wait).map_or(now, |(_, since)| *since);
+            if now.elapsed_for_waiter(since) > replica.pause {
+                due.push(*replica);
                 since = now;
             }
-            self.0.insert(copy.id, (*copy, since));
+            self.0.insert(replica.id, (*replica, since));
         }
         due
     }
 }
 
-/// How many successors come before `me`; `None` if it is no successor. The node of the promised
-/// epoch comes last: it has restarted or stood in vain, and the others rank themselves without it.
+/// Returns how many successors come before `me`, or `None` if `me` is not a successor. The node of
+/// the promised epoch comes last: it has restarted or lost an election, and the others rank
+/// themselves without it.
 fn rank_of(order: &[NodeId], promised: Epoch, me: NodeId) -> Option<u32> {
     let (last, others): (Vec<NodeId>, Vec<NodeId>) =
         order.iter().partition(|node| Some(**node) == promised.node());
@@ -151,12 +162,12 @@ fn rank_of(order: &[NodeId], promised: Epoch, me: NodeId) -> Option<u32> {
     u32::try_from(rank).ok()
 }
 
-/// How long a successor waits before it stands: each one longer than those before it, so that they
-/// do not stand at once, and longer at high ballots, because a term has few.
-fn pause_of(rank: u32, promised: Epoch, absence: Absence, lease: Duration) -> Duration {
+/// Returns how long a successor waits before it becomes a candidate. The delay grows with the rank,
+/// so that successors do not compete, and with the ballot, because a term has few ballots.
+fn election_delay(rank: u32, promised: Epoch, absence: Absence, lease: Duration) -> Duration {
     let ballot = u32::from(promised.ballot());
     match absence {
-        // It has stood for owner and may still be fetching records.
+        // The node is a candidate and may still be fetching records.
         Absence::NotServing if ballot > 0 => lease / 2 * (ballot + 1) + lease / 4 * rank,
         Absence::NotServing | Absence::Unreachable => {
             (lease / 20 + lease / 4 * rank) * ballot.saturating_sub(2).max(1)
@@ -164,33 +175,39 @@ fn pause_of(rank: u32, promised: Epoch, absence: Absence, lease: Duration) -> Du
     }
 }
 
-/// The copies here that this node may take over.
+/// Returns the local replicas that this node may take over.
 fn find_followed(engine: &Engine, me: NodeId) -> Vec<Followed> {
-    let copies = engine.partitions().into_iter();
-    let able = copies.filter(|it| it.owned.is_none() && it.stopped.is_none() && !it.is_closed);
-    able.filter_map(|copy| {
-        let rank = rank_of(&copy.successors, copy.promised, me)?;
-        Some(Followed { id: copy.id, stream: copy.name.stream, promised: copy.promised, rank })
+    let replicas = engine.partitions().into_iter();
+    let able = replicas.filter(|it| it.owned.is_none() && it.stopped.is_none() && !it.is_closed);
+    able.filter_map(|replica| {
+        let rank = rank_of(&replica.successors, replica.promised, me)?;
+        Some(Followed {
+            id: replica.id,
+            stream: replica.name.stream,
+            promised: replica.promised,
+            rank,
+        })
     })
     .collect()
 }
 
-async fn take_over(quorum: &QuorumView, engine: &Engine, due: Vec<Vacant>) {
+async fn self_elect_all(quorum: &QuorumView, engine: &Engine, due: Vec<Vacant>) {
     let gate = engine.gate();
-    for part in due.chunks(TAKEN_PER_CHECK) {
-        // To stand now for a partition that another successor has taken meanwhile would depose that
+    for part in due.chunks(ELECTIONS_PER_CHECK) {
+        // An election for a partition that another successor has just won would depose that
         // successor.
         let promises: BTreeSet<_> =
-            engine.partitions().iter().map(|copy| (copy.id, copy.promised)).collect();
-        let untaken = part.iter().filter(|copy| promises.contains(&(copy.id, copy.promised)));
-        let untaken: Vec<_> = untaken.map(|copy| copy.id).collect();
-        // Each that finds too few others takes seconds; once the majority is back, elections are
-        // its business.
-        let taking = untaken.into_iter().take_while(|_| !quorum.is_held()).map(|id| {
+            engine.partitions().iter().map(|replica| (replica.id, replica.promised)).collect();
+        let still_vacant =
+            part.iter().filter(|replica| promises.contains(&(replica.id, replica.promised)));
+        let still_vacant: Vec<_> = still_vacant.map(|replica| replica.id).collect();
+        // An election that reaches too few replicas takes seconds. Once the majority is back, the
+        // metadata leader runs the elections again.
+        let taking = still_vacant.into_iter().take_while(|_| !quorum.is_held()).map(|id| {
             let gate = gate.clone();
             async move { (id, gate.self_elect(id).await) }
         });
-        let mut taking = stream::iter(taking).buffer_unordered(TAKEN_AT_A_TIME);
+        let mut taking = stream::iter(taking).buffer_unordered(ELECTIONS_IN_FLIGHT_MAX);
         while let Some((id, outcome)) = taking.next().await {
             let name = engine.partition(&id).map(|it| it.name().to_string());
             let partition = name.unwrap_or_else(|| id.to_string());
@@ -224,20 +241,20 @@ mod tests {
         Vacant { id, promised, rank, pause: Duration::from_secs(1) }
     }
 
-    /// The indexes that are due, where the node follows nothing but `copies`.
-    fn due(vacancies: &mut Vacancies, copies: &[Vacant], milliseconds: u64) -> Vec<u32> {
-        let followed = copies.iter().map(|&Vacant { id, promised, rank, .. }| Followed {
+    /// Returns the partition indexes that are due, if the node follows only `replicas`.
+    fn due(vacancies: &mut Vacancies, replicas: &[Vacant], milliseconds: u64) -> Vec<u32> {
+        let followed = replicas.iter().map(|&Vacant { id, promised, rank, .. }| Followed {
             id,
             stream: StreamName::new("orders").unwrap(),
             promised,
             rank,
         });
-        let due = vacancies.look(copies, &followed.collect::<Vec<_>>(), at(milliseconds));
-        due.iter().map(|copy| copy.id.index.0).collect()
+        let due = vacancies.update(replicas, &followed.collect::<Vec<_>>(), at(milliseconds));
+        due.iter().map(|replica| replica.id.index.0).collect()
     }
 
     #[test]
-    fn no_two_successors_share_a_rank_and_strangers_have_none() {
+    fn successors_have_distinct_ranks_and_other_nodes_have_none() {
         let order = [2, 1, 3].map(node);
         let ranks = |promised| [1, 2, 3, 4].map(|me| rank_of(&order, promised, node(me)));
 
@@ -246,9 +263,10 @@ mod tests {
     }
 
     #[test]
-    fn the_first_successor_stands_soon_and_a_live_candidate_gets_time() {
+    fn first_successor_has_a_short_delay_and_a_live_candidate_gets_time() {
         let pause = |rank, ballot, absence| {
-            pause_of(rank, Epoch::self_elected(7, ballot, node(1)), absence, LEASE).as_millis()
+            election_delay(rank, Epoch::self_elected(7, ballot, node(1)), absence, LEASE)
+                .as_millis()
         };
 
         assert_eq!([0, 1].map(|rank| pause(rank, 1, Absence::Unreachable)), [200, 1200]);
@@ -257,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_voters_count_at_once_and_an_election_among_enough_gets_a_lease() {
+    fn majority_is_lost_at_once_without_voters_and_after_a_lease_without_a_leader() {
         let is_lost = |lacks_voters, lost_ms, age_ms| {
             let [lost_for, age] = [lost_ms, age_ms].map(Duration::from_millis);
             is_majority_lost(lacks_voters, lost_for, Some(age), &Timings::default())
@@ -271,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_comes_after_the_pause_and_whoever_stands_gets_a_new_one() {
+    fn election_is_due_after_the_delay_and_a_new_candidate_restarts_it() {
         let owned = [vacant(0, Epoch::named(7, node(2)), 0)];
         let taken = [vacant(0, Epoch::self_elected(7, 1, node(1)), 0)];
         let vacancies = &mut Vacancies::default();
@@ -279,8 +297,8 @@ mod tests {
         assert!(due(vacancies, &owned, 0).is_empty());
         assert!(due(vacancies, &owned, 1000).is_empty());
         assert_eq!(due(vacancies, &owned, 1001), [0]);
-        assert!(due(vacancies, &owned, 1500).is_empty(), "tried a moment ago");
-        assert!(due(vacancies, &taken, 2500).is_empty(), "somebody stands");
+        assert!(due(vacancies, &owned, 1500).is_empty(), "just tried");
+        assert!(due(vacancies, &taken, 2500).is_empty(), "there is a candidate");
         assert!(due(vacancies, &[], 3000).is_empty());
         assert!(due(vacancies, &taken, 3600).is_empty(), "it was served meanwhile");
         assert_eq!(due(vacancies, &taken, 4601), [0]);
@@ -289,11 +307,11 @@ mod tests {
     #[test]
     fn a_later_successor_waits_while_an_earlier_one_works_through_its_partitions() {
         let (owned, taken) = (Epoch::named(7, node(2)), Epoch::self_elected(7, 1, node(1)));
-        let copies = |first| [vacant(0, first, 1), vacant(1, owned, 1), vacant(2, owned, 0)];
+        let replicas = |first| [vacant(0, first, 1), vacant(1, owned, 1), vacant(2, owned, 0)];
         let vacancies = &mut Vacancies::default();
 
-        assert!(due(vacancies, &copies(owned), 0).is_empty());
-        assert_eq!(due(vacancies, &copies(taken), 1001), [2]);
-        assert!(due(vacancies, &copies(taken), 2002).contains(&1), "no more progress");
+        assert!(due(vacancies, &replicas(owned), 0).is_empty());
+        assert_eq!(due(vacancies, &replicas(taken), 1001), [2]);
+        assert!(due(vacancies, &replicas(taken), 2002).contains(&1), "no more progress");
     }
 }

@@ -1,8 +1,8 @@
 //! Asks the owners of followed partitions whether they still serve them.
 //!
-//! Each owner is asked by a task of its own. A silent owner therefore delays neither the news of
-//! the others nor the successors' turns, which would otherwise all come due at the end of the same
-//! wait.
+//! Each owner is probed by its own task. A silent owner therefore delays neither the results of
+//! other owners nor the successors' turns, which would otherwise all come due after the same
+//! timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,10 @@ use crate::agent::context::NodeContext;
 use crate::agent::peers::PeerTable;
 use crate::client::{ClientError, DataClient, DataClientConfig, DataError, StreamOwners};
 
-/// Questions to one owner under way at a time.
-const ASKED_AT_A_TIME: usize = 16;
+/// The most requests in flight to one owner.
+const REQUESTS_IN_FLIGHT_MAX: usize = 16;
 
-/// A copy on this node that another node is to serve, and that this node may take over.
+/// A local replica that another node should own, and that this node may take over.
 #[derive(Clone, Debug)]
 pub(super) struct Followed {
     pub(super) id: PartitionId,
@@ -30,9 +30,9 @@ pub(super) struct Followed {
 /// Why the node of a promised epoch does not serve a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Absence {
-    /// It refuses connections, or does not answer a greeting.
+    /// The node refuses connections, or does not complete the handshake.
     Unreachable,
-    /// It runs, and says that it does not own the partition.
+    /// The node is running, and says that it does not own the partition.
     NotServing,
 }
 
@@ -40,7 +40,7 @@ pub(super) enum Absence {
 /// was asked.
 type Unserved = BTreeMap<(PartitionId, Epoch), Absence>;
 
-/// The last result from each owner, and the probes under way.
+/// The last result from each owner, and the probes in flight.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
     results: BTreeMap<NodeId, Unserved>,
@@ -50,7 +50,7 @@ pub(super) struct Probes {
 }
 
 impl Probes {
-    /// Collects the probes that have ended, and starts one for each owner that has none under way.
+    /// Collects the finished probes, and starts one for each owner that has none in flight.
     pub(super) fn advance(
         &mut self,
         context: &NodeContext,
@@ -71,14 +71,14 @@ impl Probes {
             }
         }
         let mut to_ask: BTreeMap<NodeId, Vec<Followed>> = BTreeMap::new();
-        for copy in followed {
-            let owner = copy.promised.node().filter(|it| *it != me && !self.asked.contains(it));
+        for replica in followed {
+            let owner = replica.promised.node().filter(|it| *it != me && !self.asked.contains(it));
             if let Some(owner) = owner {
-                to_ask.entry(owner).or_default().push(copy.clone());
+                to_ask.entry(owner).or_default().push(replica.clone());
             }
         }
-        for (owner, copies) in to_ask {
-            // Each probe connects anew: a node that still answers a greeting is alive.
+        for (owner, replicas) in to_ask {
+            // Each probe opens a new connection: a node that completes the handshake is alive.
             let client = DataClient::new(DataClientConfig {
                 name: context.config().name.clone(),
                 connect_wait: context.timings().node_silent,
@@ -86,14 +86,14 @@ impl Probes {
             });
             let address = peers.address_of(owner.get());
             self.asked.insert(owner);
-            self.tasks.spawn(async move { (owner, probe(client, owner, address, copies).await) });
+            self.tasks.spawn(async move { (owner, probe(client, owner, address, replicas).await) });
         }
     }
 
-    /// Why nobody serves a copy; `None` if its owner does, or may.
-    pub(super) fn absence(&self, copy: &Followed, me: NodeId) -> Option<Absence> {
-        match copy.promised.node().filter(|owner| *owner != me) {
-            Some(owner) => self.results.get(&owner)?.get(&(copy.id, copy.promised)).copied(),
+    /// Returns why a replica has no serving owner, or `None` if its owner serves it or might.
+    pub(super) fn absence(&self, replica: &Followed, me: NodeId) -> Option<Absence> {
+        match replica.promised.node().filter(|owner| *owner != me) {
+            Some(owner) => self.results.get(&owner)?.get(&(replica.id, replica.promised)).copied(),
             None => Some(Absence::NotServing),
         }
     }
@@ -104,12 +104,14 @@ async fn probe(
     client: DataClient,
     owner: NodeId,
     address: Option<String>,
-    copies: Vec<Followed>,
+    replicas: Vec<Followed>,
 ) -> Unserved {
-    let key = |copy: &Followed| (copy.id, copy.promised);
-    let unreachable = || copies.iter().map(|copy| (key(copy), Absence::Unreachable)).collect();
+    let key = |replica: &Followed| (replica.id, replica.promised);
+    let unreachable =
+        || replicas.iter().map(|replica| (key(replica), Absence::Unreachable)).collect();
     let Some(address) = address else { return unreachable() };
-    let streams: BTreeSet<String> = copies.iter().map(|copy| copy.stream.to_string()).collect();
+    let streams: BTreeSet<String> =
+        replicas.iter().map(|replica| replica.stream.to_string()).collect();
     let asking = streams.into_iter().map(|stream| {
         let (client, address) = (client.clone(), address.clone());
         async move {
@@ -117,28 +119,29 @@ async fn probe(
             (stream, answer)
         }
     });
-    let mut answers = stream::iter(asking).buffer_unordered(ASKED_AT_A_TIME);
+    let mut answers = stream::iter(asking).buffer_unordered(REQUESTS_IN_FLIGHT_MAX);
     let mut served = BTreeMap::new();
     while let Some((stream, answer)) = answers.next().await {
         match answer {
             Err(ClientError::Unreachable { .. }) => return unreachable(),
-            // It fell silent after the greeting, or is slow. The next probe's greeting tells which.
+            // The owner failed after the handshake, or is slow. The next probe's handshake shows
+            // which.
             Err(ClientError::Unknown { .. }) => break,
             answer => served.extend(served_by(owner.get(), answer).map(|it| (stream, it))),
         }
     }
-    let unserved = copies.iter().filter(|copy| {
-        served.get(copy.stream.as_str()).is_some_and(|it| !it.contains(&copy.id.index.0))
+    let unserved = replicas.iter().filter(|replica| {
+        served.get(replica.stream.as_str()).is_some_and(|it| !it.contains(&replica.id.index.0))
     });
-    unserved.map(|copy| (key(copy), Absence::NotServing)).collect()
+    unserved.map(|replica| (key(replica), Absence::NotServing)).collect()
 }
 
-/// The partitions of a stream that a node serves, by its own answer; `None` if it is there and does
-/// not say.
+/// Returns the partitions of a stream that a node says it serves, or `None` if its answer is
+/// inconclusive.
 fn served_by(node: u32, answer: Result<StreamOwners, ClientError>) -> Option<BTreeSet<u32>> {
     match answer {
-        Ok(told) => {
-            let own = told.owners.iter().filter(|owner| owner.node == node);
+        Ok(reported) => {
+            let own = reported.owners.iter().filter(|owner| owner.node == node);
             Some(own.map(|owner| owner.index).collect())
         }
         Err(
@@ -154,13 +157,14 @@ mod tests {
     use crate::wire::session::{MetadataPoint, PartitionOwner};
 
     #[test]
-    fn an_owner_serves_what_it_says_and_in_doubt_everything() {
+    fn only_a_conclusive_answer_lists_the_served_partitions() {
         let owner = |index, node| PartitionOwner { index, epoch: 1, node, address: String::new() };
         let owners = vec![owner(0, 1), owner(1, 2)];
-        let told = StreamOwners { stream: 1, at: MetadataPoint::default(), partitions: 2, owners };
+        let reported =
+            StreamOwners { stream: 1, at: MetadataPoint::default(), partitions: 2, owners };
         let nothing = DataError::Unavailable { reason: String::new() };
 
-        assert_eq!(served_by(2, Ok(told)), Some(BTreeSet::from([1])));
+        assert_eq!(served_by(2, Ok(reported)), Some(BTreeSet::from([1])));
         assert_eq!(served_by(2, Err(nothing.into())), Some(BTreeSet::new()));
         assert_eq!(served_by(2, Err(DataError::Busy { retry_after_ms: 1 }.into())), None);
     }

@@ -1,4 +1,4 @@
-//! Connections to voters: one lane each, opened by a handshake that checks the cluster.
+//! Opens a connection to a voter, with a handshake that checks the cluster id.
 
 use std::time::Duration;
 
@@ -12,33 +12,33 @@ use crate::wire::hello::{Hello, HelloAnswer, HelloRefusal, Welcome};
 use crate::wire::port::Port;
 use crate::wire::resolver::Resolver;
 
-/// Why a lane to a voter was not opened.
+/// The reason why a connection to a voter could not be opened.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LinkError {
+pub(crate) enum ConnectError {
     /// The connection failed.
     #[error(transparent)]
     Wire(#[from] WireError),
     /// The voter refused the hello.
     #[error("refused: {0}")]
     Refused(HelloRefusal),
-    /// Whoever listens there has hung up without a word.
-    #[error("nobody answered as a voter: it takes {}", Port::Voter)]
+    /// The other side closed the connection without answering.
+    #[error("no voter answered; the address must be {}", Port::Voter)]
     NoVoter,
     /// The voter belongs to another cluster than this node.
     #[error("reached cluster {reached:032x}")]
     OtherCluster {
-        /// Its cluster.
+        /// The voter's cluster id.
         reached: u128,
     },
 }
 
-/// Opens one lane to the voter at `address` within `patience`.
+/// Opens one connection to the voter at `address` within `timeout`.
 pub(crate) async fn open(
     resolver: &Resolver,
     address: &str,
     hello: &Hello,
-    patience: Duration,
-) -> Result<(TcpStream, Welcome), LinkError> {
+    timeout: Duration,
+) -> Result<(TcpStream, Welcome), ConnectError> {
     let opening = async {
         let mut stream = resolver.connect(address).await?;
         stream.set_nodelay(true)?;
@@ -47,17 +47,17 @@ pub(crate) async fn open(
         let answer: HelloAnswer = receive(&mut stream, HELLO_BYTES_MAX).await?;
         Ok((stream, answer))
     };
-    let (stream, answer) = match within(patience, opening).await {
-        Err(WireError::Closed) => return Err(LinkError::NoVoter),
+    let (stream, answer) = match within(timeout, opening).await {
+        Err(WireError::Closed) => return Err(ConnectError::NoVoter),
         opened => opened?,
     };
     match answer {
         HelloAnswer::Welcome(welcome) => match hello.cluster {
             Some(mine) if mine != welcome.cluster => {
-                Err(LinkError::OtherCluster { reached: welcome.cluster })
+                Err(ConnectError::OtherCluster { reached: welcome.cluster })
             }
             _ => Ok((stream, welcome)),
         },
-        HelloAnswer::Refused(refusal) => Err(LinkError::Refused(refusal)),
+        HelloAnswer::Refused(refusal) => Err(ConnectError::Refused(refusal)),
     }
 }

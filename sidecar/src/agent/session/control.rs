@@ -1,6 +1,7 @@
-//! The node's control session: finds the voter that leads, registers, takes up pushes, reports.
+//! The control session: finds the metadata leader, registers, applies pushes and sends reports.
 //!
-//! One session at a time. Whatever ends it, the next is tried at once or after a short, capped pause.
+//! There is one session at a time. When it ends, the node reconnects at once or after a bounded
+//! backoff.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,9 +12,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::connect::LinkError;
+use super::connect::ConnectError;
 use super::registration::{Session, SessionError, register};
-use super::stale_pushes::LatePushes;
+use super::stale_pushes::StalePushes;
 use super::state::{SessionEnd, SessionState};
 use super::voter_choice::VoterChoice;
 use crate::agent::assignments::promises::by_shard;
@@ -38,9 +39,9 @@ use crate::wire::frame::{MESSAGE_BYTES_MAX, receive};
 use crate::wire::hello::HelloRefusal;
 use crate::wire::session::{FromNode, FromVoter, Push};
 
-/// Pushes that may wait while one is taken up.
+/// The most pushes that are queued while one is being applied.
 const PUSHES_MAX: usize = 64;
-/// Messages to the voter that may wait for the connection.
+/// The most messages that are queued for the voter.
 const REPORTS_MAX: usize = 64;
 
 /// The components that the control session and its tasks use.
@@ -54,13 +55,13 @@ pub(crate) struct ControlSession {
     pub(crate) starter: EngineStarter,
 }
 
-/// Keeps a session until the node stops or fails for good; then gives back what it owns.
+/// Keeps a session open until the node stops or fails permanently, and then releases its epochs.
 pub(crate) async fn run(control: ControlSession) {
     let mut stopping = control.context.lifecycle().watch_stop();
     let start = fastrand::usize(..control.context.config().sidecars.len().max(1));
     let mut voters = VoterChoice::new(control.context.config().sidecars.clone(), start);
     let mut backoff = Backoff::new(control.context.timings().renew);
-    let mut late = LatePushes::default();
+    let mut stale = StalePushes::default();
     let mut in_use_since = None;
     loop {
         let Some(voter) = voters.next() else {
@@ -69,8 +70,8 @@ pub(crate) async fn run(control: ControlSession) {
             return;
         };
         let sessions_before = control.session.sessions();
-        // Ends by itself when the node stops.
-        let outcome = session(&control, &voter, &mut late).await;
+        // The session returns when the node stops.
+        let outcome = session(&control, &voter, &mut stale).await;
         if *stopping.borrow() {
             return;
         }
@@ -79,16 +80,17 @@ pub(crate) async fn run(control: ControlSession) {
             voters.succeeded(&voter);
         }
         if matches!(outcome, Err(SessionError::Behind)) {
-            return rollback::stop_as_behind(&control.context).await;
+            return rollback::stop_after_rollback(&control.context).await;
         }
         let outcome =
-            outcome.and_then(|end| yield_to_rival(&control.context, end, &mut in_use_since));
-        let pause = match judge(&control.context, &mut voters, &voter, outcome, &mut backoff) {
+            outcome.and_then(|end| check_name_conflict(&control.context, end, &mut in_use_since));
+        let pause = match retry_delay(&control.context, &mut voters, &voter, outcome, &mut backoff)
+        {
             Ok(pause) => pause,
             Err(error) => {
-                // Whoever runs the node learns it from `NodeAgent::failed`, and says it.
-                tracing::info!(%error, "the node gives up");
-                // Another run may have its place by now: nothing is acknowledged here any more.
+                // The caller gets the error from `NodeAgent::failed` and reports it.
+                tracing::info!(%error, "the node has failed permanently");
+                // Another incarnation may have replaced this one, so it must stop acknowledging.
                 apply_loop::release_all(&control.context, &control.assignments).await;
                 control.context.lifecycle().set_phase(Phase::Failed(error));
                 return;
@@ -104,9 +106,10 @@ pub(crate) async fn run(control: ControlSession) {
     }
 }
 
-/// Gives up once another process keeps the node's name. A process that has just started waits for
-/// two leases first: the other one may be its predecessor, whose connection has not closed yet.
-fn yield_to_rival(
+/// Fails once another process holds the node's name. A newly started process first waits for two
+/// lease periods, because the other process may be its predecessor, whose connection has not closed
+/// yet.
+fn check_name_conflict(
     context: &NodeContext,
     end: SessionEnd,
     in_use_since: &mut Option<ClockReading>,
@@ -123,13 +126,14 @@ fn yield_to_rival(
     }
     let reason = format!(
         "another process with this name is running at {address}; one of the two was started from \
-         a copy of the other's directory, or under the wrong name; stop the one that does not belong"
+         a copy of the other's directory, or under the wrong name; stop the one that does not \
+         belong"
     );
     Err(NodeError::Refused { reason }.into())
 }
 
-/// Says how long to pause before the next attempt, or why there is none.
-fn judge(
+/// Returns the delay before the next attempt, or the error that ends the node.
+fn retry_delay(
     context: &NodeContext,
     voters: &mut VoterChoice,
     voter: &str,
@@ -138,13 +142,13 @@ fn judge(
 ) -> Result<Duration, NodeError> {
     let reason = match &outcome {
         Ok(SessionEnd::Later { reason, .. }) => format!("{voter}: {reason}"),
-        Ok(SessionEnd::NotLeading(None)) => format!("{voter}: it knows no leader"),
+        Ok(SessionEnd::NotLeading(None)) => format!("{voter}: this voter knows no leader"),
         Ok(SessionEnd::NotLeading(Some(leader))) => format!("{voter}: {} leads", leader.name),
         Ok(SessionEnd::InUse { address }) => {
             format!("{voter}: a process with this name may still be running at {address}")
         }
         Ok(SessionEnd::Lost) => format!("{voter}: the session was lost"),
-        Ok(SessionEnd::DeclaredGone) => format!("{voter}: this run was declared gone"),
+        Ok(SessionEnd::DeclaredGone) => format!("{voter}: this incarnation was declared gone"),
         Ok(SessionEnd::Again) => format!("{voter}: registering again with the open data port"),
         Err(error) => format!("{voter}: {error}"),
     };
@@ -167,17 +171,17 @@ fn judge(
             Ok(backoff.next(fastrand::f64()))
         }
         Ok(SessionEnd::Lost) => {
-            voters.fell_silent(voter);
+            voters.mark_silent(voter);
             Ok(backoff.next(fastrand::f64()))
         }
         Err(SessionError::Final(error)) => Err(error),
-        // A later run of this node is registered: this process is a leftover.
-        Err(SessionError::Link(LinkError::Refused(refusal @ HelloRefusal::Incarnation { .. }))) => {
-            Err(NodeError::Refused { reason: refusal.to_string() })
-        }
+        // A newer incarnation of this node is registered, so this process is obsolete.
+        Err(SessionError::Link(ConnectError::Refused(
+            refusal @ HelloRefusal::Incarnation { .. },
+        ))) => Err(NodeError::Refused { reason: refusal.to_string() }),
         Err(error) => {
             tracing::debug!(%error, "trying the next voter");
-            voters.fell_silent(voter);
+            voters.mark_silent(voter);
             Ok(backoff.next(fastrand::f64()))
         }
     }
@@ -186,7 +190,7 @@ fn judge(
 async fn session(
     control: &ControlSession,
     voter: &str,
-    late: &mut LatePushes,
+    stale: &mut StalePushes,
 ) -> Result<SessionEnd, SessionError> {
     let mut stopping = control.context.lifecycle().watch_stop();
     let session = tokio::select! {
@@ -197,7 +201,7 @@ async fn session(
         () = raised(&mut stopping) => return Ok(SessionEnd::Lost),
     };
     let generation = session.generation;
-    let outcome = serve(control, session, late).await;
+    let outcome = serve(control, session, stale).await;
     control.session.end(generation, SessionEnd::Lost);
     outcome
 }
@@ -205,7 +209,7 @@ async fn session(
 async fn serve(
     control: &ControlSession,
     session: Session,
-    late: &mut LatePushes,
+    stale: &mut StalePushes,
 ) -> Result<SessionEnd, SessionError> {
     let mut stopping = control.context.lifecycle().watch_stop();
     // The lease is renewed meanwhile; pushes wait in the socket.
@@ -221,129 +225,136 @@ async fn serve(
     let (reader, writer) = session.stream.into_split();
     let (sender, mut messages) = mpsc::channel(PUSHES_MAX);
     let (outbox, outgoing) = mpsc::channel(REPORTS_MAX);
-    let mut speaking = JoinSet::new();
-    let stamps = session.takes_stamps.then(|| control.context.directory().history().stamps());
-    let speaker = speaking.spawn(speak(writer, outgoing, stamps));
-    // Receiving is not cancel safe, so it has a task of its own, the only one that outlasts the session.
-    let mut listening = JoinSet::new();
-    listening.spawn(listen(reader, sender));
-    let mut lanes = JoinSet::new();
-    look_after(control, &engine, &outbox, &mut lanes);
-    let (pushes, mut to_take_up) = mpsc::channel(PUSHES_MAX);
-    let taken = pushes.clone();
+    let mut writer_task = JoinSet::new();
+    let stamps = session.supports_stamps.then(|| control.context.directory().history().stamps());
+    let writer_abort = writer_task.spawn(write_messages(writer, outgoing, stamps));
+    // Receiving is not cancel safe, so it has its own task. Only this task outlives the session.
+    let mut reader_task = JoinSet::new();
+    reader_task.spawn(read_messages(reader, sender));
+    let mut tasks = JoinSet::new();
+    spawn_session_tasks(control, &engine, &outbox, &mut tasks);
+    let (pushes, mut queued_pushes) = mpsc::channel(PUSHES_MAX);
+    let push_queue = pushes.clone();
     let (over, is_over) = watch::channel(false);
-    lanes.spawn(hush(control.context.clone(), speaker, is_over.clone()));
-    let sorting = async {
-        let sort = sort(control, &engine, &mut messages, pushes, &outbox, &mut lanes);
+    tasks.spawn(abort_writer_when_over(control.context.clone(), writer_abort, is_over.clone()));
+    let dispatching = async {
+        let dispatch = dispatch(control, &engine, &mut messages, pushes, &outbox, &mut tasks);
         let outcome = tokio::select! {
-            outcome = sort => outcome,
+            outcome = dispatch => outcome,
             end = control.session.ended(session.generation) => Ok(end),
-            // A push could not be taken up: why is told below.
-            () = taken.closed() => Ok(SessionEnd::Lost),
+            // A push could not be applied. The error is returned below.
+            () = push_queue.closed() => Ok(SessionEnd::Lost),
             () = raised(&mut stopping) => Ok(SessionEnd::Lost),
         };
         over.send_replace(true);
         outcome
     };
     let ControlSession { context, assignments, health, .. } = control;
-    let taking_up = apply_loop::run(
+    let applying = apply_loop::run(
         context,
         assignments,
         health,
         &engine,
-        &mut to_take_up,
+        &mut queued_pushes,
         outbox.clone(),
         is_over,
     );
-    let (outcome, taken_up) = tokio::join!(sorting, taking_up);
-    late.count(assignments.clone(), to_take_up, messages, listening);
+    let (outcome, applied) = tokio::join!(dispatching, applying);
+    stale.count(assignments.clone(), queued_pushes, messages, reader_task);
     if control.context.lifecycle().is_stopping() {
-        lanes.shutdown().await;
-        leave(control, outbox, speaking).await;
+        tasks.shutdown().await;
+        release_and_report(control, outbox, writer_task).await;
     }
     match outcome {
-        // Why a push could not be taken up says more.
-        Ok(SessionEnd::Lost) => taken_up.map(|()| SessionEnd::Lost).map_err(SessionError::from),
+        // The error from applying a push is more informative.
+        Ok(SessionEnd::Lost) => applied.map(|()| SessionEnd::Lost).map_err(SessionError::from),
         outcome => outcome,
     }
 }
 
-/// Ends the speaker of a session that is over, a moment later if the node is stopping and has a last word: a machine that is
-/// gone takes no more and closes nothing, and whoever still has something to say would wait for it.
-async fn hush(context: Arc<NodeContext>, speaker: AbortHandle, mut is_over: watch::Receiver<bool>) {
-    // An error means that the session has ended altogether.
+/// Aborts the writer task when the session has ended. A stopping node first gets one lease period
+/// to send its final reports. Without the abort, senders would block forever on a dead machine,
+/// which neither reads nor closes the connection.
+async fn abort_writer_when_over(
+    context: Arc<NodeContext>,
+    writer_abort: AbortHandle,
+    mut is_over: watch::Receiver<bool>,
+) {
+    // This also returns if the session has been dropped.
     raised(&mut is_over).await;
     if context.lifecycle().is_stopping() {
         tokio::time::sleep(context.timings().lease).await;
     }
-    speaker.abort();
+    writer_abort.abort();
 }
 
-/// Starts what goes on for as long as a session lasts.
-fn look_after(
+/// Spawns the tasks that run for the duration of a session.
+fn spawn_session_tasks(
     control: &ControlSession,
     engine: &Engine,
     outbox: &mpsc::Sender<FromNode>,
-    lanes: &mut JoinSet<()>,
+    tasks: &mut JoinSet<()>,
 ) {
     let ControlSession { context, assignments, .. } = control;
-    lanes.spawn(reports::tell(assignments.clone(), engine.clone(), outbox.clone()));
-    lanes.spawn(deleted_streams::keep_asking(
+    tasks.spawn(reports::run(assignments.clone(), engine.clone(), outbox.clone()));
+    tasks.spawn(deleted_streams::run(
         context.clone(),
         assignments.clone(),
         engine.clone(),
         outbox.clone(),
     ));
-    lanes.spawn(stray_replicas::keep_asking(context.clone(), engine.clone(), outbox.clone()));
-    lanes.spawn(failed_replicas::keep_telling(
+    tasks.spawn(stray_replicas::run(context.clone(), engine.clone(), outbox.clone()));
+    tasks.spawn(failed_replicas::run(
         context.clone(),
         assignments.clone(),
         engine.clone(),
         outbox.clone(),
     ));
-    lanes.spawn(learners::bring_up(
+    tasks.spawn(learners::run(
         context.clone(),
         assignments.clone(),
         engine.clone(),
         outbox.clone(),
     ));
-    lanes.spawn(watchdog::tell(context.clone(), engine.clone(), outbox.clone()));
+    tasks.spawn(watchdog::run(context.clone(), engine.clone(), outbox.clone()));
 }
 
-/// Hands each message to whom it concerns, and waits for none of them.
-async fn sort(
+/// Dispatches each message from the voter to its handler, without waiting for the handler.
+async fn dispatch(
     control: &ControlSession,
     engine: &Engine,
     messages: &mut mpsc::Receiver<Result<FromVoter, WireError>>,
     pushes: mpsc::Sender<Push>,
     outbox: &mpsc::Sender<FromNode>,
-    lanes: &mut JoinSet<()>,
+    tasks: &mut JoinSet<()>,
 ) -> Result<SessionEnd, SessionError> {
-    let under_way = promises::UnderWay::default();
-    // Room comes first: a push that waited here when the session ends would not be counted.
-    while let Ok(room) = pushes.reserve().await {
+    let in_flight = promises::PromisesInFlight::default();
+    // Capacity is reserved first: a push held here when the session ends would not be counted as
+    // dropped.
+    while let Ok(permit) = pushes.reserve().await {
         let Some(message) = messages.recv().await else { break };
-        while lanes.try_join_next().is_some() {}
+        while tasks.try_join_next().is_some() {}
         match message? {
-            FromVoter::Push(push) => room.send(push),
-            // Promises wait for no push: what they fence may be what the next one grants.
+            FromVoter::Push(push) => permit.send(push),
+            // Promises do not queue behind pushes, because the next push may grant the term that
+            // they fence.
             FromVoter::Promise(terms) => {
                 for terms in by_shard(engine, terms, |term| term.partition) {
-                    let (under_way, outbox) = (under_way.clone(), outbox.clone());
-                    lanes.spawn(promises::answer(engine.clone(), terms, under_way, outbox));
+                    let (in_flight, outbox) = (in_flight.clone(), outbox.clone());
+                    tasks.spawn(promises::answer(engine.clone(), terms, in_flight, outbox));
                 }
             }
             FromVoter::Peers(peers) => control.peers.update(peers),
             FromVoter::Describe(partitions) => {
                 for partitions in by_shard(engine, partitions, |partition| *partition) {
-                    lanes.spawn(promises::describe(engine.clone(), partitions, outbox.clone()));
+                    tasks.spawn(promises::describe(engine.clone(), partitions, outbox.clone()));
                 }
             }
             FromVoter::Remove(terms) => {
-                lanes.spawn(stray_replicas::remove(engine.clone(), terms));
+                tasks.spawn(stray_replicas::remove(engine.clone(), terms));
             }
             FromVoter::Deleted(streams) => {
-                lanes.spawn(deleted_streams::delete(
+                tasks.spawn(deleted_streams::delete(
                     control.assignments.clone(),
                     engine.clone(),
                     streams,
@@ -360,27 +371,28 @@ async fn sort(
     Ok(SessionEnd::Lost)
 }
 
-/// Gives back what the node owns and tells the voters, who need not wait until they miss it.
-async fn leave(
+/// Releases the node's epochs and notifies the leader, which then need not wait for the lease to
+/// expire.
+async fn release_and_report(
     control: &ControlSession,
     outbox: mpsc::Sender<FromNode>,
-    mut speaking: JoinSet<()>,
+    mut writer_task: JoinSet<()>,
 ) {
     let released = apply_loop::release_all(&control.context, &control.assignments).await;
-    let last_word = async {
-        if let Err(error) = apply_loop::tell(&outbox, released).await {
-            tracing::debug!(%error, "the voters find out by themselves that the node has stopped");
+    let final_reports = async {
+        if let Err(error) = apply_loop::send_reports(&outbox, released).await {
+            tracing::debug!(%error, "cannot tell the leader that the node is stopping");
         }
         drop(outbox);
-        // It ends when everything has been said.
-        speaking.join_next().await
+        // The writer ends when it has sent everything.
+        writer_task.join_next().await
     };
-    if tokio::time::timeout(control.context.timings().renew, last_word).await.is_err() {
-        tracing::debug!("the voter takes no last word");
+    if tokio::time::timeout(control.context.timings().renew, final_reports).await.is_err() {
+        tracing::debug!("timed out sending the final reports");
     }
 }
 
-async fn listen<R: AsyncRead + Unpin>(
+async fn read_messages<R: AsyncRead + Unpin>(
     mut reader: R,
     sender: mpsc::Sender<Result<FromVoter, WireError>>,
 ) {
@@ -393,9 +405,9 @@ async fn listen<R: AsyncRead + Unpin>(
     }
 }
 
-/// Sends reports in order, and each new stamp of the directory if the voter takes stamps. Once the
-/// connection has broken, senders find `outgoing` closed.
-async fn speak<W: AsyncWrite + Unpin>(
+/// Sends reports in order, and each new directory stamp if the voter supports stamps. When the
+/// connection breaks, senders find `outgoing` closed.
+async fn write_messages<W: AsyncWrite + Unpin>(
     mut writer: W,
     mut outgoing: mpsc::Receiver<FromNode>,
     mut stamps: Option<watch::Receiver<Stamp>>,

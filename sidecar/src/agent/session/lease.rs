@@ -1,6 +1,6 @@
-//! Renews the node's lease, on a thread of its own that is never a shard.
+//! Renews the node's lease on a dedicated thread that is never a shard.
 //!
-//! The clocks are read before a renewal is sent: the lease counts from there.
+//! The lease counts from the clock reading taken before the renewal is sent.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,8 @@ pub(crate) struct LeaseRenewer {
     pub(crate) load: Arc<LoadMeter>,
 }
 
-/// Renews for as long as the node runs. Each session has its own lane; without one nothing is renewed.
+/// Renews the lease until the node stops. Each session has its own lease connection, and nothing is
+/// renewed between sessions.
 pub(crate) async fn run(renewer: LeaseRenewer) {
     let mut targets = renewer.session.watch_target();
     let mut stopping = renewer.context.lifecycle().watch_stop();
@@ -54,11 +55,11 @@ pub(crate) async fn run(renewer: LeaseRenewer) {
         let end = match outcome {
             Ok(end) => end,
             Err(error) => {
-                tracing::info!(voter = target.address, %error, "the lease lane ended");
+                tracing::info!(voter = target.address, %error, "the lease connection ended");
                 SessionEnd::Lost
             }
         };
-        // The control session decides where to go on; it publishes another target then.
+        // The control session chooses the next voter, and then publishes a new target.
         renewer.session.end(target.generation, end);
         tokio::time::sleep(backoff.next(fastrand::f64())).await;
     }
@@ -68,7 +69,7 @@ async fn renew_at(
     renewer: &LeaseRenewer,
     target: &SessionTarget,
     backoff: &mut Backoff,
-) -> Result<SessionEnd, connect::LinkError> {
+) -> Result<SessionEnd, connect::ConnectError> {
     let hello = Hello {
         lane: Lane::Lease,
         cluster: Some(target.cluster),
@@ -76,18 +77,18 @@ async fn renew_at(
         node: Some(target.node),
         incarnation: target.incarnation,
     };
-    let patience = patience_of(target.lease, target.renew_every);
-    let opening = connect::open(renewer.context.resolver(), &target.address, &hello, patience);
+    let timeout = renewal_timeout(target.lease, target.renew_every);
+    let opening = connect::open(renewer.context.resolver(), &target.address, &hello, timeout);
     let (mut stream, _welcome) = opening.await?;
-    let mut was_put_off = false;
+    let mut was_deferred = false;
     for sequence in 1.. {
         let sent = renewer.context.now();
-        let answer = ask(renewer, &mut stream, sequence, patience).await?;
+        let answer = ask(renewer, &mut stream, sequence, timeout).await?;
         match answer.outcome {
             RenewalOutcome::Renewed { at, lease_us } => {
                 backoff.reset();
-                was_put_off = false;
-                // Not longer than what was agreed at registration: the voters count on that.
+                was_deferred = false;
+                // The voters rely on the lease being no longer than agreed at registration.
                 use_lease(
                     &renewer.context,
                     &renewer.session,
@@ -96,9 +97,10 @@ async fn renew_at(
                     Duration::from_micros(lease_us).min(target.lease),
                 );
             }
-            // It still leads as far as anybody knows. Twice in a row, and the rest of the lease is for finding another.
-            RenewalOutcome::Later if !was_put_off => {
-                was_put_off = true;
+            // The voter is probably still the leader. After a second deferral in a row, the rest of
+            // the lease is needed to find another voter.
+            RenewalOutcome::Later if !was_deferred => {
+                was_deferred = true;
                 continue;
             }
             RenewalOutcome::NotLeading(NotLeading { leader }) => {
@@ -117,9 +119,9 @@ async fn ask(
     renewer: &LeaseRenewer,
     stream: &mut TcpStream,
     sequence: u64,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<RenewalAnswer, WireError> {
-    // Measured by another thread: this one waits for nothing but its voter.
+    // Another thread measures the load, so that this thread only ever waits for its voter.
     let load = renewer.load.latest();
     let shards = shard_progress(&renewer.context);
     let renewal = Renewal { sequence, applied: renewer.assignments.applied(), shards, load };
@@ -128,19 +130,21 @@ async fn ask(
         let answer: RenewalAnswer = receive(stream, RENEWAL_BYTES_MAX).await?;
         Ok(answer)
     };
-    let answer = within(patience, asking).await?;
+    let answer = within(timeout, asking).await?;
     if answer.sequence != sequence {
         return Err(WireError::Unexpected { expected: "the answer to this renewal" });
     }
     Ok(answer)
 }
 
-/// A voter that does not answer within half a lease is of no use: the rest is for finding another.
-pub(crate) fn patience_of(lease: Duration, renew_every: Duration) -> Duration {
+/// Returns the timeout for one renewal. Two attempts take about half a lease, which leaves the
+/// other half for finding another voter.
+pub(crate) fn renewal_timeout(lease: Duration, renew_every: Duration) -> Duration {
     (lease / 4).max(renew_every)
 }
 
-/// Puts a lease to use that lasts `duration` from `sent`, when its renewal or registration was sent.
+/// Gives the engine a lease that lasts `duration` from `sent`, the time at which the renewal or
+/// registration was sent.
 pub(crate) fn use_lease(
     context: &NodeContext,
     session: &SessionState,

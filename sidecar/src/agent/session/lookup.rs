@@ -1,10 +1,11 @@
-//! A look-up lane to whichever voter answers: opened when it is needed, moved on when it fails.
+//! A lookup connection to any voter that answers. It connects on demand, and moves to the next
+//! voter after a failure.
 
 use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-use super::connect::{self, LinkError};
+use super::connect::{self, ConnectError};
 use super::voter_choice::VoterChoice;
 use crate::agent::context::NodeContext;
 use crate::wire::WireError;
@@ -12,21 +13,21 @@ use crate::wire::frame::{MESSAGE_BYTES_MAX, receive, send, within};
 use crate::wire::hello::{self, Hello};
 use crate::wire::session::{Lookup, LookupAnswer};
 
-/// How long one voter may take.
-const VOTER_WAIT: Duration = Duration::from_millis(400);
+/// The timeout for one voter.
+const VOTER_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// What an answer is worth.
+/// How much an answer can be trusted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Worth {
-    /// No other voter can say more.
-    Good,
-    /// Another voter may know better; the higher of two is taken.
-    Doubtful(usize),
+pub(crate) enum AnswerQuality {
+    /// No other voter can give a better answer.
+    Authoritative,
+    /// Another voter may know more. The answer with the highest rank is used.
+    Uncertain(usize),
 }
 
-/// A lane to some voter, for questions that need no leader.
+/// A connection to some voter, for requests that do not need the leader.
 #[derive(Debug)]
-pub(crate) struct LookupLink {
+pub(crate) struct LookupConnection {
     voters: VoterChoice,
     count: usize,
     open: Option<Lane>,
@@ -38,9 +39,9 @@ struct Lane {
     stream: TcpStream,
 }
 
-impl LookupLink {
-    pub(crate) fn new(voters: Vec<String>) -> LookupLink {
-        LookupLink { count: voters.len(), voters: VoterChoice::new(voters, 0), open: None }
+impl LookupConnection {
+    pub(crate) fn new(voters: Vec<String>) -> LookupConnection {
+        LookupConnection { count: voters.len(), voters: VoterChoice::new(voters, 0), open: None }
     }
 
     /// The voter that answered last.
@@ -48,7 +49,7 @@ impl LookupLink {
         self.open.as_ref().map(|lane| lane.voter.as_str())
     }
 
-    /// Goes to this voter with the next question, if it is not there already.
+    /// Sends the next request to this voter.
     pub(crate) fn follow(&mut self, voter: &str) {
         if self.voter() != Some(voter) {
             self.open = None;
@@ -56,27 +57,28 @@ impl LookupLink {
         }
     }
 
-    /// Asks one voter after the other until an answer is good: the first may be the one that is cut off from all others.
-    /// Otherwise the answer that was worth most; `None` if nobody answers.
+    /// Asks the voters in turn until one gives an authoritative answer, because the first one may
+    /// be partitioned from the others. Otherwise returns the best answer, or `None` if no voter
+    /// answers.
     pub(crate) async fn ask(
         &mut self,
         context: &NodeContext,
         question: &Lookup,
-        worth: impl Fn(&LookupAnswer) -> Worth,
+        quality: impl Fn(&LookupAnswer) -> AnswerQuality,
     ) -> Option<LookupAnswer> {
         let mut best: Option<(usize, LookupAnswer)> = None;
-        // One more than there are: the open lane may have ended since the last question.
+        // One extra attempt, because the open connection may have closed since the last request.
         for _ in 0..=self.count {
             let answer = match self.ask_one(context, question).await {
                 Ok(answer) => answer,
                 Err(error) => {
-                    tracing::debug!(%error, "a voter did not answer a look-up");
+                    tracing::debug!(%error, "a voter did not answer a lookup");
                     continue;
                 }
             };
-            match worth(&answer) {
-                Worth::Good => return Some(answer),
-                Worth::Doubtful(rank) => {
+            match quality(&answer) {
+                AnswerQuality::Authoritative => return Some(answer),
+                AnswerQuality::Uncertain(rank) => {
                     self.open = None;
                     if best.as_ref().is_none_or(|(known, _)| rank > *known) {
                         best = Some((rank, answer));
@@ -87,12 +89,12 @@ impl LookupLink {
         best.map(|(_, answer)| answer)
     }
 
-    /// A lane that fails is dropped: an answer that comes late must not answer the next question.
+    /// A connection that fails is dropped, so that a late answer is not mistaken for the next one.
     async fn ask_one(
         &mut self,
         context: &NodeContext,
         question: &Lookup,
-    ) -> Result<LookupAnswer, LinkError> {
+    ) -> Result<LookupAnswer, ConnectError> {
         let mut lane = match self.open.take() {
             Some(lane) => lane,
             None => self.connect(context).await?,
@@ -101,21 +103,21 @@ impl LookupLink {
             send(&mut lane.stream, question).await?;
             receive(&mut lane.stream, MESSAGE_BYTES_MAX).await
         };
-        let answer = within(VOTER_WAIT, asking).await?;
+        let answer = within(VOTER_TIMEOUT, asking).await?;
         self.open = Some(lane);
         Ok(answer)
     }
 
-    async fn connect(&mut self, context: &NodeContext) -> Result<Lane, LinkError> {
+    async fn connect(&mut self, context: &NodeContext) -> Result<Lane, ConnectError> {
         let voter = self.voters.next().ok_or(WireError::Closed)?;
         let hello = hello_of(context);
         let (stream, _welcome) =
-            connect::open(context.resolver(), &voter, &hello, VOTER_WAIT).await?;
+            connect::open(context.resolver(), &voter, &hello, VOTER_TIMEOUT).await?;
         Ok(Lane { voter, stream })
     }
 }
 
-/// What this run says first on a look-up lane.
+/// Returns this incarnation's hello for a lookup connection.
 pub(crate) fn hello_of(context: &NodeContext) -> Hello {
     let identity = context.directory().identity();
     Hello {

@@ -15,11 +15,11 @@ pub(crate) struct QuorumView(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// The last answer of any voter, and when it came.
+    /// The last answer from any voter, and when it arrived.
     last: Option<(QuorumStatus, ClockReading)>,
     /// Since when no voter has answered.
     silent_since: Option<ClockReading>,
-    /// Where the last good answer came from.
+    /// The voter that gave the last authoritative answer.
     voter: Option<String>,
 }
 
@@ -39,24 +39,24 @@ impl QuorumView {
         *lock(&self.0).silent_since.get_or_insert(now)
     }
 
-    /// The voter whose picture this is.
+    /// Returns the voter that gave the last authoritative answer.
     pub(crate) fn voter(&self) -> Option<String> {
         lock(&self.0).voter.clone()
     }
 
-    /// Whether some voter answers, and says that the majority is held.
+    /// Returns whether a voter answers and reports that the majority is held.
     pub(crate) fn is_held(&self) -> bool {
         let is_held = |(status, _): &(QuorumStatus, _)| status.majority.held;
         let known = lock(&self.0);
         known.silent_since.is_none() && known.last.as_ref().is_some_and(is_held)
     }
 
-    /// Whether no voter answered when they were last asked.
+    /// Returns whether the last poll reached no voter.
     pub(crate) fn is_silent(&self) -> bool {
         lock(&self.0).silent_since.is_some()
     }
 
-    /// Whether too few voters are live to elect a leader, as far as this node can see.
+    /// Returns whether, as far as this node knows, too few voters are live to elect a leader.
     pub(crate) fn lacks_voters(&self) -> bool {
         let known = lock(&self.0);
         let majority = known.last.as_ref().map(|(status, _)| &status.majority);
@@ -64,8 +64,8 @@ impl QuorumView {
             || majority.is_some_and(|majority| majority.live < majority.needed)
     }
 
-    /// The majority as of `now`. Without any voter that answers, nothing can be admitted as far as can be
-    /// seen from here: never a green light on old news.
+    /// Returns the quorum status as of `now`. If no voter answers, the majority is reported as
+    /// lost, whatever the last answer said.
     pub(crate) fn status(
         &self,
         now: ClockReading,
@@ -78,7 +78,7 @@ impl QuorumView {
         let known = lock(&self.0);
         let (mut status, age_ms) = match &known.last {
             Some((status, at)) => (status.clone(), since(*at)),
-            None => (never_heard(voters), 0),
+            None => (initial_status(voters), 0),
         };
         status.age_ms = status.age_ms.saturating_add(age_ms);
         for voter in &mut status.voters {
@@ -89,13 +89,13 @@ impl QuorumView {
         let is_silent = known.last.is_none() || known.silent_since.is_some();
         if is_silent {
             let leader_since_ms = known.silent_since.map_or(0, since);
-            lose(&mut status, leader_since_ms, lease);
+            mark_majority_lost(&mut status, leader_since_ms, lease);
         }
         status
     }
 }
 
-fn lose(status: &mut QuorumStatus, leader_since_ms: u64, lease: Duration) {
+fn mark_majority_lost(status: &mut QuorumStatus, leader_since_ms: u64, lease: Duration) {
     let needed = status.majority.needed;
     status.majority = Majority {
         held: false,
@@ -117,8 +117,8 @@ fn lose(status: &mut QuorumStatus, leader_since_ms: u64, lease: Duration) {
     (status.continues, status.stops) = what_goes_on(&seen, &status.policies);
 }
 
-/// Before any voter has answered, the configured addresses stand for their names.
-fn never_heard(voters: &[String]) -> QuorumStatus {
+/// Returns the status before any voter has answered. The configured addresses serve as names.
+fn initial_status(voters: &[String]) -> QuorumStatus {
     let voter = |address: &String| crate::role::VoterStatus {
         name: address.clone(),
         address: address.clone(),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_never_heard_a_voter_says_so() {
+    fn majority_is_lost_before_any_voter_has_answered() {
         let status = QuorumView::default().status(at(5), &voters(), LEASE);
 
         assert!(!status.majority.held);
@@ -173,8 +173,8 @@ mod tests {
     }
 
     #[test]
-    fn old_news_of_a_held_majority_is_no_green_light() {
-        let mut held = never_heard(&voters());
+    fn majority_counts_as_lost_once_no_voter_answers() {
+        let mut held = initial_status(&voters());
         held.majority = Majority { held: true, live: 3, margin: 1, ..held.majority };
         held.age_ms = 10;
         let known = QuorumView::default();

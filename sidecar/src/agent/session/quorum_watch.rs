@@ -1,27 +1,27 @@
-//! Keeps a node's picture of the metadata majority fresh: any voter's word, or that none can be reached.
+//! Polls the voters for the state of the metadata majority, and records it in the [`QuorumView`].
 
 use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
 
-use super::lookup::{LookupLink, Worth};
+use super::lookup::{AnswerQuality, LookupConnection};
 use super::quorum_view::QuorumView;
 use crate::agent::context::NodeContext;
 use crate::agent::lifecycle::Phase;
 use crate::stop_flag::raised;
 use crate::wire::session::{Lookup, LookupAnswer};
 
-/// How long no voter answers before that is said.
-const SILENCE_SAID_AFTER: Duration = Duration::from_secs(3);
-/// How long until it is said again.
-const SILENCE_SAID_AGAIN: Duration = Duration::from_secs(600);
+/// How long all voters must be unreachable before a warning is logged.
+const SILENCE_WARNING_DELAY: Duration = Duration::from_secs(3);
+/// The interval at which that warning is repeated.
+const SILENCE_WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Polls the voters at the renewal interval until the node stops. Calls `on_tick` before each poll.
 pub(crate) async fn run(context: &NodeContext, quorum: &QuorumView, on_tick: impl Fn()) {
     let mut stopping = context.lifecycle().watch_stop();
-    let mut link = LookupLink::new(context.config().sidecars.clone());
+    let mut link = LookupConnection::new(context.config().sidecars.clone());
 
-    let mut said = None;
+    let mut warned_at = None;
     let mut pause = Duration::ZERO;
     loop {
         tokio::select! {
@@ -30,7 +30,7 @@ pub(crate) async fn run(context: &NodeContext, quorum: &QuorumView, on_tick: imp
         }
         pause = context.timings().renew;
         on_tick();
-        let answer = link.ask(context, &Lookup::Quorum, worth).await;
+        let answer = link.ask(context, &Lookup::Quorum, quality).await;
         let voter = link.voter().map(str::to_owned);
         let now = context.now();
         let silent_since = match answer {
@@ -40,43 +40,43 @@ pub(crate) async fn run(context: &NodeContext, quorum: &QuorumView, on_tick: imp
             }
             _ => Some(quorum.record_silence(now)),
         };
-        if is_worth_saying(silent_since, &mut said, now) {
+        if is_warning_due(silent_since, &mut warned_at, now) {
             let why = match context.lifecycle().phase() {
                 Phase::Waiting { reason } => reason,
                 _ => String::new(),
             };
             let voters = context.config().sidecars.join(",");
-            tracing::warn!(voters, why, "no voter answers; the node goes on trying");
+            tracing::warn!(voters, why, "no voter answers; the node keeps trying");
         }
     }
 }
 
-/// Whether to say now that no voter answers: soon, and then seldom.
-fn is_worth_saying(
+/// Returns whether to warn now that no voter answers.
+fn is_warning_due(
     silent_since: Option<ClockReading>,
-    said: &mut Option<ClockReading>,
+    warned_at: &mut Option<ClockReading>,
     now: ClockReading,
 ) -> bool {
     let Some(silent_since) = silent_since else {
-        *said = None;
+        *warned_at = None;
         return false;
     };
-    let is_due = match *said {
-        None => now.elapsed_for_holder(silent_since) >= SILENCE_SAID_AFTER,
-        Some(said) => now.elapsed_for_holder(said) >= SILENCE_SAID_AGAIN,
+    let is_due = match *warned_at {
+        None => now.elapsed_for_holder(silent_since) >= SILENCE_WARNING_DELAY,
+        Some(warned_at) => now.elapsed_for_holder(warned_at) >= SILENCE_WARNING_INTERVAL,
     };
     if is_due {
-        *said = Some(now);
+        *warned_at = Some(now);
     }
     is_due
 }
 
-/// One voter that is cut off from the others sees no majority, and has not lost it for everybody.
-fn worth(answer: &LookupAnswer) -> Worth {
+/// A voter that is partitioned from the others sees no majority, although the others may hold one.
+fn quality(answer: &LookupAnswer) -> AnswerQuality {
     match answer {
-        LookupAnswer::Quorum(status) if status.majority.held => Worth::Good,
-        LookupAnswer::Quorum(status) => Worth::Doubtful(1 + status.majority.live),
-        _ => Worth::Doubtful(0),
+        LookupAnswer::Quorum(status) if status.majority.held => AnswerQuality::Authoritative,
+        LookupAnswer::Quorum(status) => AnswerQuality::Uncertain(1 + status.majority.live),
+        _ => AnswerQuality::Uncertain(0),
     }
 }
 
@@ -90,15 +90,15 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_said_within_seconds_and_then_seldom() {
-        let mut said = None;
-        let mut is_said = |since, now| is_worth_saying(since, &mut said, at(now));
+    fn unreachable_voters_are_logged_soon_and_then_rarely() {
+        let mut warned_at = None;
+        let mut is_due_at = |since, now| is_warning_due(since, &mut warned_at, at(now));
 
-        assert!(!is_said(Some(at(0)), 1000));
-        assert!(is_said(Some(at(0)), 3500));
-        assert!(!is_said(Some(at(0)), 60_000));
-        assert!(is_said(Some(at(0)), 604_000));
-        assert!(!is_said(None, 605_000));
-        assert!(is_said(Some(at(606_000)), 610_000), "it is another silence");
+        assert!(!is_due_at(Some(at(0)), 1000));
+        assert!(is_due_at(Some(at(0)), 3500));
+        assert!(!is_due_at(Some(at(0)), 60_000));
+        assert!(is_due_at(Some(at(0)), 604_000));
+        assert!(!is_due_at(None, 605_000));
+        assert!(is_due_at(Some(at(606_000)), 610_000), "this is a new outage");
     }
 }

@@ -1,11 +1,11 @@
-//! Registers a node at one voter: shows the history of its directory, and takes in the answer.
+//! Registers the node with one voter: sends the directory's history, and records the answer.
 
 use std::time::Duration;
 
 use tokio::net::TcpStream;
 
 use super::connect;
-use super::connect::LinkError;
+use super::connect::ConnectError;
 use super::lease::use_lease;
 use super::state::{SessionEnd, SessionState, SessionTarget};
 use crate::agent::config::NodeError;
@@ -18,28 +18,28 @@ use crate::wire::hello::{Hello, Lane};
 use crate::wire::session::{FromNode, FromVoter, Registered, Registration, RegistrationRefusal};
 use crate::wire::version::Versioned::{V9, V10};
 
-/// Why a session could not go on.
+/// The reason why a session failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SessionError {
     #[error(transparent)]
-    Link(#[from] LinkError),
+    Link(#[from] ConnectError),
     #[error(transparent)]
     Wire(#[from] WireError),
     #[error("the data directory is an old copy")]
     Behind,
-    /// Nothing will get better by itself.
+    /// Retrying cannot help.
     #[error(transparent)]
     Final(#[from] NodeError),
 }
 
-/// An admitted registration.
+/// An accepted registration.
 pub(crate) struct Session {
     pub(crate) stream: TcpStream,
     pub(crate) generation: u64,
-    /// Where clients connect, as the voters were told.
+    /// The data address that was registered.
     pub(crate) data_address: String,
-    /// Whether the voter takes the stamps of the node's directory.
-    pub(crate) takes_stamps: bool,
+    /// Whether the voter supports directory stamps.
+    pub(crate) supports_stamps: bool,
 }
 
 pub(crate) fn control_hello(identity: &NodeIdentity) -> Hello {
@@ -52,7 +52,7 @@ pub(crate) fn control_hello(identity: &NodeIdentity) -> Hello {
     }
 }
 
-/// Registers at a voter. The inner error says why that gave no session.
+/// Registers with a voter. The inner error says why the voter did not open a session.
 pub(crate) async fn register(
     context: &NodeContext,
     session: &SessionState,
@@ -62,11 +62,11 @@ pub(crate) async fn register(
     let hello = control_hello(&identity);
     let (mut stream, welcome) =
         connect::open(context.resolver(), voter, &hello, timings.lease / 4).await?;
-    let said = registration(context, &identity);
-    let (data_address, takes_stamps) = (said.data_address.clone(), welcome.speaks_v10());
-    let request: NodeMessage = match takes_stamps {
-        true => V10(DirectoryRequest::Register(said, context.directory().history().history())),
-        false => V9(FromNode::Register(said)),
+    let own = registration(context, &identity);
+    let (data_address, supports_stamps) = (own.data_address.clone(), welcome.speaks_v10());
+    let request: NodeMessage = match supports_stamps {
+        true => V10(DirectoryRequest::Register(own, context.directory().history().history())),
+        false => V9(FromNode::Register(own)),
     };
     let sent = context.now();
     request.send(&mut stream).await?;
@@ -84,7 +84,7 @@ pub(crate) async fn register(
     let (lease, renew_every) =
         (Duration::from_micros(lease_us), Duration::from_micros(renew_every_us));
     context.adopt_timings(lease, renew_every);
-    // The lease thread renews there from now on.
+    // From now on, the lease thread renews with this voter.
     let generation = session.begin(|generation| SessionTarget {
         generation,
         address: voter.to_owned(),
@@ -98,7 +98,7 @@ pub(crate) async fn register(
     if let Some(at) = lease_at {
         use_lease(context, session, sent, at, lease);
     }
-    Ok(Ok(Session { stream, generation, data_address, takes_stamps }))
+    Ok(Ok(Session { stream, generation, data_address, supports_stamps }))
 }
 
 fn registration(context: &NodeContext, identity: &NodeIdentity) -> Registration {

@@ -1,6 +1,8 @@
-//! Reads on in sessions that are over, only to count the pushes that a deposed leader had on their way (SCENARIOS M20).
+//! Keeps reading the connections of ended sessions, only to count the pushes that a deposed leader
+//! still had in flight (scenario M20 in `docs/TESTING.md`).
 //!
-//! Nothing that is read here takes effect, and nobody waits for it. The node's own half of the connection is closed.
+//! These pushes have no effect, and no task waits for them. The node's write half is already
+//! closed.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,45 +15,47 @@ use crate::agent::assignments::state::Assignments;
 use crate::wire::WireError;
 use crate::wire::session::{FromVoter, Push};
 
-/// How many connections are read on; the oldest gives way.
+/// The most connections that are still read. The oldest is closed first.
 const CONNECTIONS_MAX: usize = 4;
-/// For how long, unless the voter closes first: the longest pause before TCP sends again. Source: Linux, `TCP_RTO_MAX`.
-const READ_ON_MAX: Duration = Duration::from_secs(120);
+/// How long a connection is read unless the voter closes it: TCP's longest retransmission timeout.
+/// Source: Linux, `TCP_RTO_MAX`.
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The connections of sessions that are over. Dropping it closes them.
+/// The connections of ended sessions. Dropping it closes them.
 #[derive(Debug, Default)]
-pub(crate) struct LatePushes {
+pub(crate) struct StalePushes {
     /// One task each, oldest first.
     counting: VecDeque<JoinSet<()>>,
 }
 
-impl LatePushes {
-    /// Counts the pushes that a session has left `queued`, and those that `listening` still puts into `messages`.
+impl StalePushes {
+    /// Counts the pushes that an ended session left in `queued`, and those that `reader_task` still
+    /// delivers to `messages`.
     pub(crate) fn count(
         &mut self,
         assignments: Arc<Assignments>,
         mut queued: mpsc::Receiver<Push>,
         mut messages: mpsc::Receiver<Result<FromVoter, WireError>>,
-        listening: JoinSet<()>,
+        reader_task: JoinSet<()>,
     ) {
         while let Ok(push) = queued.try_recv() {
-            assignments.drop_late(&push);
+            assignments.drop_stale(&push);
         }
         self.counting.retain_mut(|task| task.try_join_next().is_none());
         if self.counting.len() == CONNECTIONS_MAX {
             self.counting.pop_front();
         }
-        let read_on = async move {
-            let _listening = listening;
+        let reading = async move {
+            let _listening = reader_task;
             while let Some(Ok(message)) = messages.recv().await {
                 if let FromVoter::Push(push) = message {
-                    assignments.drop_late(&push);
+                    assignments.drop_stale(&push);
                 }
             }
         };
         let mut task = JoinSet::new();
         task.spawn(async {
-            if tokio::time::timeout(READ_ON_MAX, read_on).await.is_err() {
+            if tokio::time::timeout(READ_TIMEOUT, reading).await.is_err() {
                 tracing::debug!("the voter of an earlier session never closed it");
             }
         });

@@ -30,7 +30,7 @@ pub(crate) struct SessionState {
 /// Everything that the lease thread needs to renew the lease of one session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SessionTarget {
-    /// Tells sessions of this process apart.
+    /// The number of the session within this process.
     pub(crate) generation: u64,
     pub(crate) address: String,
     pub(crate) voter: String,
@@ -44,24 +44,24 @@ pub(crate) struct SessionTarget {
 /// How a session ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SessionEnd {
-    /// The connection or the voter's memory of the session is gone.
+    /// The connection broke, or the voter no longer knows the session.
     Lost,
-    /// The voter does not lead.
+    /// The voter is not the leader.
     NotLeading(Option<Leader>),
-    /// This run was declared gone: the next one begins.
+    /// This incarnation was declared gone, so the next one starts.
     DeclaredGone,
-    /// The node itself has something new to say: it registers again at once.
+    /// The node's own registration has changed, so it registers again at once.
     Again,
     /// Another process has a session under this name.
     InUse {
-        /// Where it serves.
+        /// The data address of that process.
         address: String,
     },
-    /// Not admitted for now.
+    /// The registration was refused temporarily.
     Later {
-        /// When to come back.
+        /// The delay before the next attempt.
         pause: Duration,
-        /// Why, for people.
+        /// A description for operators.
         reason: String,
     },
 }
@@ -125,7 +125,8 @@ impl SessionState {
         *lock(&self.confirmed) = Some(sent);
     }
 
-    /// Returns the age of the last confirmation by the metadata majority, or `None` before the first.
+    /// Returns the age of the last confirmation by the metadata majority, or `None` before the
+    /// first.
     pub(crate) fn metadata_age(&self, now: ClockReading) -> Option<Duration> {
         lock(&self.confirmed).map(|sent| now.elapsed_for_holder(sent))
     }

@@ -1,4 +1,5 @@
-//! Which voter to try next: the leader another one named, else each of the configured ones in turn. Pure.
+//! Chooses the voter to try next: the leader that another voter named, or else the configured
+//! voters in turn. It does no I/O.
 
 /// The voters a node knows.
 #[derive(Debug)]
@@ -7,7 +8,8 @@ pub(crate) struct VoterChoice {
     next: usize,
     hint: Option<String>,
     hints_in_a_row: usize,
-    /// Who has just fallen silent. Others may name it for a while; it is tried again when its turn comes.
+    /// The voter that last failed to answer. Other voters may still name it as leader for a while,
+    /// but it is retried only in its turn.
     silent: Option<String>,
 }
 
@@ -17,7 +19,7 @@ impl VoterChoice {
         VoterChoice { voters, next: start, hint: None, hints_in_a_row: 0, silent: None }
     }
 
-    /// The voter to try now; `None` if none is configured.
+    /// Returns the voter to try now, or `None` if none is configured.
     pub(crate) fn next(&mut self) -> Option<String> {
         if let Some(hint) = self.hint.take() {
             return Some(hint);
@@ -31,8 +33,8 @@ impl VoterChoice {
         Some(voter)
     }
 
-    /// A voter named the leader. Returns whether it should be tried without a pause: two voters that name
-    /// each other must not keep a node running in circles.
+    /// Records a leader hint. Returns whether to follow it without a delay: two voters that name
+    /// each other must not cause a busy loop.
     pub(crate) fn follow(&mut self, address: String) -> bool {
         if self.silent.as_ref() == Some(&address) {
             return false;
@@ -42,20 +44,20 @@ impl VoterChoice {
         self.hints_in_a_row <= self.voters.len().max(1)
     }
 
-    /// The session at the voter last returned was good: it is the first to go back to.
+    /// Records a successful session. That voter is tried first next time.
     pub(crate) fn succeeded(&mut self, address: &str) {
         self.hints_in_a_row = 0;
         self.hint = Some(address.to_owned());
     }
 
-    /// The voter last returned was of no use.
+    /// Records that the last voter could not open a session.
     pub(crate) fn failed(&mut self) {
         self.hints_in_a_row = 0;
         self.hint = None;
     }
 
-    /// The voter at `address` did not answer, or not in time.
-    pub(crate) fn fell_silent(&mut self, address: &str) {
+    /// Records that the voter at `address` did not answer in time.
+    pub(crate) fn mark_silent(&mut self, address: &str) {
         self.failed();
         self.silent = Some(address.to_owned());
     }
@@ -91,10 +93,10 @@ mod tests {
     }
 
     #[test]
-    fn whoever_fell_silent_is_tried_again_in_its_turn_and_not_because_others_name_it() {
+    fn silent_voter_is_retried_in_its_turn_and_not_on_a_hint() {
         let mut choice = choice();
         assert_eq!(choice.next().unwrap(), "b");
-        choice.fell_silent("b");
+        choice.mark_silent("b");
 
         assert_eq!(choice.next().unwrap(), "c");
         assert!(!choice.follow("b".to_owned()));
@@ -107,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn hints_in_circles_end_in_a_pause() {
+    fn circular_hints_end_in_a_backoff() {
         let mut choice = choice();
 
         let followed: Vec<_> = (0..4).map(|_| choice.follow("x".to_owned())).collect();
