@@ -200,7 +200,8 @@ impl BatchHeader {
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the payload is truncated or corrupt, or its record lengths do not match the header.
+    /// [`FormatError`]: the payload is truncated or corrupt, or its record lengths do not match the
+    /// header.
     pub fn check_payload(&self, batch: &[u8]) -> Result<(), FormatError> {
         let needed = self.total_bytes();
         let Some(payload) = batch.get(BATCH_HEADER_BYTES..needed) else {

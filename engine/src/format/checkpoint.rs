@@ -266,7 +266,8 @@ impl Checkpoint {
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the checkpoint is invalid. Use the other slot, or take the partition offline.
+    /// [`FormatError`]: the checkpoint is invalid. Use the other slot, or take the partition
+    /// offline.
     pub fn decode(bytes: &[u8]) -> Result<Checkpoint, FormatError> {
         let older = |version| {
             let envelope = Envelope { version, ..ENVELOPE };

@@ -199,7 +199,8 @@ impl FrameHeader {
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the header or table is corrupt, or the table's sizes do not add up to the batches.
+    /// [`FormatError`]: the header or table is corrupt, or the table's sizes do not add up to the
+    /// batches.
     pub fn decode_table(frame: &[u8]) -> Result<(FrameHeader, Vec<FrameEntry>), FormatError> {
         let (header, stored) = FrameHeader::decode_with_crc(frame)?;
         let needed = header.length_bytes();

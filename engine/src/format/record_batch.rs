@@ -60,7 +60,8 @@ impl RecordBatch {
     ///
     /// # Errors
     ///
-    /// [`BatchError`]: the payload exceeds a limit, does not hold exactly `records` records, or does not match the checksum.
+    /// [`BatchError`]: the payload exceeds a limit, does not hold exactly `records` records, or
+    /// does not match the checksum.
     pub fn from_payload(
         payload: Bytes,
         records: u32,
@@ -170,7 +171,8 @@ impl RecordBatchBuilder {
     ///
     /// # Errors
     ///
-    /// [`BatchError`]: the batch is full. The record was not added and the builder is unchanged; finish this batch and start another.
+    /// [`BatchError`]: the batch is full. The record was not added and the builder is unchanged;
+    /// finish this batch and start another.
     pub fn push(&mut self, record: &[u8]) -> Result<(), BatchError> {
         let bytes = self.bytes().saturating_add(RECORD_PREFIX_BYTES).saturating_add(record.len());
         if bytes > BATCH_BYTES_MAX {

@@ -58,7 +58,8 @@ impl SegmentHeader {
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the bytes are not a valid segment header. The file is treated as orphaned and never deleted.
+    /// [`FormatError`]: the bytes are not a valid segment header. The file is treated as orphaned
+    /// and never deleted.
     pub fn decode(bytes: &[u8]) -> Result<SegmentHeader, FormatError> {
         let mut fields = ENVELOPE.unwrap(bytes)?;
         let stream = StreamId(fields.u128()?);

@@ -95,7 +95,8 @@ impl StoredBatch {
     ///
     /// # Errors
     ///
-    /// [`FormatError`]: the marker is intact but its payload is not a valid descriptor, so the configuration of its epoch is unknown.
+    /// [`FormatError`]: the marker is intact but its payload is not a valid descriptor, so the
+    /// configuration of its epoch is unknown.
     pub fn descriptor(&self) -> Result<Option<Descriptor>, FormatError> {
         self.is_marker().then(|| Descriptor::decode(&self.payload())).transpose()
     }

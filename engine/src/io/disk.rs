@@ -123,7 +123,8 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: the file is missing or already exists ([`OpenMode::CreateNew`]), access is denied, or too many files are open.
+    /// [`DiskError`]: the file is missing or already exists ([`OpenMode::CreateNew`]), access is
+    /// denied, or too many files are open.
     fn open(
         &self,
         path: &Path,
@@ -159,7 +160,8 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: the whole call failed. Errors of a single directory are in its [`DirectoryLook`].
+    /// [`DiskError`]: the whole call failed. Errors of a single directory are in its
+    /// [`DirectoryLook`].
     fn look_into(
         &self,
         directories: Vec<PathBuf>,
@@ -211,7 +213,9 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: it is unknown what is durable; sync each file and directory to find out. The source has the kind [`Unsupported`](std::io::ErrorKind::Unsupported) if the sync was not attempted because it would prove nothing on this file system.
+    /// [`DiskError`]: it is unknown what is durable; sync each file and directory to find out. The
+    /// source has the kind [`Unsupported`](std::io::ErrorKind::Unsupported) if the sync was not
+    /// attempted because it would prove nothing on this file system.
     fn sync_all(&self, files: Vec<PathBuf>) -> impl Future<Output = Result<(), DiskError>>;
 
     /// Makes earlier in-place overwrites of `files` durable.
@@ -252,7 +256,8 @@ pub trait DiskFile: Clone + std::fmt::Debug + 'static {
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: any part of the range may hold old or new bytes. Do not retry: the page cache cannot be trusted after a failed write.
+    /// [`DiskError`]: any part of the range may hold old or new bytes. Do not retry: the page cache
+    /// cannot be trusted after a failed write.
     ///
     /// # Panics
     ///
@@ -306,7 +311,8 @@ pub trait DiskFile: Clone + std::fmt::Debug + 'static {
     ///
     /// # Errors
     ///
-    /// [`DiskError`]: none of those writes can be assumed durable, even after a later sync succeeds.
+    /// [`DiskError`]: none of those writes can be assumed durable, even after a later sync
+    /// succeeds.
     fn sync(&self) -> impl Future<Output = Result<(), DiskError>>;
 
     /// Returns the file's length.

@@ -18,6 +18,7 @@
 //! This is the only module with `unsafe` code. No tokio-uring type appears in a public signature.
 
 pub mod arena;
+#[doc(hidden)]
 pub mod blocking;
 pub mod clock;
 #[doc(hidden)]
@@ -25,23 +26,27 @@ pub mod conformance;
 pub(crate) mod cores;
 pub mod disk;
 mod disk_calls;
+#[doc(hidden)]
 pub mod environment;
-#[expect(unsafe_code, reason = "a question to the file system that has no safe call")]
+#[expect(unsafe_code, reason = "the FIEMAP ioctl has no safe wrapper")]
 mod extents;
 mod failed_syncs;
 mod file_system;
 mod frame;
 mod in_flight;
 mod interrupts;
-#[expect(unsafe_code, reason = "a map of a file that nobody changes")]
+#[expect(unsafe_code, reason = "a memory map of an immutable file")]
 mod map;
+#[doc(hidden)]
 pub mod probe;
 mod regular;
 #[expect(unsafe_code, reason = "operations whose buffers the kernel uses until they complete")]
+#[doc(hidden)]
 pub mod ring;
 pub mod runtime;
 #[cfg(test)]
 mod runtime_tests;
+#[doc(hidden)]
 pub mod simulated;
 mod sockets;
 mod system_clock;
@@ -50,6 +55,7 @@ pub mod transport;
 mod whole_syncs;
 pub(crate) mod zeros;
 
+#[doc(inline)]
 pub use environment::{Environment, ShardMain, StartError, ThreadOptions};
 pub use failed_syncs::FailedSyncs;
 pub(crate) use map::FileMap;
