@@ -6,7 +6,7 @@
 //! allocation.
 
 mod buddy;
-mod holders;
+mod ref_count;
 #[expect(unsafe_code, reason = "references into the arena's map, guarded by its counts")]
 mod region;
 #[cfg(test)]

@@ -25,7 +25,7 @@ use super::failed_syncs::FailedSyncs;
 use super::file_system::FileSystem;
 use super::in_flight::InFlight;
 use super::regular::open_regular;
-use super::whole_syncs::WholeSyncs;
+use super::syncfs::WholeSyncs;
 use crate::id::{BLOCK_BYTES, Position};
 
 /// Runs blocking calls on the blocking pool of this thread's tokio runtime.

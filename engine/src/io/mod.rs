@@ -49,10 +49,10 @@ mod runtime_tests;
 #[doc(hidden)]
 pub mod simulated;
 mod sockets;
+mod syncfs;
 mod system_clock;
 mod tasks;
 pub mod transport;
-mod whole_syncs;
 pub(crate) mod zeros;
 
 #[doc(inline)]

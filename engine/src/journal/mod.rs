@@ -6,21 +6,21 @@
 //! journaled and when they are written back. The type parameter `O` is the owner of a group, and is
 //! opaque to this module.
 
+mod classify;
 mod fault;
+mod file;
 mod frame;
-mod judge;
-mod making;
 mod replay;
+mod scan;
 mod space;
 mod state;
-mod walk;
 
 pub use fault::{JournalFault, JournalFaultKind};
-pub(crate) use frame::{FrameBuilder, FramePiece};
-pub(crate) use making::{
+pub(crate) use file::{
     has_failed, list_journals, make_journal, note_failure, remove_journal,
     remove_unfinished_journals, set_journal_aside,
 };
+pub(crate) use frame::{FrameBuilder, FramePiece};
 pub(crate) use replay::{Behind, DamagedPlace, Following, Replay, replay};
+pub(crate) use scan::ReplayError;
 pub(crate) use state::{FRAME_ROOM_LARGE, FrameHold, FrameNumber, Journal, shorter_frame};
-pub(crate) use walk::ReplayError;

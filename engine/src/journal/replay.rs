@@ -4,10 +4,10 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use super::classify::{JudgedJournal, judge};
 use super::fault::JournalFault;
-use super::judge::{JudgedJournal, judge};
-use super::making::{has_trace, journal_path};
-use super::walk::{PartContent, ReplayError, walk};
+use super::file::{has_trace, journal_path};
+use super::scan::{PartContent, ReplayError, walk};
 use crate::format::{BatchHeader, FrameSequence};
 use crate::id::{JournalId, Offset, PartitionId, Position};
 use crate::io::disk::{Disk, OpenMode};

@@ -1,7 +1,7 @@
 //! Tests of journal replay, with corruption before, inside and after a partition's records.
 
-use super::super::judge::LostFrame;
-use super::super::walk::Part;
+use super::super::classify::LostFrame;
+use super::super::scan::Part;
 use super::*;
 use crate::format::{BatchKind, BatchStamp, RecordBatch};
 use crate::id::{Epoch, PartitionIndex, StreamId};

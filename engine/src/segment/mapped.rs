@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::group_walk::find_group;
+use super::group_check::find_group;
 use super::index::SparseIndex;
 use super::read_plan::{PlanStop, ReadPlanner};
 use super::reader::{

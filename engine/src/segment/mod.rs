@@ -6,9 +6,9 @@
 pub mod closing;
 #[cfg(test)]
 mod damage_tests;
-pub mod group_walk;
+pub mod file;
+pub mod group_check;
 pub mod index;
-pub mod maker;
 pub mod mapped;
 mod read_plan;
 pub mod reader;
@@ -27,12 +27,12 @@ pub(crate) use closing::missing_bytes;
 pub use closing::{
     CloseSegmentError, close_segment, load_footer, load_index, rebuild_footer, write_footer,
 };
-pub use index::SparseIndex;
-pub use maker::{
+pub use file::{
     MakeError, OpenSegmentError, is_recycled_name, make_segment, open_segment, recycled_path,
     reuse_segment, segment_id_of_name, segment_path,
 };
-pub(crate) use maker::{NextPiece, make_segment_paced};
+pub(crate) use file::{NextPiece, make_segment_paced};
+pub use index::SparseIndex;
 pub use mapped::SegmentMap;
 pub use reader::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadAnswer, SegmentReadError,
@@ -42,3 +42,7 @@ pub(crate) use reader::{READ_BYTES_MIN, piece_bytes_for};
 pub use scan::{CorruptRange, ScanError, ScanRange, ScanReport, Tail, scan_segment};
 pub use survey::{DurableClaim, durable_claim};
 pub use writer::{ReservedWrite, SegmentFull, SegmentWriter};
+
+// The released paths of two renamed modules.
+#[doc(hidden)]
+pub use self::{file as maker, group_check as group_walk};

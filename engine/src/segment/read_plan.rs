@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::group_walk::{FoundGroup, GroupBatches, find_group};
+use super::group_check::{FoundGroup, GroupBatches, find_group};
 use super::reader::{PayloadCheck, SegmentCursor, SegmentRead};
 use crate::format::{BatchHeader, BatchKind, FormatError};
 use crate::id::{Offset, Position, SegmentId};

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::group_walk::{FoundGroup, check_group, find_group};
+use super::group_check::{FoundGroup, check_group, find_group};
 use super::index::SparseIndex;
 use super::survey::{Survey, SurveyDepth, survey};
 use super::window::{Window, WindowError};

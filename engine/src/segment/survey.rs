@@ -1,7 +1,7 @@
 //! Looks ahead from a position where no group validates, to find the next valid group and the
 //! durable marks in later headers. It trusts only headers whose segment id and position match.
 
-use super::group_walk::{FoundGroup, check_group, find_group};
+use super::group_check::{FoundGroup, check_group, find_group};
 use super::scan::ScanError;
 use super::window::Window;
 use crate::format::{DurableMark, FIRST_GROUP_POSITION, Footer, GroupHeader, SegmentPoint};

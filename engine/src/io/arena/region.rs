@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use crossbeam::queue::ArrayQueue;
 use memmap2::{Advice, MmapMut};
 
-use super::holders::{Holders, Left};
+use super::ref_count::{Holders, Left};
 use crate::id::BLOCK_BYTES;
 
 /// A canary that debug builds write at the start of each freed block and check on reallocation. It

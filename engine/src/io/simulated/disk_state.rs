@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
+use super::directories::{Entry, Inode, Names};
 use super::faults::{FaultKind, FaultPlan};
 use super::file_content::{FileContent, PowerLoss};
 use super::latency;
-use super::names::{Entry, Inode, Names};
 use super::request::{Answer, Completion, OpenFile, Request};
 use crate::id::{BLOCK_BYTES, BootId};
 use crate::io::arena::Extent;

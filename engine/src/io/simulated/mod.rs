@@ -5,13 +5,13 @@
 //! that of `HashMap`.
 
 pub mod clock;
+mod directories;
 pub mod disk;
 mod disk_state;
 pub mod faults;
 mod file_content;
 mod latency;
 pub mod machine;
-mod names;
 pub mod network;
 mod request;
 pub mod runtime;

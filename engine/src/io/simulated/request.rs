@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use super::names::Inode;
+use super::directories::Inode;
 use crate::id::Position;
 use crate::io::arena::{Extent, SharedExtent};
 use crate::io::disk::{DirectoryEntry, DiskError, DiskOperation, DiskSpace, OpenMode, WriteMode};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::fault::JournalFaultKind;
-use super::walk::{FoundFrame, Part, WalkedJournal};
+use super::scan::{FoundFrame, Part, WalkedJournal};
 use crate::format::{FIRST_FRAME_POSITION, FrameSequence};
 use crate::id::{BLOCK_BYTES, PartitionId, Position};
 
@@ -120,7 +120,7 @@ impl JudgedJournal {
 
 #[cfg(test)]
 mod tests {
-    use super::super::walk::PartContent;
+    use super::super::scan::PartContent;
     use super::*;
     use crate::id::{Offset, PartitionIndex, StreamId};
 
