@@ -263,7 +263,7 @@ fn check_records(payload: &[u8], records: u32) -> Result<(), FormatError> {
         used += RECORD_PREFIX_BYTES + bytes;
     }
     if used != payload.len() {
-        return Err(ENVELOPE.field("bytes behind the last record", (payload.len() - used) as u64));
+        return Err(ENVELOPE.field("bytes after the last record", (payload.len() - used) as u64));
     }
     Ok(())
 }

@@ -34,7 +34,7 @@ fn encode(records: &[&[u8]], stamp: &BatchStamp) -> Vec<u8> {
 }
 
 #[test]
-fn records_come_back_with_their_offsets_and_stamp() {
+fn records_round_trip_with_their_offsets_and_stamp() {
     let bytes = Bytes::from(encode(&[b"one", b"", b"three"], &stamp(40)));
 
     let batch = StoredBatch::decode(&bytes).unwrap();
@@ -48,7 +48,7 @@ fn records_come_back_with_their_offsets_and_stamp() {
 }
 
 #[test]
-fn bytes_behind_the_batch_are_left_out() {
+fn bytes_after_the_batch_are_ignored() {
     let mut bytes = encode(&[b"one"], &stamp(0));
     let batch_bytes = bytes.len();
     bytes.extend([1; 99]);
@@ -77,7 +77,7 @@ fn batch_over_the_limit_is_refused_and_keeps_what_it_had() {
 }
 
 #[test]
-fn newer_version_is_told_apart_from_a_flipped_version() {
+fn newer_version_is_distinguished_from_a_flipped_bit() {
     let mut newer = encode(&[b"one"], &stamp(0));
     let envelope = super::Envelope { version: 2, ..ENVELOPE };
     envelope.seal(&mut newer[..BATCH_HEADER_BYTES]);
@@ -134,7 +134,10 @@ proptest! {
     }
 
     #[test]
-    fn flipped_bit_is_always_found(record in prop::collection::vec(any::<u8>(), 0..200), bit: prop::sample::Index) {
+    fn flipped_bit_is_always_detected(
+        record in prop::collection::vec(any::<u8>(), 0..200),
+        bit: prop::sample::Index,
+    ) {
         let mut bytes = encode(&[&record, b"tail"], &stamp(5));
         let bit = bit.index(bytes.len() * 8);
         bytes[bit / 8] ^= 1 << (bit % 8);
@@ -142,7 +145,10 @@ proptest! {
     }
 
     #[test]
-    fn cut_batch_is_always_found(record in prop::collection::vec(any::<u8>(), 0..200), cut: prop::sample::Index) {
+    fn truncated_batch_is_always_detected(
+        record in prop::collection::vec(any::<u8>(), 0..200),
+        cut: prop::sample::Index,
+    ) {
         let bytes = encode(&[&record], &stamp(5));
         let cut = cut.index(bytes.len());
         assert!(StoredBatch::decode(&Bytes::from(bytes).slice(..cut)).is_err());

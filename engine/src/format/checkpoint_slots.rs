@@ -3,8 +3,8 @@
 //!
 //! | at | bytes | field |
 //! |---|---|---|
-//! | 0 | half the file | slot 0: the checkpoint with the last even sequence, then zeros |
-//! | half the file | half the file | slot 1: the checkpoint with the last odd sequence, then zeros |
+//! | 0 | half the file | slot 0: the last checkpoint with an even sequence, then zeros |
+//! | middle | half the file | slot 1: the last checkpoint with an odd sequence, then zeros |
 //!
 //! A crash during the write of one slot leaves the other intact. A slot that is corrupted *later*
 //! looks the same as a torn one, so every state is written to both slots, under consecutive
@@ -57,7 +57,7 @@ pub struct BelievedCheckpoint {
 #[non_exhaustive]
 pub enum SlotsError {
     /// Neither slot is valid.
-    #[error("no slot is whole: first {first}; second {second}")]
+    #[error("neither slot is valid: first {first}; second {second}")]
     BothDamaged {
         /// The error of the first slot.
         first: FormatError,
@@ -71,7 +71,7 @@ pub enum SlotsError {
         newer: FormatError,
     },
     /// Both slots have the same sequence number.
-    #[error("both slots carry the sequence {sequence}")]
+    #[error("both slots have the sequence number {sequence}")]
     SameSequence {
         /// The duplicate sequence number.
         sequence: u64,
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn last_written_checkpoint_is_believed_and_in_both_slots() {
+    fn latest_checkpoint_is_current_and_in_both_slots() {
         let mut file = Vec::new();
         for sequence in [1, 3, 5] {
             write(&mut file, &checkpoint(sequence));
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_in_both_slots_is_never_guessed_around() {
+    fn corruption_in_both_slots_is_an_error() {
         let mut file = Vec::new();
         write(&mut file, &checkpoint(1));
         file[30] ^= 1;

@@ -75,7 +75,7 @@ pub(in crate::format) fn checkpoint(sequence: u64) -> Checkpoint {
 }
 
 #[test]
-fn checkpoint_comes_back() {
+fn checkpoint_round_trips() {
     let full = checkpoint(9);
     let bare = Checkpoint {
         descriptor: None,
@@ -146,7 +146,7 @@ proptest! {
     }
 
     #[test]
-    fn flip_or_cut_is_found(at: prop::sample::Index, cut: prop::sample::Index) {
+    fn bit_flip_or_truncation_is_detected(at: prop::sample::Index, cut: prop::sample::Index) {
         let mut bytes = checkpoint(1).encode();
         assert!(Checkpoint::decode(&bytes[..cut.index(bytes.len())]).is_err());
         let bit = at.index(bytes.len() * 8);

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use super::envelope::Envelope;
 use super::error::{FormatError, Structure};
 use super::fields::FieldVec;
-use super::ledger::{read_either, twice};
+use super::ledger::{duplicate, read_either};
 use crate::id::{PartitionId, PartitionIndex, StreamId};
 
 const ENVELOPE: Envelope = Envelope::of_payload(Structure::CopyList, *b"PCPY", 1);
@@ -29,15 +29,15 @@ pub type CopyList = BTreeMap<PartitionId, u64>;
 
 /// Encodes the whole file of a replica list.
 #[must_use]
-pub fn encode_copy_list(copies: &CopyList) -> Vec<u8> {
+pub fn encode_copy_list(replicas: &CopyList) -> Vec<u8> {
     let mut fields = FieldVec::default();
-    fields.count(copies.len());
-    for (partition, loss_generation) in copies {
+    fields.count(replicas.len());
+    for (partition, loss_generation) in replicas {
         fields.u128(partition.stream.0);
         fields.u32(partition.index.0);
         fields.u64(*loss_generation);
     }
-    twice(ENVELOPE.wrap(&fields.bytes))
+    duplicate(ENVELOPE.wrap(&fields.bytes))
 }
 
 /// Decodes a whole file from whichever half is intact.
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn list_outlives_damage_in_one_place() {
+    fn list_survives_corruption_in_one_half() {
         let copy = |index| {
             let stream = StreamId(7 << 70);
             (PartitionId { stream, index: PartitionIndex(index) }, u64::from(index) * 3)

@@ -206,7 +206,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn descriptor_comes_back() {
+    fn descriptor_round_trips() {
         assert_eq!(Descriptor::decode(&descriptor().encode()), Ok(descriptor()));
     }
 
@@ -218,7 +218,7 @@ pub(super) mod tests {
         }
 
         #[test]
-        fn flip_or_cut_is_found(at: prop::sample::Index, cut: prop::sample::Index) {
+        fn bit_flip_or_truncation_is_detected(at: prop::sample::Index, cut: prop::sample::Index) {
             let mut bytes = descriptor().encode();
             assert!(Descriptor::decode(&bytes[..cut.index(bytes.len())]).is_err());
             let bit = at.index(bytes.len() * 8);

@@ -42,11 +42,11 @@ impl std::fmt::Display for Structure {
             Structure::JournalHeader => "journal header",
             Structure::JournalFrame => "journal frame",
             Structure::Checkpoint => "checkpoint",
-            Structure::Ledger => "file of promises",
-            Structure::CopyList => "list of copies",
+            Structure::Ledger => "promise batch",
+            Structure::CopyList => "replica list",
             Structure::Descriptor => "descriptor",
             Structure::Identity => "data directory identity",
-            Structure::ReplicaMessage => "message of a replica",
+            Structure::ReplicaMessage => "replica message",
         })
     }
 }
@@ -66,7 +66,7 @@ pub enum FormatError {
         needed: usize,
     },
     /// The first four bytes are not the structure's magic number.
-    #[error("{what}: magic {found:#010x} is not ours")]
+    #[error("{what}: unexpected magic {found:#010x}")]
     Magic {
         /// The structure that was expected.
         what: Structure,

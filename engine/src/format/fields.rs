@@ -147,7 +147,7 @@ impl<'a> FieldReader<'a> {
     pub(crate) fn end(&self) -> Result<(), FormatError> {
         match self.bytes.len().saturating_sub(self.at) {
             0 => Ok(()),
-            left => Err(self.refuse("bytes behind the last field", left as u64)),
+            left => Err(self.refuse("bytes after the last field", left as u64)),
         }
     }
 

@@ -13,7 +13,9 @@
 //! | 56 | 8 | last chain |
 //! | 64 | 8 | first append time |
 //! | 72 | 8 | last append time |
-//! | 80 | 4 | index entries, each 24 bytes: offset, position of the group, append time of its first batch |
+//! | 80 | 4 | index entries |
+//!
+//! Each index entry has 24 bytes: offset, position of the group, append time of its first batch.
 
 use super::envelope::{Envelope, WRAPPED_HEADER_BYTES};
 use super::error::{FormatError, Structure};

@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn header_comes_back() {
+    fn header_round_trips() {
         let mut bytes = [0xff; 200];
 
         let crc = header().write(&mut bytes);
@@ -253,7 +253,7 @@ mod tests {
 
     // L32
     #[test]
-    fn offsets_and_positions_above_32_bits_come_back() {
+    fn offsets_and_positions_above_32_bits_round_trip() {
         let mut header = header();
         header.position = Position(5 << 32);
         header.base_offset = Offset(1 << 40);
@@ -311,7 +311,7 @@ mod tests {
         }
 
         #[test]
-        fn flipped_or_cut_header_is_found(bit in 0..96 * 8usize, cut in 0..96usize) {
+        fn flipped_or_truncated_header_is_detected(bit in 0..96 * 8usize, cut in 0..96usize) {
             let mut bytes = [0; GROUP_HEADER_BYTES];
             header().write(&mut bytes);
             assert!(GroupHeader::decode(&bytes[..cut]).is_err());

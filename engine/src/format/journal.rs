@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_header_is_known_for_what_it_was() {
+    fn corrupt_header_is_recognised_as_a_remnant() {
         let (journal, position) = (header().journal, header().position);
         for at in 0..FRAME_HEADER_BYTES {
             let mut damaged = frame();
@@ -340,12 +340,12 @@ mod tests {
         let mut burst = frame();
         burst[23..40].fill(0xee);
         assert!(FrameHeader::is_remnant(&burst, journal, position));
-        assert!(!FrameHeader::is_remnant(&frame(), JournalId(1), position), "all a producer knows");
+        assert!(!FrameHeader::is_remnant(&frame(), JournalId(1), position), "forged by a producer");
         assert!(!FrameHeader::is_remnant(&[0; 64], journal, position));
     }
 
     #[test]
-    fn cut_frame_is_refused() {
+    fn truncated_frame_is_rejected() {
         let whole = frame();
         for bytes in 0..header().length_bytes() {
             assert!(FrameHeader::decode_table(&whole[..bytes]).is_err(), "{bytes} bytes");

@@ -44,16 +44,16 @@ pub fn encode_ledger(entries: &[LedgerEntry]) -> Vec<u8> {
         fields.count(descriptor.len());
         fields.raw(&descriptor);
     }
-    twice(ENVELOPE.wrap(&fields.bytes))
+    duplicate(ENVELOPE.wrap(&fields.bytes))
 }
 
 /// Builds a file that holds a structure twice, once in each half, zero-padded to whole blocks.
-pub(super) fn twice(mut copy: Vec<u8>) -> Vec<u8> {
+pub(super) fn duplicate(mut copy: Vec<u8>) -> Vec<u8> {
     copy.resize(copy.len().next_multiple_of(BLOCK_BYTES), 0);
     copy.repeat(2)
 }
 
-/// Decodes a file built by [`twice`] from whichever half is intact.
+/// Decodes a file built by [`duplicate`] from whichever half is intact.
 pub(super) fn read_either<T>(
     file: &[u8],
     decode: impl Fn(&[u8]) -> Result<T, FormatError>,
@@ -62,7 +62,7 @@ pub(super) fn read_either<T>(
     match decode(first) {
         Ok(content) => Ok(content),
         Err(damaged) => {
-            tracing::warn!(%damaged, "one of two copies is damaged; the other one is read");
+            tracing::warn!(%damaged, "the first half of a file is corrupt; reading its duplicate");
             decode(second)
         }
     }
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn promises_outlive_damage_in_one_place() {
+    fn promises_survive_corruption_in_one_half() {
         let file = encode_ledger(&entries());
         assert_eq!(decode_ledger(&file), Ok(entries()));
         for half in [0, file.len() / 2] {

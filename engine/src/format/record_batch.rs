@@ -263,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn encoded_payload_is_taken_as_it_is_or_refused() {
+    fn encoded_payload_is_validated() {
         let mut builder = RecordBatch::builder();
         builder.push(b"abc").unwrap();
         builder.push(b"").unwrap();

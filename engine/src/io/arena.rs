@@ -44,8 +44,9 @@ impl Arena {
     /// If the memory cannot be mapped. [`Arena::map`] returns an error instead.
     #[must_use]
     pub fn new(capacity_bytes: usize) -> Arena {
-        Arena::map(capacity_bytes)
-            .unwrap_or_else(|error| panic!("no arena of {capacity_bytes} bytes: {error}"))
+        Arena::map(capacity_bytes).unwrap_or_else(|error| {
+            panic!("cannot map an arena of {capacity_bytes} bytes: {error}")
+        })
     }
 
     /// Creates an arena of `capacity_bytes`, rounded up to whole blocks.
@@ -100,7 +101,7 @@ impl Arena {
     /// [`SharedExtent::mark_lent`].
     #[must_use]
     pub fn lent_bytes(&self) -> usize {
-        self.region.lent_bytes()
+        self.region.pinned_bytes()
     }
 
     /// Returns whether `bytes` points into this arena.
@@ -122,7 +123,7 @@ impl Arena {
     fn collect_returned(&self) -> std::cell::RefMut<'_, FreeBlocks> {
         let mut free = self.free.borrow_mut();
         while let Some(run) = self.region.take_returned() {
-            free.give_back(run.first, run.blocks);
+            free.free_run(run.first, run.blocks);
         }
         free
     }
@@ -242,13 +243,13 @@ impl SharedExtent {
     ///
     /// The whole extent counts towards [`Arena::lent_bytes`] until its last reference is dropped.
     pub fn mark_lent(&self) {
-        self.hold.mark_lent();
+        self.hold.mark_pinned();
     }
 
     /// Returns whether [`mark_lent`](Self::mark_lent) has been called on any part of the extent.
     #[must_use]
     pub fn is_lent(&self) -> bool {
-        self.hold.is_lent()
+        self.hold.is_pinned()
     }
 
     /// Returns the arena bytes that this reference keeps allocated: the whole extent, even if this

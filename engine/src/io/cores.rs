@@ -16,7 +16,7 @@ thread_local! {
     /// On a shard's thread: the cores that its helpers may use.
     static HELPERS: Cell<Option<CpuSet>> = const { Cell::new(None) };
     /// On a helper thread: whether its inherited affinity has been widened.
-    static IS_FREE: Cell<bool> = const { Cell::new(false) };
+    static IS_UNPINNED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Pins this thread to the core for shard `index`, whose data is in `directory`, and returns the
@@ -47,7 +47,7 @@ pub(super) fn spawn_helper<A: Send + 'static>(
 ) -> JoinHandle<A> {
     let allowed = HELPERS.get();
     tokio::task::spawn_blocking(move || {
-        if let Some(allowed) = allowed.filter(|_| !IS_FREE.replace(true)) {
+        if let Some(allowed) = allowed.filter(|_| !IS_UNPINNED.replace(true)) {
             // On failure the helper still works, on the shard's core.
             let _ = sched_setaffinity(None, &allowed);
         }
@@ -60,12 +60,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shards_go_round_the_cores_from_the_one_that_is_interrupted() {
+    fn shards_are_assigned_round_robin_from_the_interrupt_core() {
         let core = |index, interrupted| core_of_shard(index, vec![2, 3, 5], interrupted);
 
         assert_eq!([0, 1, 2, 3].map(|index| core(index, None)), [2, 3, 5, 2].map(Some));
         assert_eq!([0, 1, 2, 3].map(|index| core(index, Some(3))), [3, 5, 2, 3].map(Some));
-        assert_eq!(core(0, Some(4)), Some(2), "a core that may not be used");
+        assert_eq!(core(0, Some(4)), Some(2), "the interrupt core is not allowed");
         assert_eq!(core_of_shard(0, Vec::new(), Some(1)), None);
     }
 

@@ -25,7 +25,7 @@ use super::failed_syncs::FailedSyncs;
 use super::file_system::FileSystem;
 use super::in_flight::InFlight;
 use super::regular::open_regular;
-use super::syncfs::WholeSyncs;
+use super::syncfs::FileSystemSyncs;
 use crate::id::{BLOCK_BYTES, Position};
 
 /// Runs blocking calls on the blocking pool of this thread's tokio runtime.
@@ -33,9 +33,9 @@ use crate::id::{BLOCK_BYTES, Position};
 pub(super) struct DiskCalls {
     in_flight: InFlight,
     failed_syncs: Arc<FailedSyncs>,
-    whole_syncs: Arc<WholeSyncs>,
+    file_system_syncs: Arc<FileSystemSyncs>,
     /// Limits the number of concurrent calls.
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl DiskCalls {
@@ -45,8 +45,8 @@ impl DiskCalls {
         failed_syncs: Arc<FailedSyncs>,
         calls_max: usize,
     ) -> DiskCalls {
-        let turns = Arc::new(Semaphore::new(calls_max));
-        DiskCalls { in_flight, failed_syncs, whole_syncs: Arc::default(), turns }
+        let permits = Arc::new(Semaphore::new(calls_max));
+        DiskCalls { in_flight, failed_syncs, file_system_syncs: Arc::default(), permits }
     }
 
     pub(super) fn failed_syncs(&self) -> &FailedSyncs {
@@ -62,12 +62,13 @@ impl DiskCalls {
         position: Option<Position>,
         call: impl FnOnce(&Path) -> io::Result<R> + Send + 'static,
     ) -> Result<R, DiskError> {
-        let turn = Arc::clone(&self.turns).acquire_owned().await.expect("it is never closed");
+        let permit =
+            Arc::clone(&self.permits).acquire_owned().await.expect("the semaphore is never closed");
         let ticket = self.in_flight.ticket();
         let owned_path = path.to_path_buf();
         let task = spawn_helper(move || {
             let answer = call(&owned_path);
-            drop(turn);
+            drop(permit);
             drop(ticket);
             answer
         });
@@ -87,10 +88,10 @@ impl DiskCalls {
         mode: OpenMode,
         direct: bool,
     ) -> Result<OpenedFile, DiskError> {
-        let whole_syncs = Arc::clone(&self.whole_syncs);
+        let file_system_syncs = Arc::clone(&self.file_system_syncs);
         let open = move |path: &Path| {
             if mode != OpenMode::Read {
-                whole_syncs.watch(path)?;
+                file_system_syncs.watch(path)?;
             }
             open(path, mode, direct)
         };
@@ -153,9 +154,11 @@ impl DiskCalls {
 
     pub(super) async fn sync_all(&self, files: Vec<PathBuf>) -> Result<(), DiskError> {
         let first = files.first().cloned().unwrap_or_default();
-        let whole_syncs = Arc::clone(&self.whole_syncs);
-        self.run(DiskOperation::SyncAll, &first, None, move |_: &Path| whole_syncs.sync(&files))
-            .await
+        let file_system_syncs = Arc::clone(&self.file_system_syncs);
+        self.run(DiskOperation::SyncAll, &first, None, move |_: &Path| {
+            file_system_syncs.sync(&files)
+        })
+        .await
     }
 
     pub(super) async fn space(&self, path: &Path) -> Result<DiskSpace, DiskError> {
@@ -182,7 +185,7 @@ pub(super) struct OpenedFile {
 
 impl OpenedFile {
     pub(super) fn descriptor(&self) -> &OwnedFd {
-        self.descriptor.open.as_ref().expect("open until it drops")
+        self.descriptor.open.as_ref().expect("the descriptor is open until it is dropped")
     }
 
     pub(super) fn shares_syncs(&self) -> bool {
@@ -196,16 +199,16 @@ impl OpenedFile {
 
 /// Returns the files whose syncs cover all of `files`: one per device, plus every file that does
 /// not share syncs.
-pub(super) fn one_a_cache<F>(
+pub(super) fn one_per_cache<F>(
     files: &[F],
     opened: impl Fn(&F) -> &OpenedFile,
 ) -> impl Iterator<Item = &F> {
-    let is_done = move |place: usize| {
-        let file = opened(&files[place]);
+    let is_done = move |index: usize| {
+        let file = opened(&files[index]);
         file.shares_syncs()
-            && files[..place].iter().any(|before| opened(before).cache == file.cache)
+            && files[..index].iter().any(|before| opened(before).cache == file.cache)
     };
-    files.iter().enumerate().filter(move |(place, _)| !is_done(*place)).map(|(_, file)| file)
+    files.iter().enumerate().filter(move |(index, _)| !is_done(*index)).map(|(_, file)| file)
 }
 
 /// A descriptor that is closed on a helper thread. Closing an unlinked file frees its blocks, which
@@ -443,11 +446,11 @@ fn sync_directory(path: &Path) -> io::Result<()> {
 
 /// Asserts the alignment that [`DiskFile::write`](super::disk::DiskFile::write) requires.
 pub(super) fn assert_writable(bytes: &SharedExtent, position: Position) {
-    assert!(position.is_block_aligned(), "a write starts on a block, not at {position}");
-    assert!(bytes.len().is_multiple_of(BLOCK_BYTES), "a write has whole blocks");
+    assert!(position.is_block_aligned(), "a write must be block-aligned, got {position}");
+    assert!(bytes.len().is_multiple_of(BLOCK_BYTES), "a write must consist of whole blocks");
     assert!(
         bytes.as_slice().as_ptr().addr().is_multiple_of(BLOCK_BYTES),
-        "the bytes of a write start on a block of memory"
+        "a write's buffer must be block-aligned"
     );
 }
 
@@ -481,14 +484,11 @@ mod tests {
     }
 
     #[test]
-    fn one_sync_does_for_the_files_of_one_cache_only() {
+    fn one_sync_covers_only_the_files_of_one_device() {
         let directory = scratch_directory();
         let open = |name: &str, cache| {
             let file = open(&directory.path().join(name), OpenMode::CreateNew, false).unwrap();
-            assert!(
-                !file.shares_syncs(),
-                "what goes through the page cache is synced file by file"
-            );
+            assert!(!file.shares_syncs(), "buffered files are synced one by one");
             OpenedFile { cache, ..file }
         };
         let files = [
@@ -500,14 +500,14 @@ mod tests {
             open("f", Some(2)),
         ];
 
-        let synced: Vec<_> = one_a_cache(&files, |file| file).map(|file| &file.path).collect();
+        let synced: Vec<_> = one_per_cache(&files, |file| file).map(|file| &file.path).collect();
 
         let names = ["a", "c", "d", "e"].map(|name| directory.path().join(name));
         assert_eq!(synced, names.iter().collect::<Vec<_>>());
     }
 
     #[test]
-    fn names_that_go_during_a_listing_are_passed_over() {
+    fn entries_removed_during_a_listing_are_skipped() {
         let directory = scratch_directory();
         let path = directory.path();
         std::fs::write(path.join("stays"), []).unwrap();

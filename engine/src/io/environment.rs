@@ -59,7 +59,7 @@ impl ThreadOptions {
 #[non_exhaustive]
 pub enum StartError {
     /// The arena could not be mapped.
-    #[error("no memory for an arena of {bytes} bytes: {source}")]
+    #[error("cannot map an arena of {bytes} bytes: {source}")]
     Arena {
         /// The requested size.
         bytes: usize,
@@ -68,13 +68,13 @@ pub enum StartError {
     },
     /// The kernel refused to create an io_uring instance. `io::probe::probe` reports the cause and
     /// the fix.
-    #[error("no io_uring: {source}")]
+    #[error("cannot start io_uring: {source}")]
     Ring {
         /// The underlying OS error.
         source: std::io::Error,
     },
     /// The runtime could not create its threads, timers or event descriptors.
-    #[error("no runtime: {source}")]
+    #[error("cannot start the runtime: {source}")]
     Runtime {
         /// The underlying OS error.
         source: std::io::Error,

@@ -10,7 +10,7 @@ use std::os::fd::OwnedFd;
 use rustix::ioctl::{Opcode, Updater, ioctl, opcode};
 
 /// Source: linux/fs.h.
-const FS_IOC_FIEMAP: Opcode = opcode::read_write::<Question>(b'f', 11);
+const FS_IOC_FIEMAP: Opcode = opcode::read_write::<FiemapHeader>(b'f', 11);
 
 /// Source: linux/fiemap.h.
 const FIEMAP_EXTENT_UNWRITTEN: u32 = 0x800;
@@ -22,7 +22,7 @@ const EXTENTS_MAX: u32 = 32;
 /// The layout of `struct fiemap`, without its extents.
 #[derive(Default)]
 #[repr(C)]
-struct Question {
+struct FiemapHeader {
     start: u64,
     length: u64,
     flags: u32,
@@ -46,11 +46,11 @@ struct FileExtent {
 #[derive(Default)]
 #[repr(C)]
 struct ExtentMap {
-    question: Question,
+    header: FiemapHeader,
     extents: [FileExtent; EXTENTS_MAX as usize],
 }
 
-const _: () = assert!(size_of::<Question>() == 32 && size_of::<FileExtent>() == 56);
+const _: () = assert!(size_of::<FiemapHeader>() == 32 && size_of::<FileExtent>() == 56);
 
 /// Returns whether the first `length` bytes of a file contain neither a hole nor an unwritten
 /// extent.
@@ -62,14 +62,15 @@ pub(super) fn is_written(descriptor: &OwnedFd, length: u64) -> io::Result<bool> 
     let mut written_end = 0;
     while written_end < length {
         let start = written_end;
-        let question = Question { start, length, extent_count: EXTENTS_MAX, ..Question::default() };
-        let mut map = ExtentMap { question, ..ExtentMap::default() };
+        let header =
+            FiemapHeader { start, length, extent_count: EXTENTS_MAX, ..FiemapHeader::default() };
+        let mut map = ExtentMap { header, ..ExtentMap::default() };
         // SAFETY: the ioctl takes a `struct fiemap` followed by space for `extent_count` extents,
         // which is the layout of `map`.
         let call = unsafe { Updater::<FS_IOC_FIEMAP, _>::new(&mut map) };
         // SAFETY: the ioctl writes integers into `map` and changes nothing else.
         unsafe { ioctl(descriptor, call) }?;
-        for extent in map.extents.iter().take(map.question.mapped_extents as usize) {
+        for extent in map.extents.iter().take(map.header.mapped_extents as usize) {
             let is_unwritten =
                 extent.flags & (FIEMAP_EXTENT_UNWRITTEN | FIEMAP_EXTENT_UNKNOWN) != 0;
             if is_unwritten || extent.logical > written_end {

@@ -77,7 +77,7 @@ mod tests {
 
     // A thin-provisioned device that is out of space fails write-backs with ENOSPC.
     #[test]
-    fn sync_without_room_has_failed_but_a_write_without_room_has_not_synced() {
+    fn enospc_counts_as_a_failed_sync_for_syncs_but_not_for_writes() {
         assert!(counts(DiskOperation::Sync, Errno::NOSPC));
         assert!(counts(DiskOperation::SyncAll, Errno::NOSPC));
         assert!(!counts(DiskOperation::Write, Errno::NOSPC));
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_that_takes_no_sync_casts_no_doubt_on_others() {
+    fn unsupported_directory_sync_is_not_a_failed_sync() {
         for errno in [Errno::INVAL, Errno::ROFS, Errno::ACCESS] {
             assert!(!counts(DiskOperation::SyncDirectory, errno), "{errno}");
         }

@@ -170,13 +170,13 @@ impl fmt::Display for StorageFinding {
             ),
             StorageFinding::SectorsTooLarge { sector_bytes } => write!(
                 f,
-                "is on a device with sectors of {sector_bytes} bytes: a power cut during a write can \
-                 damage acknowledged records in the same sector"
+                "is on a device with sectors of {sector_bytes} bytes: a power cut during a write \
+                 can damage acknowledged records in the same sector"
             ),
             StorageFinding::CopyOnWrite { file_system } => write!(
                 f,
-                "is on {file_system}, which copies on write: a full disk can stop partitions instead \
-                 of only refusing appends"
+                "is on {file_system}, which copies on write: a full disk can stop partitions \
+                 instead of only refusing appends"
             ),
         }
     }

@@ -14,7 +14,7 @@ const RECEIVE_BYTES: usize = 64 << 10;
 /// allocates at most this much.
 const STEP_BYTES: usize = 1 << 20;
 /// A buffer with less spare capacity than this is grown before the next receive.
-const ROOM_BYTES_MIN: usize = 4 << 10;
+const SPARE_BYTES_MIN: usize = 4 << 10;
 
 /// A frame length that exceeds the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl OutgoingFrame {
             written -= part.len();
             self.rest.pop();
         }
-        assert!(written == 0, "no more was written than there is");
+        assert!(written == 0, "more bytes were sent than the frame has");
     }
 }
 
@@ -93,11 +93,11 @@ impl FrameBuffer {
 
     /// Takes the buffer out for a receive that appends to it. The buffer has spare capacity for the
     /// rest of the current frame, or for one growth step of it.
-    pub(super) fn take_with_room(&mut self) -> BytesMut {
+    pub(super) fn take_with_capacity(&mut self) -> BytesMut {
         let held = self.bytes.len();
         let missing = (PREFIX_BYTES + self.announced().unwrap_or(0)).saturating_sub(held);
-        let room = self.bytes.capacity() - held;
-        if room < missing.clamp(ROOM_BYTES_MIN, STEP_BYTES) {
+        let spare = self.bytes.capacity() - held;
+        if spare < missing.clamp(SPARE_BYTES_MIN, STEP_BYTES) {
             let step = missing.min(STEP_BYTES.max(held));
             self.bytes.reserve(step.max(RECEIVE_BYTES));
         }
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     fn receive(buffer: &mut FrameBuffer, bytes: &[u8]) {
-        let mut taken = buffer.take_with_room();
+        let mut taken = buffer.take_with_capacity();
         taken.extend_from_slice(bytes);
         buffer.put_back(taken);
     }
@@ -164,14 +164,14 @@ mod tests {
     }
 
     #[test]
-    fn memory_for_a_long_frame_is_taken_while_it_arrives() {
+    fn buffer_of_a_large_frame_grows_as_it_arrives() {
         let frame = vec![7; FRAME_BYTES_MAX];
         let mut buffer = FrameBuffer::default();
         receive(&mut buffer, &u32::try_from(frame.len()).unwrap().to_le_bytes());
 
         for bytes in frame.chunks(100_000) {
             assert_eq!(buffer.next_frame(FRAME_BYTES_MAX), Ok(None));
-            let taken = buffer.take_with_room();
+            let taken = buffer.take_with_capacity();
             assert!(taken.capacity() <= 2 * (taken.len() + STEP_BYTES));
             buffer.put_back(taken);
             receive(&mut buffer, bytes);
@@ -181,17 +181,17 @@ mod tests {
     }
 
     #[test]
-    fn begun_frame_gets_room_for_its_rest() {
+    fn partial_frame_gets_capacity_for_its_rest() {
         let mut buffer = FrameBuffer::default();
         receive(&mut buffer, &1_000_000_u32.to_le_bytes());
 
-        let taken = buffer.take_with_room();
+        let taken = buffer.take_with_capacity();
 
         assert!(taken.capacity() - taken.len() >= 1_000_000);
     }
 
     #[test]
-    fn frame_over_the_limit_is_not_offered() {
+    fn frame_over_the_limit_is_not_sent() {
         let part = Bytes::from(vec![0; FRAME_BYTES_MAX]);
 
         assert!(OutgoingFrame::new(vec![part.clone()]).is_ok());

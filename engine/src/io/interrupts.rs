@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_that_is_not_there_yet_is_no_mistake() {
+    fn missing_directory_uses_the_device_of_its_ancestor() {
         let scratch = tempfile::tempdir().unwrap();
         let core = core_of(&scratch.path().join("not/yet"));
         assert_eq!(core, core_of(scratch.path()));

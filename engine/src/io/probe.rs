@@ -127,7 +127,8 @@ impl fmt::Display for Finding {
         match self {
             Finding::KernelTooOld { release, lacks } => write!(
                 f,
-                "kernel {release} lacks io_uring's {lacks}: run Linux 5.15 or later, or choose blocking I/O"
+                "kernel {release} lacks io_uring's {lacks}: run Linux 5.15 or later, or choose \
+                 blocking I/O"
             ),
             Finding::RingDisabled { io_uring_disabled } => write!(
                 f,
@@ -137,45 +138,50 @@ impl fmt::Display for Finding {
             Finding::RingForbidden { source } if source.kind() == io::ErrorKind::Unsupported => {
                 write!(
                     f,
-                    "io_uring_setup is missing ({source}): a container's seccomp profile hides it, or the kernel was \
-                 built without it; allow io_uring_setup, io_uring_enter and io_uring_register, or choose blocking I/O"
+                    "io_uring_setup is missing ({source}): a container's seccomp profile hides \
+                     it, or the kernel was built without it; allow io_uring_setup, io_uring_enter \
+                     and io_uring_register, or choose blocking I/O"
                 )
             }
             Finding::DirectUnconfirmed { release } => write!(
                 f,
-                "kernel {release} does not tell whether writes bypass the page cache, so files share no syncs and \
-                 new segments are filled with zeros first: run Linux 6.1 or later"
+                "kernel {release} does not report whether writes bypass the page cache, so each \
+                 file is synced separately and new segments are zero-filled: run Linux 6.1 or \
+                 later"
             ),
             Finding::RingForbidden { source } => write!(
                 f,
-                "io_uring_setup is forbidden ({source}), probably by a container's seccomp profile: allow \
-                 io_uring_setup, io_uring_enter and io_uring_register, or choose blocking I/O"
+                "io_uring_setup is forbidden ({source}), probably by a container's seccomp \
+                 profile: allow io_uring_setup, io_uring_enter and io_uring_register, or choose \
+                 blocking I/O"
             ),
             Finding::RingRefused { source } => write!(
                 f,
-                "no ring could be made ({source}): check the limits of open files and locked memory, \
-                 or choose blocking I/O"
+                "cannot create an io_uring instance ({source}): check the limits on open files \
+                 and locked memory, or choose blocking I/O"
             ),
             Finding::MemlockTooLow { limit_bytes, needed_bytes } => write!(
                 f,
-                "{limit_bytes} bytes may be locked in memory and the arenas need {needed_bytes}, they stay \
-                 unregistered and writes cost a little more: raise memlock (ulimit -l, LimitMEMLOCK=)"
+                "the memlock limit is {limit_bytes} bytes but the arenas need {needed_bytes}, so \
+                 they are not registered and writes are slightly slower: raise memlock (ulimit \
+                 -l, LimitMEMLOCK=)"
             ),
             Finding::DirectRefused { directory } => write!(
                 f,
-                "the file system of {} has no O_DIRECT, files go through the page cache: \
-                 put the data directory on ext4 or xfs",
+                "the file system of {} does not support O_DIRECT, so files go through the page \
+                 cache: put the data directory on ext4 or xfs",
                 directory.display()
             ),
             Finding::AlignmentTooLarge { directory, alignment_bytes } => write!(
                 f,
-                "O_DIRECT needs blocks of {alignment_bytes} bytes under {} and the log has {BLOCK_BYTES}: \
-                 use another device, or choose blocking I/O",
+                "O_DIRECT needs blocks of {alignment_bytes} bytes under {}, but the log uses \
+                 {BLOCK_BYTES}: use another device, or choose blocking I/O",
                 directory.display()
             ),
             Finding::DirectoryUnusable { directory, source } => write!(
                 f,
-                "no file can be made in {} ({source}): make the directory and give this user its rights",
+                "cannot create a file in {} ({source}): create the directory and give this user \
+                 write access",
                 directory.display()
             ),
         }
@@ -310,7 +316,7 @@ pub(crate) fn raise_open_files() -> Option<u64> {
     if limit.current != limit.maximum
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
-        tracing::warn!(%error, ?limit.current, "the limit on open files stays as it is");
+        tracing::warn!(%error, ?limit.current, "cannot raise the limit on open files");
     }
     getrlimit(Resource::Nofile).current
 }
@@ -325,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_of_the_ring_are_told_apart() {
+    fn ring_setup_errors_are_classified() {
         assert!(matches!(refused(Errno::NOSYS, None), Finding::KernelTooOld { .. }));
         assert!(matches!(
             refused(Errno::PERM, Some(2)),
@@ -343,7 +349,8 @@ mod tests {
         assert!(old.forbids_ring());
         assert_eq!(
             old.to_string(),
-            "kernel 4.19.0 lacks io_uring's io_uring_setup: run Linux 5.15 or later, or choose blocking I/O"
+            "kernel 4.19.0 lacks io_uring's io_uring_setup: run Linux 5.15 or later, or choose \
+             blocking I/O"
         );
 
         let memlock = Finding::MemlockTooLow { limit_bytes: 65_536, needed_bytes: 67_108_864 };
@@ -361,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn kernel_before_6_1_is_named_as_slower() {
+    fn kernel_before_6_1_is_reported_as_slower() {
         let old = probe_kernel("5.15.0".to_owned()).unwrap();
 
         assert!(!old.forbids_ring() && old.to_string().contains("6.1 or later"));
@@ -369,13 +376,14 @@ mod tests {
     }
 
     #[test]
-    fn missing_directory_is_named() {
+    fn missing_directory_is_reported() {
         let directory = conformance::scratch_directory().path().join("missing");
 
         let findings = probe(&directory, 0);
 
         let is_named = findings.iter().any(|finding| {
-            matches!(finding, Finding::DirectoryUnusable { directory: named, .. } if *named == directory)
+            matches!(finding, Finding::DirectoryUnusable { directory: named, .. }
+                if *named == directory)
         });
         assert!(is_named, "{findings:?}");
     }
@@ -399,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn limit_on_open_files_is_raised_to_the_most_it_may_be() {
+    fn open_file_limit_is_raised_to_the_hard_limit() {
         let raised = raise_open_files();
 
         assert_eq!(raised, getrlimit(Resource::Nofile).maximum);

@@ -69,13 +69,13 @@ pub trait Runtime: std::fmt::Debug + 'static {
 /// A shard that lingers for more appends yields in a loop instead of sleeping. Without this call, a
 /// writer thread on the same core would run only after the shard's time slice ends. Source:
 /// docs/design/shard-scheduling.md.
-pub(super) fn give_core_away() {
+pub(super) fn yield_core() {
     rustix::thread::sched_yield();
 }
 
 /// The future that [`Runtime::turn`] returns. A lingering shard yields in a tight loop, so on
 /// io_uring this does not allocate.
-#[must_use = "the turn is given away by waiting for it"]
+#[must_use = "a turn yields only when it is awaited"]
 pub struct Turn(TurnKind);
 
 enum TurnKind {

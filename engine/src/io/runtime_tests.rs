@@ -53,7 +53,7 @@ fn cached_disk_conforms() {
     let directory = conformance::scratch_directory();
 
     let main = CheckDisk { directory: directory.path() };
-    RingRuntime::run_cached(options(2 << 20), Caching::Through, main).unwrap();
+    RingRuntime::run_cached(options(2 << 20), Caching::Buffered, main).unwrap();
 }
 
 fn loopback() -> SocketAddr {
@@ -120,17 +120,19 @@ impl ShardMain for BadPeers {
         assert_eq!(connection.peer(), peer.local_addr().unwrap());
         let refused = connection.receive().await.unwrap_err();
         let TransportError::FrameTooLarge { bytes, .. } = refused else {
-            panic!("not for its length: {refused}");
+            panic!("expected FrameTooLarge: {refused}");
         };
         assert_eq!(bytes, u64::from(u32::MAX));
-        assert!(connection.send(vec![]).await.is_err(), "the connection is over");
+        assert!(connection.send(vec![]).await.is_err(), "the connection is closed");
 
         let mut peer = std::net::TcpStream::connect(listener.local_address()).unwrap();
         peer.write_all(&[10, 0, 0, 0, 1]).unwrap();
         drop(peer);
         let connection = listener.accept().await.unwrap();
         let broken = connection.receive().await.unwrap_err();
-        let TransportError::Io { source, .. } = broken else { panic!("not an end: {broken}") };
+        let TransportError::Io { source, .. } = broken else {
+            panic!("expected an I/O error: {broken}")
+        };
         assert_eq!(source.kind(), std::io::ErrorKind::UnexpectedEof);
     }
 }
@@ -148,13 +150,13 @@ const BUSY_BYTES: usize = 16 * BLOCK_BYTES;
 
 /// Exits with reads, writes and socket operations in flight. Some futures are held by a task, some
 /// are dropped, and some are awaited.
-struct LeaveBusy<'a> {
+struct ExitBusy<'a> {
     path: PathBuf,
     region: &'a mut Weak<Region>,
     panics: bool,
 }
 
-impl ShardMain for LeaveBusy<'_> {
+impl ShardMain for ExitBusy<'_> {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
         let Environment { disk, transport, runtime, .. } = &environment;
         *self.region = Arc::downgrade(disk.arena().region());
@@ -191,7 +193,7 @@ impl ShardMain for LeaveBusy<'_> {
             drop(ended);
         }));
         runtime.turn().await;
-        assert!(!self.panics, "the shard's own mistake");
+        assert!(!self.panics, "injected panic");
     }
 }
 
@@ -214,55 +216,55 @@ fn begin(operation: impl Future<Output = ()> + 'static) -> LocalFuture<()> {
 
 // L35. When `run` returns, every started write must be complete, and neither the ring nor a buffer
 // may still reference the arena.
-fn assert_left_clean(run: impl FnOnce(LeaveBusy<'_>)) {
+fn assert_clean_exit(run: impl FnOnce(ExitBusy<'_>)) {
     let directory = conformance::scratch_directory();
     let path = directory.path().join("busy");
     let mut region = Weak::new();
 
-    run(LeaveBusy { path: path.clone(), region: &mut region, panics: false });
+    run(ExitBusy { path: path.clone(), region: &mut region, panics: false });
 
-    assert!(region.upgrade().is_none(), "somebody still holds the arena");
+    assert!(region.upgrade().is_none(), "the arena is still referenced");
     assert_whole(&path);
 }
 
 fn assert_whole(path: &Path) {
     let bytes = std::fs::read(path).unwrap();
     assert_eq!(bytes.len(), BUSY_BYTES * usize::from(BUSY_OPERATIONS));
-    for (number, piece) in (0..BUSY_OPERATIONS).zip(bytes.chunks(BUSY_BYTES)) {
-        assert!(piece.iter().all(|byte| *byte == number + 1), "write {number} is not whole");
+    for (number, chunk) in (0..BUSY_OPERATIONS).zip(bytes.chunks(BUSY_BYTES)) {
+        assert!(chunk.iter().all(|byte| *byte == number + 1), "write {number} is incomplete");
     }
 }
 
 #[test]
-fn ring_is_left_with_nothing_in_flight() {
+fn ring_runtime_exits_with_nothing_in_flight() {
     if !conformance::has_ring() {
         return;
     }
-    assert_left_clean(|main| RingRuntime::run(options(16 << 20), main).unwrap());
-    assert_left_clean(|main| {
-        RingRuntime::run_cached(options(16 << 20), Caching::Through, main).unwrap();
+    assert_clean_exit(|main| RingRuntime::run(options(16 << 20), main).unwrap());
+    assert_clean_exit(|main| {
+        RingRuntime::run_cached(options(16 << 20), Caching::Buffered, main).unwrap();
     });
 }
 
 #[test]
-fn blocking_runtime_is_left_with_nothing_in_flight() {
-    assert_left_clean(|main| BlockingRuntime::run(options(16 << 20), main).unwrap());
+fn blocking_runtime_exits_with_nothing_in_flight() {
+    assert_clean_exit(|main| BlockingRuntime::run(options(16 << 20), main).unwrap());
 }
 
 #[test]
-fn panic_goes_on_after_the_wait() {
+fn panic_resumes_after_operations_complete() {
     if !conformance::has_ring() {
         return;
     }
     let directory = conformance::scratch_directory();
     let path = directory.path().join("busy");
     let mut region = Weak::new();
-    let main = LeaveBusy { path: path.clone(), region: &mut region, panics: true };
+    let main = ExitBusy { path: path.clone(), region: &mut region, panics: true };
 
     let ended = catch_unwind(AssertUnwindSafe(|| RingRuntime::run(options(16 << 20), main)));
 
     assert!(ended.is_err(), "the panic was swallowed");
-    assert!(region.upgrade().is_none(), "somebody still holds the arena");
+    assert!(region.upgrade().is_none(), "the arena is still referenced");
     assert_whole(&path);
 }
 
@@ -274,7 +276,7 @@ impl ShardMain for CheckUnregistered {
         let disk: &dyn Any = &environment.disk;
         let disk = disk.downcast_ref::<RingDisk>().unwrap();
         disk.register().await;
-        assert!(!disk.is_registered(), "the memlock limit did not bind");
+        assert!(!disk.is_registered(), "the memlock limit had no effect");
         let directory = conformance::scratch_directory();
         conformance::check_disk(disk, directory.path()).await;
     }
@@ -336,7 +338,8 @@ fn ring_refused_is_a_finding_and_an_error_before_anything_runs() {
     let started = RingRuntime::run(options(1 << 20), CheckTransport);
 
     assert!(
-        matches!(findings[0], Finding::RingRefused { ref source } if source.raw_os_error() == Some(24)),
+        matches!(findings[0], Finding::RingRefused { ref source }
+            if source.raw_os_error() == Some(24)),
         "{findings:?}"
     );
     assert!(matches!(started, Err(StartError::Ring { .. })), "{started:?}");

@@ -43,7 +43,7 @@ pub(super) fn listen(address: SocketAddr) -> io::Result<(Socket, SocketAddr)> {
 pub(super) fn shut_down(socket: &impl AsFd) {
     // This fails only if the socket is not connected or was reset by the peer.
     if let Err(error) = SockRef::from(socket).shutdown(Shutdown::Both) {
-        tracing::trace!(%error, "the connection had ended before");
+        tracing::trace!(%error, "the connection was already closed");
     }
 }
 

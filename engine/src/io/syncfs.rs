@@ -23,11 +23,11 @@ type Witness = Arc<Mutex<Option<File>>>;
 
 /// The file systems that one disk writes to, by device number. Every call blocks.
 #[derive(Debug, Default)]
-pub(super) struct WholeSyncs {
+pub(super) struct FileSystemSyncs {
     witnesses: Mutex<BTreeMap<u64, Witness>>,
 }
 
-impl WholeSyncs {
+impl FileSystemSyncs {
     /// Opens the witness for the file system that holds, or will hold, `file`. Call this before
     /// writing to the file.
     pub(super) fn watch(&self, file: &Path) -> io::Result<()> {
@@ -87,7 +87,7 @@ mod tests {
     // Like FUSE, procfs returns success from `syncfs` and does nothing.
     #[test]
     fn file_system_that_is_not_known_to_sync_is_refused() {
-        let refused = WholeSyncs::default().sync(&["/proc/version".into()]).unwrap_err();
+        let refused = FileSystemSyncs::default().sync(&["/proc/version".into()]).unwrap_err();
 
         assert_eq!(refused.kind(), io::ErrorKind::Unsupported);
     }

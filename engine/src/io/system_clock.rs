@@ -21,7 +21,7 @@ const READINGS_MAX: u32 = 8;
 
 impl Clock for SystemClock {
     fn now(&self) -> ClockReading {
-        undisturbed(
+        read_without_preemption(
             || self.tick(),
             || ClockReading {
                 boottime: since_zero(clock_gettime(ClockId::Boottime)),
@@ -42,7 +42,7 @@ impl Clock for SystemClock {
 
 /// Repeats `read` until it runs without a long preemption. The coarse clock that detects this costs
 /// a few nanoseconds, whereas a third precise read would add 50 %.
-fn undisturbed(
+fn read_without_preemption(
     mut coarse: impl FnMut() -> Duration,
     mut read: impl FnMut() -> ClockReading,
 ) -> ClockReading {
@@ -87,17 +87,17 @@ mod tests {
     }
 
     #[test]
-    fn reading_that_lost_the_processor_is_taken_again() {
+    fn preempted_reading_is_repeated() {
         let mut coarse = [0, 40, 44].map(Duration::from_millis).into_iter();
         let mut readings = [reading(1), reading(41), reading(45)].into_iter();
 
-        let taken = undisturbed(|| coarse.next().unwrap(), || readings.next().unwrap());
+        let taken = read_without_preemption(|| coarse.next().unwrap(), || readings.next().unwrap());
 
         assert_eq!(taken, reading(41));
     }
 
     #[test]
-    fn readings_end_on_a_machine_that_is_always_busy() {
+    fn attempts_are_bounded_under_constant_preemption() {
         let mut count = 0;
         let mut ms = 0;
         let coarse = || {
@@ -105,7 +105,7 @@ mod tests {
             Duration::from_millis(ms)
         };
 
-        undisturbed(coarse, || {
+        read_without_preemption(coarse, || {
             count += 1;
             reading(count)
         });

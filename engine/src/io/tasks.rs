@@ -56,7 +56,7 @@ impl Tasks {
     pub(super) fn spawn_guest(&self, task: LocalFuture<()>) {
         self.start(async move {
             if AssertUnwindSafe(task).catch_unwind().await.is_err() {
-                tracing::error!("a task that a caller runs on this thread ended by a panic");
+                tracing::error!("an application task on this thread panicked");
             }
         });
     }

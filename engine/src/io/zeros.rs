@@ -6,31 +6,31 @@ use crate::id::{BLOCK_BYTES, Position};
 
 /// The size of one write of zeros, if the arena has the space. The writes are sequential, because
 /// concurrent ones block each other in the file system. Source: docs/design/segment-allocation.md.
-const PIECE_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// One zero buffer takes at most 1/`ARENA_SHARE` of the arena. Appends need the rest.
 const ARENA_SHARE: usize = 32;
 
 /// Allocates a zeroed extent that is reused for every write of a fill of `wanted_bytes`. Its size
-/// is limited by the fill, by `PIECE_BYTES` and by the arena's free space. Returns `None` if not
+/// is limited by the fill, by `CHUNK_BYTES` and by the arena's free space. Returns `None` if not
 /// even one block is free.
 pub(crate) fn zeros(arena: &Arena, wanted_bytes: u64) -> Option<SharedExtent> {
     let bytes_max = arena.capacity_bytes() / ARENA_SHARE;
-    let mut piece_bytes = PIECE_BYTES;
-    while piece_bytes > BLOCK_BYTES
-        && (piece_bytes > bytes_max || piece_bytes as u64 / 4 >= wanted_bytes)
+    let mut chunk_bytes = CHUNK_BYTES;
+    while chunk_bytes > BLOCK_BYTES
+        && (chunk_bytes > bytes_max || chunk_bytes as u64 / 4 >= wanted_bytes)
     {
-        piece_bytes /= 4;
+        chunk_bytes /= 4;
     }
     loop {
-        if let Some(mut extent) = arena.allocate(piece_bytes) {
+        if let Some(mut extent) = arena.allocate(chunk_bytes) {
             extent.as_mut_slice().fill(0);
             return Some(extent.freeze());
         }
-        if piece_bytes == BLOCK_BYTES {
+        if chunk_bytes == BLOCK_BYTES {
             return None;
         }
-        piece_bytes /= 4;
+        chunk_bytes /= 4;
     }
 }
 
@@ -47,11 +47,11 @@ pub(crate) async fn write_zeros<F: DiskFile>(
 ) -> Result<(), DiskError> {
     for position in (start.0..end_position.0).step_by(zeros.len()) {
         let left = end_position.0 - position;
-        let piece_bytes = usize::try_from(left).unwrap_or(usize::MAX).min(zeros.len());
-        let piece = zeros.slice(0..piece_bytes);
-        file.write(piece, Position(position), WriteMode::Written).await?;
+        let chunk_bytes = usize::try_from(left).unwrap_or(usize::MAX).min(zeros.len());
+        let chunk = zeros.slice(0..chunk_bytes);
+        file.write(chunk, Position(position), WriteMode::Written).await?;
     }
     Ok(())
 }
 
-const _: () = assert!(PIECE_BYTES == BLOCK_BYTES * 4 * 4 * 4 * 4);
+const _: () = assert!(CHUNK_BYTES == BLOCK_BYTES * 4 * 4 * 4 * 4);

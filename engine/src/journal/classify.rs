@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::fault::JournalFaultKind;
-use super::scan::{FoundFrame, Part, WalkedJournal};
+use super::scan::{FoundFrame, Part, ScannedJournal};
 use crate::format::{FIRST_FRAME_POSITION, FrameSequence};
 use crate::id::{BLOCK_BYTES, PartitionId, Position};
 
@@ -21,28 +21,28 @@ pub(super) struct LostFrame {
 
 /// The content of a journal that recovery uses.
 #[derive(Debug, Default)]
-pub(super) struct JudgedJournal {
+pub(super) struct ClassifiedJournal {
     /// Each partition's batches, in order.
     pub(super) parts: BTreeMap<PartitionId, Vec<Part>>,
     /// The lost frames, in order.
     pub(super) lost: Vec<LostFrame>,
     pub(super) faults: Vec<(Range<Position>, JournalFaultKind)>,
-    pub(super) broken_end: Option<BrokenEnd>,
+    pub(super) torn_tail: Option<TornTail>,
 }
 
 /// A torn tail: the frame after the last valid one was only partly written.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct BrokenEnd {
+pub(super) struct TornTail {
     /// The partitions whose batches are dropped with that frame and later ones, or `None` if they
     /// are unknown.
     partitions: Option<BTreeSet<PartitionId>>,
 }
 
-impl BrokenEnd {
-    fn of(dropped: impl Iterator<Item = FoundFrame>) -> BrokenEnd {
+impl TornTail {
+    fn of(dropped: impl Iterator<Item = FoundFrame>) -> TornTail {
         let parts: Option<Vec<_>> = dropped.map(|frame| frame.parts).collect();
-        let whose = |parts: Vec<_>| parts.into_iter().flatten().map(|(id, _)| id).collect();
-        BrokenEnd { partitions: parts.map(whose) }
+        let partitions_of = |parts: Vec<_>| parts.into_iter().flatten().map(|(id, _)| id).collect();
+        TornTail { partitions: parts.map(partitions_of) }
     }
 
     pub(super) fn may_concern(&self, partition: PartitionId) -> bool {
@@ -52,11 +52,12 @@ impl BrokenEnd {
 
 /// Accepts frames from the journal's tail up to the first one that is neither intact nor known to
 /// have been durable.
-pub(super) fn judge(walked: WalkedJournal) -> JudgedJournal {
-    let WalkedJournal { mut frames, headless, durable, tail, end, missing, has_header } = walked;
-    let mut judged = JudgedJournal::default();
+pub(super) fn classify(scanned: ScannedJournal) -> ClassifiedJournal {
+    let ScannedJournal { mut frames, corrupt_headers, durable, tail, end, missing, has_header } =
+        scanned;
+    let mut classified = ClassifiedJournal::default();
     if !has_header {
-        judged.faults.push((Position::ZERO..FIRST_FRAME_POSITION, JournalFaultKind::Header));
+        classified.faults.push((Position::ZERO..FIRST_FRAME_POSITION, JournalFaultKind::Header));
     }
     // Whatever a header claims, a journal never has more live frames than blocks.
     let needed_max = end.0 / BLOCK_BYTES as u64;
@@ -68,50 +69,50 @@ pub(super) fn judge(walked: WalkedJournal) -> JudgedJournal {
             if !is_durable {
                 break;
             }
-            let behind = frames.get(&FrameSequence(sequence.0 + 1));
-            let behind = behind.map_or(end, |frame| frame.positions.start);
-            judged.lose(sequence, next_position..behind.max(next_position));
+            let later = frames.get(&FrameSequence(sequence.0 + 1));
+            let later = later.map_or(end, |frame| frame.positions.start);
+            classified.lose(sequence, next_position..later.max(next_position));
             sequence = FrameSequence(sequence.0 + 1);
             continue;
         };
         next_position = frame.positions.end;
         if !frame.is_whole && !is_durable {
-            judged.faults.push((frame.positions.clone(), JournalFaultKind::Torn));
-            let behind = frames.split_off(&sequence).into_values();
-            judged.broken_end = Some(BrokenEnd::of(behind.chain([frame])));
+            classified.faults.push((frame.positions.clone(), JournalFaultKind::Torn));
+            let later = frames.split_off(&sequence).into_values();
+            classified.torn_tail = Some(TornTail::of(later.chain([frame])));
             break;
         }
         match frame.parts {
             Some(parts) => {
                 if !frame.is_whole {
-                    judged.faults.push((frame.positions, JournalFaultKind::Frame));
+                    classified.faults.push((frame.positions, JournalFaultKind::Frame));
                 }
                 for (partition, part) in parts {
-                    judged.parts.entry(partition).or_default().push(part);
+                    classified.parts.entry(partition).or_default().push(part);
                 }
             }
-            None => judged.lose(sequence, frame.positions),
+            None => classified.lose(sequence, frame.positions),
         }
         sequence = FrameSequence(sequence.0 + 1);
     }
-    for position in headless {
+    for position in corrupt_headers {
         // The corrupt header belongs either to a frame already counted as lost, or to a torn frame.
-        if !judged.lost.iter().any(|lost| lost.positions.contains(&position)) {
+        if !classified.lost.iter().any(|lost| lost.positions.contains(&position)) {
             let block = position..position.plus(BLOCK_BYTES as u64);
-            judged.faults.push((block, JournalFaultKind::Torn));
+            classified.faults.push((block, JournalFaultKind::Torn));
             // Its sequence number is unreadable, so it could be the newest frame.
-            judged.broken_end = Some(BrokenEnd { partitions: None });
+            classified.torn_tail = Some(TornTail { partitions: None });
         }
     }
     if let Some(missing) = missing {
-        judged.faults.push((missing.clone(), JournalFaultKind::CutShort));
+        classified.faults.push((missing.clone(), JournalFaultKind::CutShort));
         // The missing range may have held the newest frame.
-        judged.lost.push(LostFrame { sequence: FrameSequence(u64::MAX), positions: missing });
+        classified.lost.push(LostFrame { sequence: FrameSequence(u64::MAX), positions: missing });
     }
-    judged
+    classified
 }
 
-impl JudgedJournal {
+impl ClassifiedJournal {
     fn lose(&mut self, sequence: FrameSequence, positions: Range<Position>) {
         self.faults.push((positions.clone(), JournalFaultKind::Frame));
         self.lost.push(LostFrame { sequence, positions });
@@ -139,12 +140,12 @@ mod tests {
         (number, FoundFrame { positions, is_whole, parts })
     }
 
-    fn walked(whole: &[u64], damaged: &[u64], tail: u64, durable: u64) -> WalkedJournal {
+    fn scanned(whole: &[u64], damaged: &[u64], tail: u64, durable: u64) -> ScannedJournal {
         let whole = whole.iter().map(|sequence| frame(*sequence, true));
         let damaged = damaged.iter().map(|sequence| frame(*sequence, false));
-        WalkedJournal {
+        ScannedJournal {
             frames: whole.chain(damaged).collect(),
-            headless: Vec::new(),
+            corrupt_headers: Vec::new(),
             durable: FrameSequence(durable),
             tail: FrameSequence(tail),
             end: position(100),
@@ -154,66 +155,70 @@ mod tests {
     }
 
     /// Returns the accepted frames, the lost frames and the kinds of fault.
-    fn judged(walked: WalkedJournal) -> (Vec<u64>, Vec<u64>, Vec<JournalFaultKind>) {
-        let judged = judge(walked);
-        let parts = judged.parts.into_values().flatten().map(|part| part.sequence.0);
-        let lost = judged.lost.iter().map(|lost| lost.sequence.0);
-        (parts.collect(), lost.collect(), judged.faults.iter().map(|(_, kind)| *kind).collect())
+    fn classified(scanned: ScannedJournal) -> (Vec<u64>, Vec<u64>, Vec<JournalFaultKind>) {
+        let classified = classify(scanned);
+        let parts = classified.parts.into_values().flatten().map(|part| part.sequence.0);
+        let lost = classified.lost.iter().map(|lost| lost.sequence.0);
+        (parts.collect(), lost.collect(), classified.faults.iter().map(|(_, kind)| *kind).collect())
     }
 
     #[test]
-    fn frames_beyond_a_hole_that_was_not_durable_are_left_out() {
-        assert_eq!(judged(walked(&[3, 4, 6, 7], &[], 3, 5)), (vec![3, 4], vec![], vec![]));
+    fn frames_after_a_hole_that_was_never_durable_are_dropped() {
+        assert_eq!(classified(scanned(&[3, 4, 6, 7], &[], 3, 5)), (vec![3, 4], vec![], vec![]));
     }
 
     #[test]
     fn hole_among_durable_frames_is_damage() {
         let fault = vec![JournalFaultKind::Frame];
-        assert_eq!(judged(walked(&[3, 4, 6, 7], &[], 3, 6)), (vec![3, 4, 6, 7], vec![5], fault));
+        assert_eq!(
+            classified(scanned(&[3, 4, 6, 7], &[], 3, 6)),
+            (vec![3, 4, 6, 7], vec![5], fault)
+        );
     }
 
     #[test]
-    fn frame_that_is_not_whole_is_damage_only_if_it_had_been_durable() {
+    fn incomplete_frame_is_corrupt_only_if_it_had_been_durable() {
         let damage = vec![JournalFaultKind::Frame];
-        assert_eq!(judged(walked(&[3, 5], &[4], 3, 5)), (vec![3, 5], vec![4], damage));
+        assert_eq!(classified(scanned(&[3, 5], &[4], 3, 5)), (vec![3, 5], vec![4], damage));
         let torn = vec![JournalFaultKind::Torn];
-        assert_eq!(judged(walked(&[3, 5], &[4], 3, 4)), (vec![3], vec![], torn));
+        assert_eq!(classified(scanned(&[3, 5], &[4], 3, 4)), (vec![3], vec![], torn));
     }
 
     #[test]
-    fn broken_end_concerns_those_in_its_frame_and_behind_it() {
+    fn torn_tail_affects_the_partitions_in_its_frame_and_later_ones() {
         let other = PartitionId { index: PartitionIndex(1), ..PARTITION };
-        let concerned = |walked| {
-            judge(walked).broken_end.map(|end| [PARTITION, other].map(|id| end.may_concern(id)))
+        let concerned = |scanned| {
+            classify(scanned).torn_tail.map(|end| [PARTITION, other].map(|id| end.may_concern(id)))
         };
-        let mut with_table = walked(&[3, 5], &[4], 3, 4);
+        let mut with_table = scanned(&[3, 5], &[4], 3, 4);
         with_table.frames.get_mut(&FrameSequence(4)).unwrap().parts = Some(Vec::new());
-        let headless = WalkedJournal { headless: vec![position(4)], ..walked(&[3], &[], 3, 3) };
+        let corrupt_headers =
+            ScannedJournal { corrupt_headers: vec![position(4)], ..scanned(&[3], &[], 3, 3) };
 
-        assert_eq!(concerned(walked(&[3, 5], &[], 3, 4)), None, "one that never landed");
+        assert_eq!(concerned(scanned(&[3, 5], &[], 3, 4)), None, "one that never landed");
         assert_eq!(concerned(with_table), Some([true, false]));
-        assert_eq!(concerned(walked(&[3], &[4], 3, 4)), Some([true, true]));
-        assert_eq!(concerned(headless), Some([true, true]));
+        assert_eq!(concerned(scanned(&[3], &[4], 3, 4)), Some([true, true]));
+        assert_eq!(concerned(corrupt_headers), Some([true, true]));
     }
 
     #[test]
     fn frames_below_the_tail_do_not_count() {
-        assert_eq!(judged(walked(&[2, 3, 4], &[1], 3, 4)), (vec![3, 4], vec![], vec![]));
-        assert_eq!(judged(walked(&[], &[], 1, 1)), (vec![], vec![], vec![]));
+        assert_eq!(classified(scanned(&[2, 3, 4], &[1], 3, 4)), (vec![3, 4], vec![], vec![]));
+        assert_eq!(classified(scanned(&[], &[], 1, 1)), (vec![], vec![], vec![]));
     }
 
     #[test]
-    fn cut_file_may_have_lost_its_newest_frames() {
-        let cut = WalkedJournal {
+    fn truncated_file_may_have_lost_its_newest_frames() {
+        let cut = ScannedJournal {
             missing: Some(position(5)..position(100)),
-            ..walked(&[3, 4], &[], 3, 4)
+            ..scanned(&[3, 4], &[], 3, 4)
         };
-        assert_eq!(judged(cut), (vec![3, 4], vec![u64::MAX], vec![JournalFaultKind::CutShort]));
+        assert_eq!(classified(cut), (vec![3, 4], vec![u64::MAX], vec![JournalFaultKind::CutShort]));
     }
 
     #[test]
-    fn absurd_claim_of_a_header_ends() {
-        let (_, lost, _) = judged(walked(&[3], &[], 1, u64::MAX));
+    fn absurd_durable_mark_does_not_loop_forever() {
+        let (_, lost, _) = classified(scanned(&[3], &[], 1, u64::MAX));
         assert!(lost.len() <= 100);
     }
 }

@@ -51,9 +51,9 @@ impl fmt::Display for JournalFaultKind {
             JournalFaultKind::Header => {
                 "the journal's header is damaged; its frames are read without it"
             }
-            JournalFaultKind::Frame => "a frame of the journal that had been durable is damaged",
-            JournalFaultKind::CutShort => "the journal was cut short or wiped",
-            JournalFaultKind::Torn => "a frame was being written when the run ended; it is dropped",
+            JournalFaultKind::Frame => "a durable frame of the journal is damaged",
+            JournalFaultKind::CutShort => "the journal was truncated or wiped",
+            JournalFaultKind::Torn => "a frame was torn by a crash; it is dropped",
         })
     }
 }

@@ -22,7 +22,7 @@ const EXTENSION: &str = ".journal";
 const UNFINISHED: &str = ".new";
 
 /// The suffix of the marker file which records that a journal was created.
-const TRACE: &str = ".made";
+const MARKER: &str = ".made";
 
 /// The suffix of the marker file which records that the journal's shard saw a device error.
 const FAILED: &str = ".failed";
@@ -36,18 +36,18 @@ pub(crate) fn journal_path(directory: &Path, journal: JournalId) -> PathBuf {
 }
 
 /// The path of the marker file which records that the journal was created.
-fn trace_path(directory: &Path, journal: JournalId) -> PathBuf {
-    directory.join(JOURNALS).join(format!("{journal}{EXTENSION}{TRACE}"))
+fn marker_path(directory: &Path, journal: JournalId) -> PathBuf {
+    directory.join(JOURNALS).join(format!("{journal}{EXTENSION}{MARKER}"))
 }
 
 /// Returns whether the journal's creation marker exists. This is checked when the journal itself is
 /// missing.
-pub(super) async fn has_trace<D: Disk>(
+pub(super) async fn has_marker<D: Disk>(
     disk: &D,
     directory: &Path,
     journal: JournalId,
 ) -> Result<bool, DiskError> {
-    exists(disk, &trace_path(directory, journal)).await
+    exists(disk, &marker_path(directory, journal)).await
 }
 
 fn failure_path(directory: &Path, journal: JournalId) -> PathBuf {
@@ -106,7 +106,7 @@ pub(crate) async fn list_journals<D: Disk>(
     let names = names(disk, directory).await?;
     let journals = names
         .iter()
-        .map(|name| name.strip_suffix(TRACE).or(name.strip_suffix(FAILED)).unwrap_or(name));
+        .map(|name| name.strip_suffix(MARKER).or(name.strip_suffix(FAILED)).unwrap_or(name));
     let mut found: Vec<_> = journals.filter_map(journal_id_of_name).collect();
     found.sort();
     found.dedup();
@@ -152,7 +152,7 @@ pub(crate) async fn make_journal<D: Disk>(
     drop(file);
     if let Err(error) = filled {
         if let Err(error) = disk.remove(&unfinished).await {
-            tracing::warn!(%error, "an unfinished journal is left to the next open");
+            tracing::warn!(%error, "cannot remove an unfinished journal; the next open will");
         }
         return Err(error);
     }
@@ -160,7 +160,7 @@ pub(crate) async fn make_journal<D: Disk>(
     disk.sync_directory(&journals).await?;
     // Create the marker only after the name is durable. Otherwise a power cut could leave a marker
     // for a journal that never existed.
-    touch(disk, &trace_path(directory, header.journal)).await?;
+    touch(disk, &marker_path(directory, header.journal)).await?;
     disk.sync_directory(&journals).await?;
     // Reopen the file, because errors report the path that it was opened with.
     disk.open(&path, OpenMode::Write).await
@@ -173,16 +173,16 @@ pub(crate) async fn remove_journal<D: Disk>(
     journal: JournalId,
 ) -> Result<(), DiskError> {
     remove(disk, &journal_path(directory, journal)).await?;
-    remove_traces(disk, directory, journal).await
+    remove_markers(disk, directory, journal).await
 }
 
-async fn remove_traces<D: Disk>(
+async fn remove_markers<D: Disk>(
     disk: &D,
     directory: &Path,
     journal: JournalId,
 ) -> Result<(), DiskError> {
     remove(disk, &failure_path(directory, journal)).await?;
-    remove(disk, &trace_path(directory, journal)).await
+    remove(disk, &marker_path(directory, journal)).await
 }
 
 async fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
@@ -204,7 +204,7 @@ pub(crate) async fn set_journal_aside<D: Disk>(
     disk.create_directory(&aside).await?;
     let kept = aside.join(format!("{journal}{EXTENSION}"));
     disk.rename(&journal_path(directory, journal), &kept).await?;
-    remove_traces(disk, directory, journal).await?;
+    remove_markers(disk, directory, journal).await?;
     disk.sync_directory(&aside).await?;
     disk.sync_directory(&directory.join(JOURNALS)).await?;
     Ok(kept)

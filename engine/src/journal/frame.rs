@@ -28,7 +28,7 @@ impl<O> FrameBuilder<O> {
     /// passed in to reuse an earlier frame's allocation.
     pub(crate) fn new(extent: Extent, pieces: Vec<FramePiece<O>>) -> FrameBuilder<O> {
         assert!(extent.len().is_multiple_of(BLOCK_BYTES) && !extent.is_empty());
-        assert!(pieces.is_empty(), "a frame begins without pieces");
+        assert!(pieces.is_empty(), "a new frame must be empty");
         FrameBuilder { extent, filled_bytes: FRAME_HEADER_BYTES, pieces }
     }
 

@@ -4,10 +4,10 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use super::classify::{JudgedJournal, judge};
+use super::classify::{ClassifiedJournal, classify};
 use super::fault::JournalFault;
-use super::file::{has_trace, journal_path};
-use super::scan::{PartContent, ReplayError, walk};
+use super::file::{has_marker, journal_path};
+use super::scan::{PartContent, ReplayError, scan};
 use crate::format::{BatchHeader, FrameSequence};
 use crate::id::{JournalId, Offset, PartitionId, Position};
 use crate::io::disk::{Disk, OpenMode};
@@ -56,9 +56,9 @@ pub(crate) struct Replay {
     journal: JournalId,
     path: PathBuf,
     /// `None` if the file is missing.
-    judged: Option<JudgedJournal>,
+    classified: Option<ClassifiedJournal>,
     /// Whether the file or its creation marker exists. Earlier releases wrote no marker.
-    was_made: bool,
+    was_created: bool,
 }
 
 impl Replay {
@@ -82,9 +82,9 @@ impl Replay {
         mut gap: Option<DamagedPlace>,
     ) -> Behind<'_> {
         let mut behind = Behind { following: Vec::new(), end, doubt: None };
-        let Some(journal) = &self.judged else {
+        let Some(journal) = &self.classified else {
             // A mark above the first frame also proves that the file existed.
-            let was_there = self.was_made || from > FrameSequence(1);
+            let was_there = self.was_created || from > FrameSequence(1);
             let gone = was_there.then(|| self.place(&(Position::ZERO..Position::ZERO)));
             behind.doubt = gap.or(gone);
             return behind;
@@ -127,27 +127,27 @@ impl Replay {
 
     /// Returns whether the journal ends in a torn frame.
     pub(crate) fn is_end_broken(&self) -> bool {
-        self.judged.as_ref().is_some_and(|judged| judged.broken_end.is_some())
+        self.classified.as_ref().is_some_and(|classified| classified.torn_tail.is_some())
     }
 
     /// Returns whether the journal ends in a torn frame that may cause records of `partition` to be
     /// dropped.
     pub(crate) fn has_broken_end(&self, partition: PartitionId) -> bool {
-        let end = self.judged.as_ref().and_then(|judged| judged.broken_end.as_ref());
+        let end = self.classified.as_ref().and_then(|classified| classified.torn_tail.as_ref());
         end.is_some_and(|end| end.may_concern(partition))
     }
 
     /// Returns whether the journal may hold records of `partition`.
     pub(crate) fn may_hold(&self, partition: &PartitionId) -> bool {
-        let holds = |judged: &JudgedJournal| {
-            judged.parts.contains_key(partition) || !judged.lost.is_empty()
+        let holds = |classified: &ClassifiedJournal| {
+            classified.parts.contains_key(partition) || !classified.lost.is_empty()
         };
-        self.judged.as_ref().is_some_and(holds)
+        self.classified.as_ref().is_some_and(holds)
     }
 
     /// Returns all faults found in the journal.
     pub(crate) fn faults(&self) -> impl Iterator<Item = JournalFault> {
-        let faults = self.judged.iter().flat_map(|judged| &judged.faults);
+        let faults = self.classified.iter().flat_map(|classified| &classified.faults);
         faults.map(|(positions, kind)| JournalFault {
             journal: self.journal,
             path: self.path.clone(),
@@ -159,7 +159,7 @@ impl Replay {
 
 fn take_batches<'a>(behind: &mut Behind<'a>, mut batches: &'a [u8]) {
     while !batches.is_empty() {
-        let header = BatchHeader::decode(batches).expect("checked when it was read");
+        let header = BatchHeader::decode(batches).expect("the scan validated this batch");
         let (batch, rest) = batches.split_at(header.total_bytes());
         batches = rest;
         if header.stamp.base_offset == behind.end {
@@ -182,12 +182,12 @@ pub(crate) async fn replay<D: Disk>(
     journal: JournalId,
 ) -> Result<Replay, ReplayError> {
     let path = journal_path(directory, journal);
-    let (judged, was_made) = match disk.open(&path, OpenMode::Read).await {
-        Ok(file) => (Some(judge(walk(disk, runtime, file, journal).await?)), true),
-        Err(error) if error.is_missing() => (None, has_trace(disk, directory, journal).await?),
+    let (classified, was_created) = match disk.open(&path, OpenMode::Read).await {
+        Ok(file) => (Some(classify(scan(disk, runtime, file, journal).await?)), true),
+        Err(error) if error.is_missing() => (None, has_marker(disk, directory, journal).await?),
         Err(error) => return Err(error.into()),
     };
-    Ok(Replay { journal, path, judged, was_made })
+    Ok(Replay { journal, path, classified, was_created })
 }
 
 #[cfg(test)]

@@ -45,13 +45,13 @@ fn behind_gap(
 ) -> (Vec<(u64, u64, bool)>, bool) {
     let lost_frame =
         |sequence: &u64| LostFrame { sequence: FrameSequence(*sequence), positions: HERE };
-    let judged = JudgedJournal {
+    let classified = ClassifiedJournal {
         parts: [(PARTITION, parts)].into(),
         lost: lost.iter().map(lost_frame).collect(),
-        ..JudgedJournal::default()
+        ..ClassifiedJournal::default()
     };
     let (journal, path) = (JournalId(7), "/d".into());
-    let replay = Replay { journal, path, judged: Some(judged), was_made: true };
+    let replay = Replay { journal, path, classified: Some(classified), was_created: true };
     let behind = replay.behind(PARTITION, FrameSequence(from), Offset(10), gap);
     let range = |following: &Following<'_>| match following {
         Following::Batch(header, _) => (header.stamp.base_offset.0, header.next_offset().0, true),
@@ -61,18 +61,18 @@ fn behind_gap(
 }
 
 #[test]
-fn what_the_segments_have_already_does_not_count_again() {
+fn batches_already_in_segments_are_not_replayed() {
     let found = behind(vec![whole(1, 9), whole(2, 10), whole(3, 11)], &[], 1);
     assert_eq!(found, (vec![(10, 11, true), (11, 12, true)], false));
 }
 
 #[test]
-fn group_behind_one_that_never_became_durable_is_left_out() {
+fn group_after_one_that_never_became_durable_is_dropped() {
     assert_eq!(behind(vec![whole(1, 10), whole(2, 12)], &[], 1), (vec![(10, 11, true)], false));
 }
 
 #[test]
-fn what_lies_behind_lost_records_stays() {
+fn batches_after_lost_records_are_kept() {
     let expected = (vec![(10, 11, true), (11, 13, false), (13, 14, true)], false);
     assert_eq!(behind(vec![whole(1, 10), whole(3, 13)], &[2], 1), expected);
     assert_eq!(behind(vec![whole(1, 10), damaged(2, 11, None), whole(3, 13)], &[], 1), expected);
@@ -81,32 +81,33 @@ fn what_lies_behind_lost_records_stays() {
 }
 
 #[test]
-fn lost_frame_between_parts_that_follow_each_other_held_nothing_of_the_partition() {
+fn lost_frame_between_contiguous_parts_loses_no_records() {
     let found = behind(vec![whole(1, 10), whole(3, 11)], &[2], 1);
     assert_eq!(found, (vec![(10, 11, true), (11, 12, true)], false));
 }
 
 #[test]
-fn lost_frame_behind_the_last_part_puts_the_end_in_doubt() {
+fn lost_frame_after_the_last_part_makes_the_end_uncertain() {
     assert_eq!(behind(vec![whole(1, 10)], &[2], 1), (vec![(10, 11, true)], true));
     assert_eq!(behind(vec![damaged(1, 10, None)], &[], 1), (vec![], true));
-    assert_eq!(behind(vec![], &[2], 3), (vec![], false), "below the mark nothing counts");
+    assert_eq!(behind(vec![], &[2], 3), (vec![], false), "frames below the mark are ignored");
 }
 
 #[test]
-fn journal_that_is_gone_is_missed_if_it_left_a_trace_or_frames_had_been_written() {
+fn missing_journal_is_a_loss_only_if_it_is_known_to_have_existed() {
     let place = DamagedPlace { path: "/d".into(), positions: Position::ZERO..Position::ZERO };
-    for (was_made, from, doubt) in
+    for (was_created, from, doubt) in
         [(false, 1, None), (false, 2, Some(place.clone())), (true, 1, Some(place))]
     {
-        let replay = Replay { journal: JournalId(7), path: "/d".into(), judged: None, was_made };
+        let replay =
+            Replay { journal: JournalId(7), path: "/d".into(), classified: None, was_created };
         let behind = replay.behind(PARTITION, FrameSequence(from), Offset(10), None);
-        assert_eq!(behind.doubt, doubt, "trace: {was_made}, from {from}");
+        assert_eq!(behind.doubt, doubt, "marker: {was_created}, from {from}");
     }
 }
 
 #[test]
-fn what_a_cut_segment_lacks_is_a_hole_in_front_of_the_journals_records() {
+fn truncated_segment_leaves_a_hole_before_the_journaled_records() {
     let gap = || Some(DamagedPlace { path: "/s".into(), positions: HERE });
     let old = || whole(1, 9);
     let expected = (vec![(10, 13, false), (13, 14, true)], false);

@@ -62,10 +62,10 @@ pub(super) struct FoundFrame {
 
 /// The raw result of scanning a journal file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct WalkedJournal {
+pub(super) struct ScannedJournal {
     pub(super) frames: BTreeMap<FrameSequence, FoundFrame>,
     /// The positions of frames whose headers are corrupt.
-    pub(super) headless: Vec<Position>,
+    pub(super) corrupt_headers: Vec<Position>,
     /// The highest `durable` in any valid header, even if the rest of its frame is corrupt.
     pub(super) durable: FrameSequence,
     /// The highest `tail` in any valid header.
@@ -79,29 +79,29 @@ pub(super) struct WalkedJournal {
 }
 
 /// Scans the file of `journal`.
-pub(super) async fn walk<D: Disk>(
+pub(super) async fn scan<D: Disk>(
     disk: &D,
     runtime: &dyn Runtime,
     file: D::File,
     journal: JournalId,
-) -> Result<WalkedJournal, ReplayError> {
+) -> Result<ScannedJournal, ReplayError> {
     let end = Position(file.length().await?);
     let path = file.path().to_path_buf();
     let newer = |source| ReplayError::Newer { path: path.clone(), source };
     let (file_end, start) = (end, Position::ZERO);
     let mut reader = Reader { runtime, disk, file, file_end, window: None, start };
-    let mut walked = WalkedJournal {
+    let mut scanned = ScannedJournal {
         durable: FrameSequence(1),
         tail: FrameSequence(1),
         end,
-        ..WalkedJournal::default()
+        ..ScannedJournal::default()
     };
     let head = reader.at(Position::ZERO, BLOCK_BYTES).await?;
     match JournalHeader::decode(head) {
         Ok(header) if header.journal == journal => {
-            walked.has_header = true;
-            let made = Position(header.file_bytes);
-            walked.missing = (end < made).then_some(end..made);
+            scanned.has_header = true;
+            let preallocated = Position(header.file_bytes);
+            scanned.missing = (end < preallocated).then_some(end..preallocated);
         }
         Err(source @ FormatError::NewerVersion { .. }) => return Err(newer(source)),
         // A journal gets its name only after its header is durable. If nothing is left of the
@@ -109,7 +109,7 @@ pub(super) async fn walk<D: Disk>(
         Ok(_) | Err(_) => {
             let is_wiped = head.iter().all(|byte| *byte == 0);
             let is_gone = is_wiped || end < FIRST_FRAME_POSITION;
-            walked.missing = is_gone.then_some(Position::ZERO..end);
+            scanned.missing = is_gone.then_some(Position::ZERO..end);
         }
     }
     let mut position = FIRST_FRAME_POSITION;
@@ -121,21 +121,21 @@ pub(super) async fn walk<D: Disk>(
                 let frame = found_frame(bytes, &header);
                 // A corrupt or partly overwritten frame may have other frames inside its range.
                 let next = if frame.is_whole { frame.positions.end } else { next_block(position) };
-                walked.durable = walked.durable.max(header.durable);
-                walked.tail = walked.tail.max(header.tail);
-                walked.frames.insert(header.sequence, frame);
+                scanned.durable = scanned.durable.max(header.durable);
+                scanned.tail = scanned.tail.max(header.tail);
+                scanned.frames.insert(header.sequence, frame);
                 next
             }
             Err(source @ FormatError::NewerVersion { .. }) => return Err(newer(source)),
             Ok(_) | Err(_) => {
                 if FrameHeader::is_remnant(head, journal, position) {
-                    walked.headless.push(position);
+                    scanned.corrupt_headers.push(position);
                 }
                 next_block(position)
             }
         };
     }
-    Ok(walked)
+    Ok(scanned)
 }
 
 fn next_block(position: Position) -> Position {
@@ -220,14 +220,14 @@ impl<D: Disk> Reader<'_, D> {
         if !holds {
             self.window = None;
             let arena = self.disk.arena();
-            let room_bytes = if arena.could_lend(WINDOW_BYTES) { WINDOW_BYTES } else { bytes };
-            let room = loop {
-                match arena.allocate(room_bytes) {
-                    Some(room) => break room,
+            let buffer_bytes = if arena.could_lend(WINDOW_BYTES) { WINDOW_BYTES } else { bytes };
+            let buffer = loop {
+                match arena.allocate(buffer_bytes) {
+                    Some(buffer) => break buffer,
                     None => self.runtime.sleep(RETRY_AFTER).await,
                 }
             };
-            self.window = Some(self.file.read(room, position).await?);
+            self.window = Some(self.file.read(buffer, position).await?);
             self.start = position;
         }
         let skipped = usize::try_from(position.0 - self.start.0).expect("inside the window");

@@ -22,7 +22,7 @@ impl Space {
     }
 
     /// Returns the position for a frame of `bytes`, or `None` if it would overlap a live frame.
-    pub(super) fn room_for(&self, bytes: usize) -> Option<Position> {
+    pub(super) fn find_space(&self, bytes: usize) -> Option<Position> {
         let bytes = bytes as u64;
         let first = FIRST_FRAME_POSITION.0;
         let tail = self.live.front().map(|frame| frame.start);
@@ -35,9 +35,9 @@ impl Space {
         (!is_wrapped && first + bytes <= behind_end).then_some(Position(first))
     }
 
-    /// Allocates the range that [`room_for`](Self::room_for) finds.
+    /// Allocates the range that [`find_space`](Self::find_space) finds.
     pub(super) fn place(&mut self, bytes: usize) -> Option<Position> {
-        let position = self.room_for(bytes)?;
+        let position = self.find_space(bytes)?;
         self.head = position.0 + bytes as u64;
         self.live.push_back(position.0..self.head);
         Some(position)
@@ -84,13 +84,13 @@ mod tests {
 
     #[test]
     fn frame_longer_than_the_file_never_fits() {
-        assert_eq!(Space::new(3 * BLOCK).room_for(3 * BLOCK_BYTES), None);
-        assert!(Space::new(3 * BLOCK).room_for(2 * BLOCK_BYTES).is_some());
+        assert_eq!(Space::new(3 * BLOCK).find_space(3 * BLOCK_BYTES), None);
+        assert!(Space::new(3 * BLOCK).find_space(2 * BLOCK_BYTES).is_some());
     }
 
     proptest! {
         #[test]
-        fn needed_frames_never_overlap(
+        fn live_frames_never_overlap(
             blocks in 2u64..20,
             steps in prop::collection::vec((any::<bool>(), 1usize..6), 1..200),
         ) {

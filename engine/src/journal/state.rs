@@ -26,8 +26,8 @@ const FRAME_BYTES_TARGET: usize = 64 << 10;
 const FRAMES_IN_FLIGHT_MAX: usize = 4;
 
 /// Halves a frame size, but keeps it large enough for any journaled group.
-pub(crate) fn shorter_frame(room: usize) -> usize {
-    (room / 2).next_multiple_of(BLOCK_BYTES).max(FRAME_ROOM_LARGE)
+pub(crate) fn shorter_frame(frame_bytes: usize) -> usize {
+    (frame_bytes / 2).next_multiple_of(BLOCK_BYTES).max(FRAME_ROOM_LARGE)
 }
 
 /// The maximum number of released frame records that are kept for reuse.
@@ -76,9 +76,9 @@ struct Submitted<O> {
 #[derive(Debug)]
 enum JournalFile<F> {
     /// The file has not been needed yet, or its creation failed.
-    Unmade,
-    Making,
-    Made {
+    NotCreated,
+    Creating,
+    Ready {
         file: F,
         space: Space,
     },
@@ -119,9 +119,9 @@ pub(crate) struct Journal<D: Disk, O> {
     released: FrameSequence,
     memory_bytes: usize,
     /// The bytes of journaled groups whose write-back to a segment has not started.
-    unstored_bytes: usize,
+    journal_only_bytes: usize,
     /// The first frame whose owners may still need to start a write-back.
-    store_from: FrameSequence,
+    write_back_from: FrameSequence,
     has_failed: bool,
 }
 
@@ -136,7 +136,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
             file: if file_bytes < JOURNAL_BYTES_MIN {
                 JournalFile::Frozen
             } else {
-                JournalFile::Unmade
+                JournalFile::NotCreated
             },
             waiting: VecDeque::new(),
             waiting_bytes: 0,
@@ -147,8 +147,8 @@ impl<D: Disk, O: Clone> Journal<D, O> {
             durable_tail: FrameSequence(1),
             released: FrameSequence(1),
             memory_bytes: 0,
-            unstored_bytes: 0,
-            store_from: FrameSequence(1),
+            journal_only_bytes: 0,
+            write_back_from: FrameSequence(1),
             has_failed: false,
         }
     }
@@ -164,14 +164,14 @@ impl<D: Disk, O: Clone> Journal<D, O> {
 
     /// Returns whether the journal accepts groups.
     pub(crate) fn is_made(&self) -> bool {
-        matches!(self.file, JournalFile::Made { .. })
+        matches!(self.file, JournalFile::Ready { .. })
     }
 
     /// Returns whether the caller must create the file. If so, the file is marked as being created.
     pub(crate) fn begin_making(&mut self) -> bool {
-        let is_due = matches!(self.file, JournalFile::Unmade);
+        let is_due = matches!(self.file, JournalFile::NotCreated);
         if is_due {
-            self.file = JournalFile::Making;
+            self.file = JournalFile::Creating;
         }
         is_due
     }
@@ -180,8 +180,8 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     /// again.
     pub(crate) fn end_making(&mut self, file: Option<D::File>) {
         self.file = match file {
-            Some(file) => JournalFile::Made { file, space: Space::new(self.file_bytes) },
-            None => JournalFile::Unmade,
+            Some(file) => JournalFile::Ready { file, space: Space::new(self.file_bytes) },
+            None => JournalFile::NotCreated,
         };
     }
 
@@ -255,7 +255,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
 
     /// Returns the buffer size for the next frame, or `None` if no frame should be submitted now.
     pub(crate) fn frame_room_due(&self) -> Option<usize> {
-        let JournalFile::Made { space, .. } = &self.file else { return None };
+        let JournalFile::Ready { space, .. } = &self.file else { return None };
         let in_flight = self.frames_in_flight();
         let is_due = in_flight == 0
             || (in_flight < FRAMES_IN_FLIGHT_MAX && self.waiting_bytes >= FRAME_BYTES_TARGET);
@@ -266,18 +266,19 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         // long-lived frames and fragment the arena.
         let table_bytes = self.waiting.len() * FRAME_ENTRY_BYTES;
         let wanted = FRAME_HEADER_BYTES + self.waiting_bytes + table_bytes;
-        let mut room = wanted.next_multiple_of(BLOCK_BYTES).min(FRAME_BYTES_MAX);
-        while !self.fits(space, room) {
-            if room <= FRAME_ROOM_LARGE {
+        let mut frame_bytes = wanted.next_multiple_of(BLOCK_BYTES).min(FRAME_BYTES_MAX);
+        while !self.fits(space, frame_bytes) {
+            if frame_bytes <= FRAME_ROOM_LARGE {
                 return None;
             }
-            room = shorter_frame(room);
+            frame_bytes = shorter_frame(frame_bytes);
         }
-        Some(room)
+        Some(frame_bytes)
     }
 
-    fn fits(&self, space: &Space, room: usize) -> bool {
-        self.memory_bytes + room <= self.memory_bytes_max && space.room_for(room).is_some()
+    fn fits(&self, space: &Space, frame_bytes: usize) -> bool {
+        self.memory_bytes + frame_bytes <= self.memory_bytes_max
+            && space.find_space(frame_bytes).is_some()
     }
 
     /// Assigns a filled frame its position and sequence number.
@@ -288,11 +289,11 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         now: Duration,
     ) -> SealedFrame<D::File, (O, P)> {
         let tail = self.tail();
-        let JournalFile::Made { file, space } = &mut self.file else {
-            panic!("a frame for a journal that is not there")
+        let JournalFile::Ready { file, space } = &mut self.file else {
+            panic!("cannot seal a frame without a journal file")
         };
         let bytes = builder.padded_bytes();
-        let position = space.place(bytes).expect("a longer frame had room");
+        let position = space.place(bytes).expect("space was checked for at least this size");
         let number = self.next;
         self.next = FrameSequence(number.0 + 1);
         let header = FrameHeader {
@@ -308,14 +309,14 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         let live = LiveFrame { sequence: number, submitted: now, is_durable: Cell::new(false) };
         let (hold, mut owners) = match self.spare.pop() {
             Some(mut spare) => {
-                *Rc::get_mut(&mut spare.hold).expect("nobody holds a spare") = live;
+                *Rc::get_mut(&mut spare.hold).expect("a spare frame has no other reference") = live;
                 (spare.hold, spare.owners)
             }
             None => (Rc::new(live), Vec::new()),
         };
         owners.extend(pieces.iter().map(|piece| piece.owner.0.clone()));
         self.memory_bytes += bytes;
-        self.unstored_bytes += pieces.iter().map(|piece| piece.range.len()).sum::<usize>();
+        self.journal_only_bytes += pieces.iter().map(|piece| piece.range.len()).sum::<usize>();
         self.frames.push_back(Submitted {
             hold: hold.clone(),
             is_written: false,
@@ -334,9 +335,9 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     /// Records that a frame's write has completed. Appends to `owners`, in order, the owners in
     /// every frame that has become durable.
     pub(crate) fn complete(&mut self, number: FrameNumber, owners: &mut Vec<O>) {
-        let first = self.frames.front().expect("a frame in flight is needed").hold.sequence;
-        let place = usize::try_from(number.0 - first.0).expect("few frames are needed");
-        self.frames[place].is_written = true;
+        let first = self.frames.front().expect("a frame in flight is live").hold.sequence;
+        let index = usize::try_from(number.0 - first.0).expect("few frames are live");
+        self.frames[index].is_written = true;
         let durable = usize::try_from(self.durable.0.saturating_sub(first.0)).unwrap_or(0);
         for frame in self.frames.range(durable..) {
             if !frame.is_written {
@@ -371,7 +372,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     }
 
     fn release(&mut self) {
-        let JournalFile::Made { space, .. } = &mut self.file else { return };
+        let JournalFile::Ready { space, .. } = &mut self.file else { return };
         // With no live frame, all space can be released: a torn frame cannot be mistaken for a live
         // one, and no later header would publish the new tail.
         let end = if self.frames.is_empty() { self.next } else { self.durable_tail };
@@ -383,22 +384,22 @@ impl<D: Disk, O: Clone> Journal<D, O> {
 
     /// Records that `bytes` of groups are being written back to their segments, or were discarded.
     pub(crate) fn note_stored(&mut self, bytes: usize) {
-        self.unstored_bytes -= bytes;
+        self.journal_only_bytes -= bytes;
     }
 
     /// Returns whether the oldest groups should be written back now, to free journal space or
     /// memory.
     pub(crate) fn wants_room(&self) -> bool {
         let is_occupied = match &self.file {
-            JournalFile::Made { space, .. } => {
+            JournalFile::Ready { space, .. } => {
                 let is_blocked = !self.waiting.is_empty() && !self.fits(space, FRAME_ROOM_LARGE);
                 is_blocked || space.occupied_bytes() > self.file_bytes / 2
             }
             _ => false,
         };
-        self.unstored_bytes > 0
+        self.journal_only_bytes > 0
             && (is_occupied
-                || self.unstored_bytes > self.memory_bytes_max / 2
+                || self.journal_only_bytes > self.memory_bytes_max / 2
                 || self.memory_bytes > self.memory_bytes_max / 4 * 3)
     }
 
@@ -406,14 +407,14 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     /// yet.
     pub(crate) fn next_to_store(&mut self) -> Option<(O, FrameSequence)> {
         let first = self.frames.front()?.hold.sequence;
-        self.store_from = self.store_from.max(first);
+        self.write_back_from = self.write_back_from.max(first);
         loop {
-            let place = usize::try_from(self.store_from.0 - first.0).ok()?;
-            let frame = self.frames.get_mut(place).filter(|frame| frame.hold.is_durable())?;
+            let index = usize::try_from(self.write_back_from.0 - first.0).ok()?;
+            let frame = self.frames.get_mut(index).filter(|frame| frame.hold.is_durable())?;
             if let Some(owner) = frame.owners.pop() {
-                return Some((owner, self.store_from));
+                return Some((owner, self.write_back_from));
             }
-            self.store_from = FrameSequence(self.store_from.0 + 1);
+            self.write_back_from = FrameSequence(self.write_back_from.0 + 1);
         }
     }
 

@@ -29,11 +29,11 @@ pub(crate) const GREETING_WAIT: Duration = Duration::from_secs(2);
 pub(crate) const HELLO_BYTES_MAX: usize = 4 << 10;
 
 /// After this much idle time, an empty frame is sent as a heartbeat.
-const SIGN_EVERY: Duration = Duration::from_millis(250);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A peer that sends nothing for this long is considered dead. A node that stops during a network
 /// partition never closes its connections, so they would look healthy forever.
-const SILENT_AFTER: Duration = Duration::from_secs(2);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The backoff before reconnecting. It doubles from the minimum to the maximum.
 const RETRY_AFTER_MIN: Duration = Duration::from_millis(5);
@@ -140,14 +140,14 @@ pub(crate) async fn keep_link<T: Transport>(
     loop {
         let known =
             owner.upgrade().map(|owner| (owner.told_addresses(), owner.address_of(link.node)));
-        let Some((told, address)) = known else { return };
+        let Some((changed, address)) = known else { return };
         if let Some(address) = address {
-            match greet(&transport, runtime.as_ref(), &hello, link.node, address).await {
+            match handshake(&transport, runtime.as_ref(), &hello, link.node, address).await {
                 Ok((connection, storage)) => {
                     retry_after = RETRY_AFTER_MIN;
                     let ended = serve(&connection, runtime.as_ref(), &link, storage, &owner).await;
                     connection.close();
-                    tracing::debug!(node = %link.node, ?ended, "the link to a replica ended");
+                    tracing::debug!(node = %link.node, ?ended, "the connection to a replica ended");
                 }
                 Err(error) => {
                     tracing::debug!(node = %link.node, %error, "a replica cannot be reached");
@@ -158,21 +158,21 @@ pub(crate) async fn keep_link<T: Transport>(
             return;
         }
         // An address update suggests that a node has just come back, so retry immediately.
-        retry_after = match select(pin!(told), runtime.sleep(retry_after)).await {
+        retry_after = match select(pin!(changed), runtime.sleep(retry_after)).await {
             Either::Left(_) => RETRY_AFTER_MIN,
             Either::Right(_) => (2 * retry_after).min(RETRY_AFTER_MAX),
         };
     }
 }
 
-async fn greet<T: Transport>(
+async fn handshake<T: Transport>(
     transport: &T,
     runtime: &dyn Runtime,
     hello: &Hello,
     node: NodeId,
     address: SocketAddr,
 ) -> Result<(T::Connection, StorageId), LinkError> {
-    let meet = async {
+    let exchange = async {
         let connection = transport.connect(address).await?;
         connection.send(vec![hello.encode()]).await?;
         let frame = connection.receive_up_to(HELLO_BYTES_MAX).await?.unwrap_or_default();
@@ -185,8 +185,8 @@ async fn greet<T: Transport>(
         }
         Ok((connection, answer.storage))
     };
-    match select(pin!(meet), runtime.sleep(GREETING_WAIT)).await {
-        Either::Left((met, _)) => met,
+    match select(pin!(exchange), runtime.sleep(GREETING_WAIT)).await {
+        Either::Left((result, _)) => result,
         Either::Right(_) => Err(LinkError::Silent { address }),
     }
 }
@@ -234,11 +234,12 @@ pub(crate) async fn converse<C: Connection>(
 ) -> Result<(), LinkError> {
     let sending = async {
         loop {
-            let messages = match select(pin!(outbox.next()), runtime.sleep(SIGN_EVERY)).await {
-                Either::Left((Some(messages), _)) => messages,
-                Either::Left((None, _)) => return Ok(()),
-                Either::Right(_) => Vec::new(),
-            };
+            let messages =
+                match select(pin!(outbox.next()), runtime.sleep(HEARTBEAT_INTERVAL)).await {
+                    Either::Left((Some(messages), _)) => messages,
+                    Either::Left((None, _)) => return Ok(()),
+                    Either::Right(_) => Vec::new(),
+                };
             let entries_bytes = messages.iter().map(Message::entries_bytes).sum();
             let frame: Vec<Bytes> = encode_frame(messages);
             connection.send(frame).await?;
@@ -248,7 +249,7 @@ pub(crate) async fn converse<C: Connection>(
     };
     let receiving = async {
         loop {
-            let frame = match select(pin!(connection.receive()), runtime.sleep(SILENT_AFTER)).await
+            let frame = match select(pin!(connection.receive()), runtime.sleep(IDLE_TIMEOUT)).await
             {
                 Either::Left((frame, _)) => frame?,
                 Either::Right(_) => return Err(LinkError::Silent { address: connection.peer() }),

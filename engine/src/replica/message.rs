@@ -346,7 +346,7 @@ pub(crate) fn decode_frame(frame: &Bytes) -> Result<Vec<Message>, FormatError> {
     fields.end()?;
     match bodies.len() {
         0 => Ok(messages),
-        left => Err(fields.refuse("bytes behind the last entry", left as u64)),
+        left => Err(fields.refuse("bytes after the last entry", left as u64)),
     }
 }
 
@@ -524,13 +524,13 @@ mod tests {
     }
 
     #[test]
-    fn every_message_comes_back_from_one_frame() {
+    fn every_message_round_trips_in_one_frame() {
         assert_eq!(decode_frame(&frame()).unwrap(), messages());
         assert!(!is_hello(&frame()));
     }
 
     #[test]
-    fn hello_tells_a_replica_from_a_client() {
+    fn hello_identifies_a_replica_connection() {
         let hello = Hello { cluster: 3, node: NodeId::STANDALONE, storage: StorageId(4) };
 
         let frame = hello.encode();
@@ -566,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn name_that_is_refused_says_why() {
+    fn invalid_name_reports_its_cause() {
         let mut fields = FieldVec::default();
         encode_bytes(&mut fields, b"a/b");
 

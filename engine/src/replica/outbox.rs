@@ -103,7 +103,7 @@ mod tests {
     /// A node with many replicas was down for longer than their retention, and each partition has
     /// many producers.
     #[test]
-    fn resets_of_many_partitions_go_out_in_frames_that_may_be_sent() {
+    fn resets_of_many_partitions_stay_below_the_frame_limit() {
         let outbox = Outbox::default();
         let batch = ProducerEntry {
             producer: Producer::default(),

@@ -14,10 +14,10 @@ use crate::id::{Epoch, NodeId, Offset, StorageId};
 
 /// The maximum size of the unacknowledged entries sent to one replica, unless a single group is
 /// larger.
-const UNANSWERED_BYTES_MAX: usize = 4 << 20;
+const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
 /// The maximum number of unacknowledged messages with entries sent to one replica.
-const UNANSWERED_MAX: usize = 256;
+const IN_FLIGHT_MAX: usize = 256;
 
 /// The replication state of one replica, as its owner sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,8 +76,8 @@ pub(crate) struct Copy {
     pub(crate) answered: u64,
     /// Rejections of messages numbered below this are stale.
     attempt: u64,
-    unanswered: VecDeque<(LogPoint, usize)>,
-    unanswered_bytes: usize,
+    in_flight: VecDeque<(LogPoint, usize)>,
+    in_flight_bytes: usize,
 }
 
 impl Copy {
@@ -94,8 +94,8 @@ impl Copy {
             number,
             answered: 0,
             attempt: 0,
-            unanswered: VecDeque::new(),
-            unanswered_bytes: 0,
+            in_flight: VecDeque::new(),
+            in_flight_bytes: 0,
         }
     }
 
@@ -105,8 +105,8 @@ impl Copy {
         self.sent = point;
         self.attempt = self.number + 1;
         self.must_ask = true;
-        self.unanswered.clear();
-        self.unanswered_bytes = 0;
+        self.in_flight.clear();
+        self.in_flight_bytes = 0;
     }
 
     pub(crate) fn status(&self) -> CopyStatus {
@@ -125,7 +125,7 @@ impl Copy {
 
     /// Returns whether the flow-control window allows more entries to be sent.
     pub(crate) fn has_room(&self) -> bool {
-        self.unanswered.len() < UNANSWERED_MAX && self.unanswered_bytes < UNANSWERED_BYTES_MAX
+        self.in_flight.len() < IN_FLIGHT_MAX && self.in_flight_bytes < IN_FLIGHT_BYTES_MAX
     }
 
     /// Returns whether the committed point or the log start has advanced since it was last sent to
@@ -139,8 +139,8 @@ impl Copy {
         self.number += 1;
         if bytes > 0 {
             self.sent = after;
-            self.unanswered.push_back((after, bytes));
-            self.unanswered_bytes += bytes;
+            self.in_flight.push_back((after, bytes));
+            self.in_flight_bytes += bytes;
         }
         self.number
     }
@@ -153,8 +153,8 @@ impl Copy {
         }
         self.answered = self.answered.max(number);
         self.matched = self.matched.max(durable);
-        while let Some((_, bytes)) = self.unanswered.pop_front_if(|(after, _)| *after <= durable) {
-            self.unanswered_bytes -= bytes;
+        while let Some((_, bytes)) = self.in_flight.pop_front_if(|(after, _)| *after <= durable) {
+            self.in_flight_bytes -= bytes;
         }
     }
 }
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn learner_counts_for_nothing() {
+    fn learner_does_not_count_towards_the_quorum() {
         let with = |rules| {
             let mut progress = progress(2, 2, rules);
             progress.copies.push(Copy::new(member(9), false, 0));
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn other_storage_on_the_node_is_no_copy() {
+    fn node_with_other_storage_is_not_a_replica() {
         let mut progress = progress(3, 2, Rules::default());
 
         assert!(progress.copy_of(member(2).node, member(2).storage).is_some());
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn complaints_about_what_was_sent_before_are_old() {
+    fn rejections_of_an_earlier_attempt_are_stale() {
         let mut progress = progress(2, 2, Rules::default());
         let copy = progress.copy(member(2)).unwrap();
         let first = copy.note_sent(at(5, 7), 100);

@@ -54,19 +54,19 @@ impl Rule {
 /// The rules that an engine enforces. Only tests disable one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
-    left_out: Option<Rule>,
+    disabled: Option<Rule>,
 }
 
 impl Rules {
     /// Returns all rules except `rule`.
     #[must_use]
     pub fn without(rule: Rule) -> Rules {
-        Rules { left_out: Some(rule) }
+        Rules { disabled: Some(rule) }
     }
 
     /// Returns whether `rule` is enforced.
     #[must_use]
     pub fn keeps(self, rule: Rule) -> bool {
-        self.left_out != Some(rule)
+        self.disabled != Some(rule)
     }
 }

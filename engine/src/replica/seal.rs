@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn wiped_replica_does_not_answer_for_what_it_was() {
+    fn wiped_replica_does_not_count_towards_a_seal() {
         let sets = [set(0..3, 2)];
         let mut wiped = answer(1, 0, 0);
         wiped.member.storage = StorageId(7);
@@ -145,14 +145,21 @@ mod tests {
         /// One answer fewer than the quorum can miss committed entries, so the property above can
         /// fail.
         #[test]
-        fn smaller_quorum_misses_something(replicas in 2u32..8, ack in any::<prop::sample::Index>()) {
+        fn smaller_quorum_can_miss_committed_entries(
+            replicas in 2u32..8,
+            ack in any::<prop::sample::Index>(),
+        ) {
             let ack_quorum = u8::try_from(ack.index(replicas as usize - 1) + 1).unwrap();
             let set = set(0..replicas, ack_quorum);
-            let is_behind = |node: u32| (node as usize) < replicas as usize - usize::from(ack_quorum);
-            let behind: Vec<_> =
-                (0..replicas).filter(|node| is_behind(*node)).map(|node| answer(node, 1, 0)).collect();
+            let is_behind =
+                |node: u32| (node as usize) < replicas as usize - usize::from(ack_quorum);
+            let behind: Vec<_> = (0..replicas)
+                .filter(|node| is_behind(*node))
+                .map(|node| answer(node, 1, 0))
+                .collect();
 
-            let early = decide_with(std::slice::from_ref(&set), &behind, |set| seal_quorum(set) - 1);
+            let early =
+                decide_with(std::slice::from_ref(&set), &behind, |set| seal_quorum(set) - 1);
 
             prop_assert_eq!(early, Some(point(1, 0)));
             prop_assert_eq!(decide(&[set], &behind), None);

@@ -17,7 +17,7 @@ pub enum CloseSegmentError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The arena is full. Retry later.
-    #[error("the arena has no {bytes} bytes to write the footer from")]
+    #[error("the arena is full: cannot allocate {bytes} bytes for a footer")]
     ArenaFull {
         /// The size of the failed allocation.
         bytes: usize,

@@ -11,14 +11,14 @@ use crate::id::{Offset, Position};
 #[derive(Clone, Debug)]
 enum Damage {
     Flip(prop::sample::Index),
-    Cut(prop::sample::Index),
+    Truncate(prop::sample::Index),
     Zero(prop::sample::Index, u8),
 }
 
 fn damages() -> impl Strategy<Value = Damage> {
     prop_oneof![
         any::<prop::sample::Index>().prop_map(Damage::Flip),
-        any::<prop::sample::Index>().prop_map(Damage::Cut),
+        any::<prop::sample::Index>().prop_map(Damage::Truncate),
         (any::<prop::sample::Index>(), 1..5_u8).prop_map(|(at, blocks)| Damage::Zero(at, blocks)),
     ]
 }
@@ -29,7 +29,7 @@ fn inflict(segment: &TestSegment, damage: &Damage) {
     let file = segment.storage.read_file(&path).unwrap().len();
     match damage {
         Damage::Flip(at) if file >= written => flip(segment, at.index(written) as u64),
-        Damage::Cut(at) => segment.storage.cut(&path, at.index(file.max(1)) as u64).unwrap(),
+        Damage::Truncate(at) => segment.storage.cut(&path, at.index(file.max(1)) as u64).unwrap(),
         Damage::Zero(at, blocks) if file >= written => {
             let position = Position((at.index(written) / 4096 * 4096) as u64);
             let zeros = vec![0; 4096 * usize::from(*blocks)];
@@ -65,9 +65,10 @@ proptest! {
         let written = segment.writer.point();
         assert!(report.end.offset <= written.offset);
         assert!(report.end.position <= written.position);
-        let unreadable = |offset: Offset| report.corrupt.iter().any(|range| range.offsets.contains(&offset));
+        let unreadable =
+            |offset: Offset| report.corrupt.iter().any(|range| range.offsets.contains(&offset));
         if !matches!(report.tail, Tail::CutShort { .. }) {
-            assert!(report.end.offset >= known.offset, "durable records vanish in silence");
+            assert!(report.end.offset >= known.offset, "durable records were lost silently");
         }
         // The reader must be able to read every record that the scan accepts.
         let (records, damaged) = segment.read_all();
@@ -80,7 +81,7 @@ proptest! {
 
     // Any subset of the writes in flight may have landed. The scan must end at the first hole.
     #[test]
-    fn walk_ends_at_the_first_hole(landed in prop::collection::vec(any::<bool>(), 1..8)) {
+    fn scan_ends_at_the_first_hole(landed in prop::collection::vec(any::<bool>(), 1..8)) {
         let mut segment = TestSegment::new(FILE_BYTES);
         let mut expected = segment.append(&[2]).after;
         let mut is_whole = true;

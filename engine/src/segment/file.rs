@@ -14,7 +14,7 @@ use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::io::zeros::{write_zeros, zeros};
 
 /// The number of zeros written before the throttle is first called.
-const FIRST_PIECE_BYTES: u64 = 256 << 10;
+const FIRST_CHUNK_BYTES: u64 = 256 << 10;
 
 const EXTENSION: &str = ".segment";
 
@@ -43,7 +43,7 @@ pub enum MakeError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The arena is too full for a buffer of zeros. Retry later.
-    #[error("the arena has no {bytes} bytes to write zeros from")]
+    #[error("the arena is full: cannot allocate {bytes} bytes of zeros")]
     ArenaFull {
         /// The smallest allocation that was tried.
         bytes: usize,
@@ -75,7 +75,7 @@ pub enum OpenSegmentError {
         found: SegmentHeader,
     },
     /// The arena has no free block. Retry later.
-    #[error("the arena has no {bytes} bytes to read into")]
+    #[error("the arena is full: cannot allocate {bytes} bytes for a read")]
     ArenaFull {
         /// The size of the failed allocation.
         bytes: usize,
@@ -145,14 +145,14 @@ pub(crate) async fn make_segment_paced<D: Disk>(
     disk: &D,
     directory: &Path,
     header: &SegmentHeader,
-    rest: impl AsyncFn(u64) -> NextPiece,
+    throttle: impl AsyncFn(u64) -> NextPiece,
     sync: impl AsyncFn(&D::File) -> Result<(), DiskError>,
 ) -> Result<D::File, MakeError> {
     assert!(header.file_bytes.is_multiple_of(BLOCK_BYTES as u64));
     assert!(header.file_bytes >= 2 * BLOCK_BYTES as u64);
     let path = segment_path(directory, header.segment);
     let file = disk.open(&path, OpenMode::CreateNew).await?;
-    let filled = match fill(disk, &file, header, BLOCK_BYTES as u64, rest).await {
+    let filled = match fill(disk, &file, header, BLOCK_BYTES as u64, throttle).await {
         Ok(()) => sync(&file).await.map_err(MakeError::from),
         Err(error) => Err(error),
     };
@@ -239,23 +239,23 @@ async fn fill<D: Disk>(
     file: &D::File,
     header: &SegmentHeader,
     from: u64,
-    rest: impl AsyncFn(u64) -> NextPiece,
+    throttle: impl AsyncFn(u64) -> NextPiece,
 ) -> Result<(), MakeError> {
     let bytes = BLOCK_BYTES;
     if from < header.file_bytes {
         let zeros = zeros(disk.arena(), header.file_bytes - from);
         let zeros = zeros.ok_or(MakeError::ArenaFull { bytes })?;
-        let (mut made_bytes, mut piece) = (from, NextPiece::Zeros(FIRST_PIECE_BYTES));
-        while made_bytes < header.file_bytes {
-            let piece_bytes = match piece {
-                NextPiece::Zeros(piece_bytes) => piece_bytes,
+        let (mut filled_bytes, mut chunk) = (from, NextPiece::Zeros(FIRST_CHUNK_BYTES));
+        while filled_bytes < header.file_bytes {
+            let chunk_bytes = match chunk {
+                NextPiece::Zeros(chunk_bytes) => chunk_bytes,
                 NextPiece::Allocated if file.allocate(header.file_bytes).await? => break,
                 NextPiece::Allocated => u64::MAX,
             };
-            let end = header.file_bytes.min(made_bytes.saturating_add(piece_bytes));
-            write_zeros(file, &zeros, Position(made_bytes), Position(end)).await?;
-            made_bytes = end;
-            piece = rest(made_bytes).await;
+            let end = header.file_bytes.min(filled_bytes.saturating_add(chunk_bytes));
+            write_zeros(file, &zeros, Position(filled_bytes), Position(end)).await?;
+            filled_bytes = end;
+            chunk = throttle(filled_bytes).await;
         }
     }
     let mut block = disk.arena().allocate(bytes).ok_or(MakeError::ArenaFull { bytes })?;

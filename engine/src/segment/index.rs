@@ -38,7 +38,7 @@ impl SparseIndex {
     /// If the group is not after the last indexed one.
     pub fn note(&mut self, entry: IndexEntry) {
         if let Some(last) = self.entries.last() {
-            assert!(last.position < entry.position, "groups are noted in order");
+            assert!(last.position < entry.position, "groups must be indexed in order");
             if entry.position.0 - last.position.0 < self.spacing_bytes {
                 return;
             }

@@ -70,12 +70,12 @@ impl SegmentMap {
         let (end, sharing) = (self.end, Sharing::Lend);
         let read = SegmentRead { from, cursor, end, bytes_max, markers: false, payloads, sharing };
         loop {
-            let piece = &self.bytes[offset_in_map(cursor.position)..offset_in_map(end.position)];
-            let piece_start = cursor.position;
-            let planner = ReadPlanner { segment: self.segment, read: &read, piece, piece_start };
+            let chunk = &self.bytes[offset_in_map(cursor.position)..offset_in_map(end.position)];
+            let chunk_start = cursor.position;
+            let planner = ReadPlanner { segment: self.segment, read: &read, chunk, chunk_start };
             let plan = planner.plan(cursor, from);
             if !plan.batches.is_empty() || matches!(plan.stop, PlanStop::Done) {
-                let start = offset_in_map(piece_start);
+                let start = offset_in_map(chunk_start);
                 let batch = |(header, range): (_, Range<usize>)| {
                     let bytes = self.bytes.slice(start + range.start..start + range.end);
                     StoredBatch::from_checked(bytes, header)
@@ -95,21 +95,21 @@ impl SegmentMap {
                     let (path, position) = (self.path.clone(), cursor.position);
                     return Err(SegmentReadError::NewerVersion { path, position, source });
                 }
-                _ => cursor = self.resume_behind(from, cursor)?,
+                _ => cursor = self.resume_after(from, cursor)?,
             }
         }
     }
 
     /// Finds the next valid group after a position where none starts. If that skips records at or
     /// after `from`, it returns an error with the unreadable range.
-    fn resume_behind(
+    fn resume_after(
         &self,
         from: Offset,
         cursor: SegmentCursor,
     ) -> Result<SegmentCursor, SegmentReadError> {
-        let behind = (cursor.position.0..self.end.position.0).step_by(BLOCK_BYTES).skip(1);
+        let ahead = (cursor.position.0..self.end.position.0).step_by(BLOCK_BYTES).skip(1);
         let mut next = SegmentCursor { position: self.end.position, offset: self.end.offset };
-        for position in behind.map(Position) {
+        for position in ahead.map(Position) {
             match find_group(&self.bytes[offset_in_map(position)..], self.segment, position) {
                 Ok(found) if found.header.base_offset >= cursor.offset => {
                     let offset = found.header.base_offset.min(self.end.offset);

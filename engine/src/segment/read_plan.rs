@@ -12,8 +12,8 @@ use crate::id::{Offset, Position, SegmentId};
 pub(super) struct ReadPlanner<'a> {
     pub(super) segment: SegmentId,
     pub(super) read: &'a SegmentRead,
-    pub(super) piece: &'a [u8],
-    pub(super) piece_start: Position,
+    pub(super) chunk: &'a [u8],
+    pub(super) chunk_start: Position,
 }
 
 /// The batches selected from a chunk, and where the read continues.
@@ -96,7 +96,7 @@ impl ReadPlanner<'_> {
     fn take_group(&self, plan: &mut ReadPlan, found: &FoundGroup, group: &[u8]) -> bool {
         let start = found.header.position;
         let group_end = start.plus(u64::from(found.header.length_bytes));
-        let in_piece = self.skipped(start);
+        let in_chunk = self.skipped(start);
         let mut batches = GroupBatches::new(group, &found.header);
         loop {
             let (at, offset) = (batches.next_at(), batches.next_offset());
@@ -130,7 +130,7 @@ impl ReadPlanner<'_> {
             }
             plan.bytes += batch.total_bytes();
             plan.next_offset = batch.next_offset();
-            plan.batches.push((batch, in_piece + range.start..in_piece + range.end));
+            plan.batches.push((batch, in_chunk + range.start..in_chunk + range.end));
         }
     }
 
@@ -142,11 +142,11 @@ impl ReadPlanner<'_> {
     }
 
     fn from(&self, position: Position) -> &[u8] {
-        self.piece.get(self.skipped(position)..).unwrap_or_default()
+        self.chunk.get(self.skipped(position)..).unwrap_or_default()
     }
 
     fn skipped(&self, position: Position) -> usize {
-        usize::try_from(position.0 - self.piece_start.0).unwrap_or(usize::MAX)
+        usize::try_from(position.0 - self.chunk_start.0).unwrap_or(usize::MAX)
     }
 }
 

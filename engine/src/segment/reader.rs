@@ -141,7 +141,7 @@ pub enum SegmentReadError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The arena is full. Retry later.
-    #[error("the arena has no {bytes} bytes to read into")]
+    #[error("the arena is full: cannot allocate {bytes} bytes for a read")]
     ArenaFull {
         /// The size of the failed allocation.
         bytes: usize,
@@ -192,38 +192,38 @@ impl<D: Disk> SegmentReader<D> {
         first_bytes: usize,
     ) -> Result<SegmentReadAnswer, SegmentReadError> {
         let mut cursor = read.cursor;
-        let mut piece_bytes = first_bytes;
+        let mut chunk_bytes = first_bytes;
         loop {
-            let piece = self.read_piece(&read, cursor.position, piece_bytes).await?;
+            let chunk = self.read_chunk(&read, cursor.position, chunk_bytes).await?;
             let planner = ReadPlanner {
                 segment: self.segment,
                 read: &read,
-                piece: piece.as_slice(),
-                piece_start: cursor.position,
+                chunk: chunk.as_slice(),
+                chunk_start: cursor.position,
             };
             let plan = planner.plan(cursor, read.from);
             if !plan.batches.is_empty() || matches!(plan.stop, PlanStop::Done) {
-                return Ok(hand_out_cut(piece, plan, read.sharing));
+                return Ok(answer_from_trimmed(chunk, plan, read.sharing));
             }
-            drop(piece);
+            drop(chunk);
             let moved = plan.cursor.position > cursor.position;
             cursor = plan.cursor;
             match plan.stop {
-                PlanStop::NeedsBytes(bytes) if moved || bytes > piece_bytes => {
-                    piece_bytes = piece_bytes_for(&read).max(bytes);
+                PlanStop::NeedsBytes(bytes) if moved || bytes > chunk_bytes => {
+                    chunk_bytes = piece_bytes_for(&read).max(bytes);
                 }
                 PlanStop::Damaged { positions, offsets } => {
                     return Err(self.corrupt(positions, offsets));
                 }
                 PlanStop::Newer(source) => return Err(self.newer(cursor.position, source)),
                 // The file ends inside the group, or no group starts here.
-                _ => cursor = self.resume_behind(&read, cursor).await?,
+                _ => cursor = self.resume_after(&read, cursor).await?,
             }
         }
     }
 
     /// Serves a read from a chunk of the file that is already in memory. The chunk starts at
-    /// `piece_start` and contains `read.cursor`.
+    /// `chunk_start` and contains `read.cursor`.
     ///
     /// Returns `None` if the chunk is too short or invalid. The caller then reads the file, which
     /// reports any error.
@@ -231,13 +231,13 @@ impl<D: Disk> SegmentReader<D> {
     pub fn read_piece_of(
         &self,
         read: &SegmentRead,
-        piece: &SharedExtent,
-        piece_start: Position,
+        chunk: &SharedExtent,
+        chunk_start: Position,
     ) -> Option<SegmentReadAnswer> {
         let planner =
-            ReadPlanner { segment: self.segment, read, piece: piece.as_slice(), piece_start };
+            ReadPlanner { segment: self.segment, read, chunk: chunk.as_slice(), chunk_start };
         let plan = planner.plan(read.cursor, read.from);
-        (!plan.batches.is_empty()).then(|| hand_out(piece, plan, read.sharing))
+        (!plan.batches.is_empty()).then(|| answer_from(chunk, plan, read.sharing))
     }
 
     /// Finds the first record appended at or after `time`, scanning from `cursor`. Returns `None`
@@ -276,14 +276,14 @@ impl<D: Disk> SegmentReader<D> {
         }
     }
 
-    async fn read_piece(
+    async fn read_chunk(
         &self,
         read: &SegmentRead,
         position: Position,
-        piece_bytes: usize,
+        chunk_bytes: usize,
     ) -> Result<Extent, SegmentReadError> {
         let left = read.end.position.0.saturating_sub(position.0);
-        let bytes = usize::try_from(left).unwrap_or(usize::MAX).min(piece_bytes);
+        let bytes = usize::try_from(left).unwrap_or(usize::MAX).min(chunk_bytes);
         let bytes = bytes.next_multiple_of(BLOCK_BYTES);
         let arena = self.disk.arena();
         let extent = arena.allocate(bytes).ok_or(SegmentReadError::ArenaFull { bytes })?;
@@ -295,7 +295,7 @@ impl<D: Disk> SegmentReader<D> {
 
     /// Finds the next valid group after a position where none starts. If that skips records at or
     /// after `read.from`, it returns an error with the unreadable range.
-    async fn resume_behind(
+    async fn resume_after(
         &self,
         read: &SegmentRead,
         cursor: SegmentCursor,
@@ -307,10 +307,10 @@ impl<D: Disk> SegmentReader<D> {
         };
         let mut window = Window::new(&self.disk, &self.file);
         let depth = SurveyDepth::FirstReadable;
-        let behind = survey(&mut window, self.segment, &point, read.end.position, depth)
+        let ahead = survey(&mut window, self.segment, &point, read.end.position, depth)
             .await
             .map_err(|error| self.read_error(error))?;
-        let next = match behind.readable {
+        let next = match ahead.readable {
             Some(found) => SegmentCursor {
                 position: found.header.position,
                 offset: found.header.base_offset.min(read.end.offset),
@@ -347,28 +347,28 @@ pub(crate) fn piece_bytes_for(read: &SegmentRead) -> usize {
 }
 
 /// Returns the planned batches, and first frees the part of the chunk after the last one.
-fn hand_out_cut(mut piece: Extent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
+fn answer_from_trimmed(mut chunk: Extent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
     if let Some((_, last)) = plan.batches.last() {
-        piece.truncate(last.end);
+        chunk.truncate(last.end);
     }
-    hand_out(&piece.freeze(), plan, sharing)
+    answer_from(&chunk.freeze(), plan, sharing)
 }
 
 /// Returns the planned batches as slices of the chunk or as copies, according to `sharing`.
-fn hand_out(piece: &SharedExtent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
+fn answer_from(chunk: &SharedExtent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
     let ReadPlan { batches, next_offset, cursor, .. } = plan;
     if batches.is_empty() {
         return SegmentReadAnswer { batches: Vec::new(), next_offset, cursor };
     }
     let batches = match sharing {
         Sharing::Lend => {
-            piece.mark_lent();
-            let bytes = piece.clone().into_bytes();
+            chunk.mark_lent();
+            let bytes = chunk.clone().into_bytes();
             let batch = |(header, range)| StoredBatch::from_checked(bytes.slice(range), header);
             batches.into_iter().map(batch).collect()
         }
         Sharing::Copy => {
-            let copy = |range| Bytes::copy_from_slice(&piece.as_slice()[range]);
+            let copy = |range| Bytes::copy_from_slice(&chunk.as_slice()[range]);
             let batch = |(header, range)| StoredBatch::from_checked(copy(range), header);
             batches.into_iter().map(batch).collect()
         }

@@ -44,7 +44,7 @@ fn recycled(file_bytes: u64) -> TestSegment {
 }
 
 #[test]
-fn walk_ends_cleanly_in_front_of_the_former_groups() {
+fn scan_ends_cleanly_before_stale_groups() {
     let mut segment = recycled(FILE_BYTES);
     assert_eq!(segment.scan(NOTHING_DURABLE).end, segment.start);
     for groups in 1..20 {
@@ -61,7 +61,7 @@ fn walk_ends_cleanly_in_front_of_the_former_groups() {
 /// Shows that the test above can fail: only the segment id distinguishes the stale groups from the
 /// next new ones.
 #[test]
-fn former_groups_lie_where_the_next_ones_go() {
+fn stale_groups_are_where_the_next_ones_go() {
     let mut segment = recycled(FILE_BYTES);
     let last = segment.append(&[3, 1]);
 
@@ -74,7 +74,7 @@ fn former_groups_lie_where_the_next_ones_go() {
 }
 
 #[test]
-fn torn_group_is_told_from_what_the_file_held_before() {
+fn torn_group_is_distinguished_from_stale_data() {
     let mut segment = recycled(FILE_BYTES);
     let last = segment.append(&[3, 1]);
     let (group, torn) = segment.frame(&[40]);
@@ -88,7 +88,7 @@ fn torn_group_is_told_from_what_the_file_held_before() {
 }
 
 #[test]
-fn damage_is_not_papered_over_with_former_groups() {
+fn stale_groups_do_not_mask_corruption() {
     let mut segment = recycled(FILE_BYTES);
     let groups: Vec<_> = (0..4).map(|_| segment.append(&[3, 1])).collect();
     flip(&segment, groups[1].position.0 + 200);
@@ -115,13 +115,13 @@ fn damage_at_the_end_loses_its_groups_and_gains_none() {
 }
 
 #[test]
-fn former_footer_and_claims_are_not_believed() {
+fn stale_footer_and_durable_marks_are_ignored() {
     let mut segment = recycled(FILE_BYTES);
 
     let claim = durable_claim(&segment.disk, &segment.file, NEW, u64::MAX);
     let claim = segment.runtime.block_on(claim).unwrap();
     assert_eq!((claim.own, claim.before), (NOTHING_DURABLE, Offset::ZERO));
-    assert!(claim.is_empty, "what another segment left is nothing of this one");
+    assert!(claim.is_empty, "stale data does not count as content");
 
     // The new segment ends where the old one did, and has no footer of its own.
     for _ in 0..20 {
@@ -129,7 +129,7 @@ fn former_footer_and_claims_are_not_believed() {
     }
     let point: SegmentPoint = segment.writer.point();
     let length = file_bytes(&segment, &segment.path());
-    assert!(point.position.0 < length, "the former footer is behind it");
+    assert!(point.position.0 < length, "the stale footer follows it");
     let closed = crate::format::ClosedSegment {
         segment: NEW,
         base_offset: segment.start.offset,

@@ -106,7 +106,7 @@ pub enum ScanError {
     #[error(transparent)]
     Disk(DiskError),
     /// The arena is full. Retry later.
-    #[error("the arena has no {bytes} bytes to read into")]
+    #[error("the arena is full: cannot allocate {bytes} bytes for a read")]
     ArenaFull {
         /// The size of the failed allocation.
         bytes: usize,
@@ -144,20 +144,20 @@ pub async fn scan_segment<D: Disk>(
     let file_end = Position(file.length().await.map_err(ScanError::Disk)?);
     let end = range.end.map_or(file_end, |end| end.min(file_end));
     let mut window = Window::new(disk, file);
-    let mut walk = Walk::new(range, visit);
+    let mut scan = Scan::new(range, visit);
     let mut surveyed = None;
     loop {
-        let point = walk.report.end;
+        let point = scan.report.end;
         if point.position >= end {
-            walk.end_at(end);
+            scan.end_at(end);
             break;
         }
         let bytes = window.at(point.position, BLOCK_BYTES).await?;
         let has_landed = GroupHeader::carries(bytes, point.chain)
             || GroupHeader::is_remnant(bytes, range.segment, point.position);
-        if let Some(found) = walk.expect_group(bytes)? {
+        if let Some(found) = scan.expect_group(bytes)? {
             let group = window.at(point.position, found.header.length_bytes as usize).await?;
-            if walk.take(&found, group) {
+            if scan.take(&found, group) {
                 continue;
             }
         }
@@ -166,28 +166,28 @@ pub async fn scan_segment<D: Disk>(
         // enough for as long as the scan continues.
         let is_first = surveyed.is_none();
         let depth = if is_first { SurveyDepth::Whole } else { SurveyDepth::FirstReadable };
-        let mut behind = survey(&mut window, segment, &point, end, depth).await?;
-        let known: DurableMark = *surveyed.get_or_insert(behind.durable);
-        if !is_first && walk.next_durable(&behind, known).is_none() {
-            behind = survey(&mut window, segment, &point, end, SurveyDepth::Whole).await?;
+        let mut ahead = survey(&mut window, segment, &point, end, depth).await?;
+        let known: DurableMark = *surveyed.get_or_insert(ahead.durable);
+        if !is_first && scan.next_durable(&ahead, known).is_none() {
+            ahead = survey(&mut window, segment, &point, end, SurveyDepth::Whole).await?;
         }
-        if !walk.judge(&behind, known, end) {
-            walk.report.has_broken_end = has_landed;
+        if !scan.classify(&ahead, known, end) {
+            scan.report.has_broken_end = has_landed;
             break;
         }
     }
-    Ok(walk.report)
+    Ok(scan.report)
 }
 
 /// The state of a scan. It makes all decisions and does no I/O.
-struct Walk<V> {
+struct Scan<V> {
     range: ScanRange,
     report: ScanReport,
     visit: V,
 }
 
-impl<V: FnMut(&BatchHeader)> Walk<V> {
-    fn new(range: ScanRange, visit: V) -> Walk<V> {
+impl<V: FnMut(&BatchHeader)> Scan<V> {
+    fn new(range: ScanRange, visit: V) -> Scan<V> {
         let report = ScanReport {
             end: range.start,
             is_chain_known: range.is_chain_known,
@@ -202,7 +202,7 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
             epochs: Vec::new(),
             markers: Vec::new(),
         };
-        Walk { range, report, visit }
+        Scan { range, report, visit }
     }
 
     /// Returns the group at the current position if its header shows that it is the next group.
@@ -281,9 +281,9 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
 
     /// Returns the next valid group, if the whole range from the current position up to it had been
     /// durable. Otherwise the gap may include a group that never landed.
-    fn next_durable(&self, behind: &Survey, claimed: DurableMark) -> Option<GroupHeader> {
+    fn next_durable(&self, ahead: &Survey, claimed: DurableMark) -> Option<GroupHeader> {
         let (point, durable) = (self.report.end, self.durable_with(claimed));
-        let next = behind.readable.map(|found| found.header);
+        let next = ahead.readable.map(|found| found.header);
         next.filter(|next| {
             self.is_durable(point.position, point.offset, durable)
                 && (next.position <= durable.position || next.base_offset < durable.offset)
@@ -292,17 +292,17 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
 
     /// Classifies a position where no group was accepted as the end, a torn tail or corruption.
     /// Returns whether the scan continues.
-    fn judge(&mut self, behind: &Survey, claimed: DurableMark, end: Position) -> bool {
+    fn classify(&mut self, ahead: &Survey, claimed: DurableMark, end: Position) -> bool {
         let point = self.report.end;
         let durable = self.durable_with(claimed);
-        let dropped_bytes = behind.own_end.0 - point.position.0;
+        let dropped_bytes = ahead.own_end.0 - point.position.0;
         if !self.is_durable(point.position, point.offset, durable) {
             if dropped_bytes > 0 {
                 self.report.tail = Tail::Torn { bytes: dropped_bytes };
             }
             return false;
         }
-        if let Some(next) = self.next_durable(behind, claimed) {
+        if let Some(next) = self.next_durable(ahead, claimed) {
             self.quarantine(next.position, next.base_offset);
             self.report.end = SegmentPoint {
                 position: next.position,
@@ -318,14 +318,14 @@ impl<V: FnMut(&BatchHeader)> Walk<V> {
             self.report.tail = Tail::CutShort { bytes: end.0 - point.position.0, durable: lost };
             return false;
         }
-        let corrupt_end = match (durable.position > point.position, behind.readable) {
+        let corrupt_end = match (durable.position > point.position, ahead.readable) {
             (true, _) => durable.position,
             (false, Some(next)) => next.header.position,
-            (false, None) => behind.written_end.max(point.position.plus(BLOCK_BYTES as u64)),
+            (false, None) => ahead.written_end.max(point.position.plus(BLOCK_BYTES as u64)),
         };
         self.quarantine(corrupt_end, durable.offset.max(point.offset));
         self.report.is_chain_known = false;
-        let torn_bytes = behind.own_end.0.saturating_sub(corrupt_end.0);
+        let torn_bytes = ahead.own_end.0.saturating_sub(corrupt_end.0);
         if torn_bytes > 0 {
             self.report.tail = Tail::Torn { bytes: torn_bytes };
         }

@@ -40,13 +40,13 @@ pub(super) enum SurveyDepth {
 pub(super) async fn survey<D: Disk>(
     window: &mut Window<'_, D>,
     segment: SegmentId,
-    behind: &SegmentPoint,
+    start: &SegmentPoint,
     end: Position,
     depth: SurveyDepth,
 ) -> Result<Survey, ScanError> {
-    let mut survey = Survey { written_end: behind.position, ..Survey::default() };
-    let (mut headed_end, mut is_recycled) = (behind.position, false);
-    let mut position = behind.position;
+    let mut survey = Survey { written_end: start.position, ..Survey::default() };
+    let (mut headers_end, mut is_recycled) = (start.position, false);
+    let mut position = start.position;
     while position < end {
         let bytes = window.at(position, BLOCK_BYTES).await?;
         let block = &bytes[..bytes.len().min(BLOCK_BYTES)];
@@ -60,9 +60,9 @@ pub(super) async fn survey<D: Disk>(
         }
         if let Ok(found) = find_group(block, segment, position) {
             survey.note_header(&found.header);
-            headed_end = headed_end.max(found.header.end_position().min(end));
-            let is_behind = position > behind.position;
-            if is_behind && is_readable(window, &found, behind, end).await? {
+            headers_end = headers_end.max(found.header.end_position().min(end));
+            let is_later = position > start.position;
+            if is_later && is_readable(window, &found, start, end).await? {
                 next_position = found.header.end_position();
                 survey.written_end = next_position;
                 survey.readable.get_or_insert(found);
@@ -71,11 +71,11 @@ pub(super) async fn survey<D: Disk>(
                 }
             }
         } else if GroupHeader::is_remnant(block, segment, position) {
-            headed_end = headed_end.max(next_position);
+            headers_end = headers_end.max(next_position);
         }
         position = next_position;
     }
-    survey.own_end = if is_recycled { headed_end } else { survey.written_end };
+    survey.own_end = if is_recycled { headers_end } else { survey.written_end };
     Ok(survey)
 }
 
@@ -96,11 +96,11 @@ impl Survey {
 async fn is_readable<D: Disk>(
     window: &mut Window<'_, D>,
     found: &FoundGroup,
-    behind: &SegmentPoint,
+    start: &SegmentPoint,
     end: Position,
 ) -> Result<bool, ScanError> {
     let header = &found.header;
-    let follows = header.base_offset >= behind.offset && header.number > behind.group;
+    let follows = header.base_offset >= start.offset && header.number > start.group;
     if !follows || header.end_position() > end {
         return Ok(false);
     }

@@ -231,7 +231,7 @@ impl TestSegment {
                     assert!(positions.start < positions.end);
                     assert!(positions.start >= FIRST_GROUP_POSITION);
                     assert_eq!(offsets.start.max(next), next);
-                    assert!(offsets.end > next, "reading resumes behind the damage");
+                    assert!(offsets.end > next, "reading resumes after the damage");
                     next = offsets.end;
                     damaged.push(offsets);
                 }

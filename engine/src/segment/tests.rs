@@ -18,7 +18,7 @@ use crate::io::disk::{Disk, DiskFile, DiskOperation, OpenMode};
 use crate::io::simulated::{Fault, FaultKind, PowerLoss};
 
 #[test]
-fn groups_come_back_in_order_from_every_offset() {
+fn reads_return_groups_in_order_from_every_offset() {
     let mut segment = TestSegment::new(FILE_BYTES);
     for batches in [&[1][..], &[3, 1, 2], &[40], &[1, 1]] {
         segment.append(batches);
@@ -37,7 +37,7 @@ fn groups_come_back_in_order_from_every_offset() {
 }
 
 #[test]
-fn walk_finds_the_clean_end_with_everything_needed_to_go_on() {
+fn scan_finds_the_clean_end_and_the_state_to_resume() {
     let mut segment = TestSegment::new(FILE_BYTES);
     segment.append(&[0, 2]);
     segment.epoch = epoch(2);
@@ -88,7 +88,7 @@ fn markers_are_read_only_when_asked_for() {
 
 // L1: a segment file is truncated by 7 bytes inside its last group, and the index is of no use.
 #[test]
-fn cut_file_loses_the_last_batch_and_says_so() {
+fn truncated_file_reports_the_lost_last_batch() {
     let mut segment = TestSegment::new(FILE_BYTES);
     let mut groups: Vec<_> = (0..10).map(|_| segment.append(&[1])).collect();
     let last = groups.pop().unwrap();
@@ -105,7 +105,7 @@ fn cut_file_loses_the_last_batch_and_says_so() {
 }
 
 #[test]
-fn file_cut_between_groups_is_noticed() {
+fn truncation_between_groups_is_detected() {
     let mut segment = TestSegment::new(FILE_BYTES);
     let first = segment.append(&[1]);
     segment.append(&[1]);
@@ -158,7 +158,7 @@ fn lost_footer_is_rebuilt_with_the_same_answers() {
 }
 
 #[test]
-fn footer_about_another_end_is_not_believed() {
+fn footer_for_another_end_is_ignored() {
     let mut segment = TestSegment::new(FILE_BYTES);
     segment.append(&[1]);
     let mut closed = segment.close();
@@ -176,19 +176,19 @@ fn flipped_bit_hides_one_batch_and_nothing_else() {
     let mut segment = TestSegment::new(FILE_BYTES);
     let groups: Vec<_> = (0..20).map(|_| segment.append(&[2, 1, 3])).collect();
     let closed = segment.close();
-    let hurt = groups[10];
+    let corrupted = groups[10];
     // Skip the group header and the first batch header, to hit the first record.
-    flip(&segment, hurt.position.0 + 96 + 80 + 10);
+    flip(&segment, corrupted.position.0 + 96 + 80 + 10);
 
     let (records, damaged) = segment.read_all();
 
-    let base = hurt.base_offset;
+    let base = corrupted.base_offset;
     assert_eq!(damaged, [base..Offset(base.0 + 2)]);
     assert_eq!(records, 20 * 6 - 2);
     let rebuild = rebuild_footer(&segment.disk, &segment.file, &closed);
     let (_, report) = segment.runtime.block_on(rebuild).unwrap();
-    let offsets = base..hurt.after.offset;
-    let positions = hurt.position..hurt.after.position;
+    let offsets = base..corrupted.after.offset;
+    let positions = corrupted.position..corrupted.after.position;
     assert_eq!(report.corrupt, [CorruptRange { positions, offsets }]);
     assert_eq!((report.end.chain, report.end.offset), (closed.last_chain, closed.end_offset));
 }
@@ -210,7 +210,7 @@ fn damaged_headers_hide_the_rest_of_their_group() {
 
 // L30, first half: groups 1, 2 and 4 are on disk, 3 is not.
 #[test]
-fn group_behind_a_hole_never_comes_back() {
+fn group_after_a_hole_is_never_recovered() {
     let mut segment = TestSegment::new(FILE_BYTES);
     segment.append(&[2]);
     let (second, second_place) = segment.frame(&[1]);
@@ -249,7 +249,7 @@ fn group_behind_a_hole_never_comes_back() {
 }
 
 #[test]
-fn torn_group_is_cut_and_a_flipped_acknowledged_one_is_not() {
+fn torn_group_is_dropped_and_a_corrupt_durable_one_is_quarantined() {
     let mut segment = TestSegment::new(FILE_BYTES);
     let first = segment.append(&[2]);
     let second = segment.append(&[3, 1]);
@@ -281,12 +281,12 @@ fn torn_group_is_cut_and_a_flipped_acknowledged_one_is_not() {
 #[test]
 fn durable_group_ahead_of_a_hole_survives_damage_before_it() {
     let mut segment = TestSegment::new(FILE_BYTES);
-    let hurt = segment.append(&[2]);
+    let corrupted = segment.append(&[2]);
     let durable = segment.append(&[1]);
     let (_, hole) = segment.frame(&[1]);
     let (late, late_place) = segment.frame(&[1]);
     segment.write(late, &late_place);
-    flip(&segment, hurt.position.0 + 100);
+    flip(&segment, corrupted.position.0 + 100);
 
     let report = segment.scan(NOTHING_DURABLE);
 
@@ -297,27 +297,27 @@ fn durable_group_ahead_of_a_hole_survives_damage_before_it() {
 }
 
 #[test]
-fn whole_group_behind_damage_and_a_hole_is_not_taken() {
+fn valid_group_after_corruption_and_a_hole_is_dropped() {
     let mut segment = TestSegment::new(FILE_BYTES);
     segment.append(&[2]);
-    let hurt = segment.append(&[1]);
+    let corrupted = segment.append(&[1]);
     let (_, hole) = segment.frame(&[1]);
     let (late, late_place) = segment.frame(&[1]);
     segment.write(late, &late_place);
-    flip(&segment, hurt.position.0 + 100);
+    flip(&segment, corrupted.position.0 + 100);
 
     let report = segment.scan(NOTHING_DURABLE);
 
-    let positions = hurt.position..hole.position;
-    let offsets = hurt.base_offset..hurt.after.offset;
+    let positions = corrupted.position..hole.position;
+    let offsets = corrupted.base_offset..corrupted.after.offset;
     assert_eq!(report.corrupt, [CorruptRange { positions, offsets }]);
-    assert_eq!((report.end.position, report.end.offset), (hole.position, hurt.after.offset));
+    assert_eq!((report.end.position, report.end.offset), (hole.position, corrupted.after.offset));
     assert!(!report.is_chain_known);
     assert!(matches!(report.tail, Tail::Torn { .. }));
 }
 
 #[test]
-fn bytes_behind_the_last_batch_of_a_group_are_zeros() {
+fn group_is_padded_with_zeros() {
     let mut segment = TestSegment::new(FILE_BYTES);
 
     let group = segment.append(&[1]);
@@ -329,7 +329,7 @@ fn bytes_behind_the_last_batch_of_a_group_are_zeros() {
 }
 
 #[test]
-fn next_segment_goes_on_from_the_chain_and_vouches_for_the_one_before() {
+fn next_segment_continues_the_chain_and_proves_the_previous_one_durable() {
     let mut segment = TestSegment::new(FILE_BYTES);
     segment.append(&[2]);
     let last = segment.append(&[3]);
@@ -368,7 +368,7 @@ fn next_segment_goes_on_from_the_chain_and_vouches_for_the_one_before() {
 }
 
 #[test]
-fn group_of_another_segment_is_not_taken() {
+fn group_of_another_segment_is_ignored() {
     let mut segment = TestSegment::new(FILE_BYTES);
     let mut other = segment.roll();
     let (group, place) = other.frame(&[1]);
@@ -426,7 +426,7 @@ fn time_is_found_exactly() {
 }
 
 #[test]
-fn reading_ends_where_it_is_told_to() {
+fn read_stops_at_the_given_end() {
     let mut segment = TestSegment::new(FILE_BYTES);
     let first = segment.append(&[2, 2]);
     segment.append(&[2]);
@@ -459,18 +459,18 @@ fn reading_ends_where_it_is_told_to() {
 fn batches_keep_their_bytes_after_the_reader_is_gone() {
     let mut segment = TestSegment::new(FILE_BYTES);
     segment.append(&[2, 2]);
-    let room = segment.disk.arena().available_bytes();
+    let available = segment.disk.arena().available_bytes();
 
     let batches = segment.read(Offset(100), &SparseIndex::default()).unwrap();
 
-    assert!(segment.disk.arena().available_bytes() < room);
+    assert!(segment.disk.arena().available_bytes() < available);
     batches.iter().for_each(check_records);
     drop(batches);
-    assert_eq!(segment.disk.arena().available_bytes(), room);
+    assert_eq!(segment.disk.arena().available_bytes(), available);
 }
 
 #[test]
-fn made_segment_survives_power_loss_with_its_name_and_length() {
+fn new_segment_survives_power_loss_with_its_name_and_length() {
     let segment = TestSegment::new(3 * FILE_BYTES + 8192);
     segment.storage.lose_power(PowerLoss::LoseUnsynced);
     let disk = segment.storage.disk(Arena::new(1 << 20));
@@ -502,7 +502,7 @@ fn file_with_a_bad_header_is_not_opened() {
 }
 
 #[test]
-fn segment_that_finds_no_room_leaves_nothing_behind() {
+fn creation_on_a_full_disk_leaves_no_file() {
     let segment = TestSegment::new(FILE_BYTES);
     let header = SegmentHeader {
         partition: PARTITION,
@@ -521,7 +521,7 @@ fn segment_that_finds_no_room_leaves_nothing_behind() {
 }
 
 #[test]
-fn names_of_segments_are_told_from_other_names() {
+fn only_segment_file_names_are_parsed() {
     let path = segment_path(directory(), SegmentId(0xabc));
     let name = path.file_name().unwrap().to_str().unwrap();
 

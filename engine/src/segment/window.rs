@@ -12,10 +12,10 @@ use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile};
 
 /// The size of the first chunk, which is small so that a nearly empty segment is cheap to scan.
-const PIECE_BYTES_MIN: usize = 128 << 10;
+const CHUNK_BYTES_MIN: usize = 128 << 10;
 
 /// The chunk size doubles up to this limit.
-const PIECE_BYTES_MAX: usize = 512 << 10;
+const CHUNK_BYTES_MAX: usize = 512 << 10;
 
 /// The maximum number of chunks to read ahead. The depth grows by one with each sequential chunk.
 ///
@@ -39,12 +39,12 @@ type Reading = Pin<Box<dyn Future<Output = (usize, Result<Extent, DiskError>)>>>
 
 /// A range of the file in memory.
 #[derive(Debug)]
-struct Piece {
+struct Chunk {
     start: Position,
     bytes: Extent,
 }
 
-impl Piece {
+impl Chunk {
     fn end(&self) -> Position {
         self.start.plus(self.bytes.len() as u64)
     }
@@ -54,7 +54,7 @@ impl Piece {
     }
 
     fn from(&self, position: Position) -> &[u8] {
-        let skipped = usize::try_from(position.0 - self.start.0).expect("inside the piece");
+        let skipped = usize::try_from(position.0 - self.start.0).expect("inside the chunk");
         self.bytes.as_slice().get(skipped..).unwrap_or_default()
     }
 }
@@ -64,17 +64,17 @@ pub(super) struct Window<'a, D: Disk> {
     disk: &'a D,
     file: &'a D::File,
     /// The chunks that have been read. They are contiguous.
-    pieces: VecDeque<Piece>,
+    chunks: VecDeque<Chunk>,
     /// The reads in flight for the following chunks, in order.
-    coming: FuturesOrdered<Reading>,
+    in_flight: FuturesOrdered<Reading>,
     /// Where the next read begins.
     next: Position,
-    piece_bytes: usize,
+    chunk_bytes: usize,
     /// The number of chunks read sequentially so far.
-    run: usize,
+    sequential_chunks: usize,
     has_ended: bool,
     /// A contiguous copy of a range that spans several chunks.
-    joined: Option<Piece>,
+    joined: Option<Chunk>,
 }
 
 impl<'a, D: Disk> Window<'a, D> {
@@ -82,11 +82,11 @@ impl<'a, D: Disk> Window<'a, D> {
         Window {
             disk,
             file,
-            pieces: VecDeque::new(),
-            coming: FuturesOrdered::new(),
+            chunks: VecDeque::new(),
+            in_flight: FuturesOrdered::new(),
             next: Position::ZERO,
-            piece_bytes: PIECE_BYTES_MIN,
-            run: 0,
+            chunk_bytes: CHUNK_BYTES_MIN,
+            sequential_chunks: 0,
             has_ended: false,
             joined: None,
         }
@@ -99,31 +99,31 @@ impl<'a, D: Disk> Window<'a, D> {
         bytes: usize,
     ) -> Result<&[u8], WindowError> {
         assert!(position.is_block_aligned());
-        let gathered = self.gather(position, bytes).await;
-        if matches!(gathered, Err(WindowError::ArenaFull { .. })) && self.holds_memory() {
+        let loaded = self.load(position, bytes).await;
+        if matches!(loaded, Err(WindowError::ArenaFull { .. })) && self.holds_memory() {
             // The window's own chunks and read-ahead may be using the memory. Release them and read
             // the range as one chunk.
-            while self.coming.next().await.is_some() {}
+            while self.in_flight.next().await.is_some() {}
             self.begin_at(position);
-            self.gather(position, bytes).await?;
+            self.load(position, bytes).await?;
         } else {
-            gathered?;
+            loaded?;
         }
-        Ok(self.look(position, bytes))
+        Ok(self.buffered(position, bytes))
     }
 
     /// Buffers at least `bytes` from `position` contiguously, unless the file ends first.
-    async fn gather(&mut self, position: Position, bytes: usize) -> Result<(), WindowError> {
+    async fn load(&mut self, position: Position, bytes: usize) -> Result<(), WindowError> {
         self.move_to(position);
         let end = Position(position.0.saturating_add(bytes as u64));
         while !self.has_ended && self.read_end() < end {
-            self.read_piece(end).await?;
+            self.read_chunk(end).await?;
         }
         self.join(position, bytes)
     }
 
     fn holds_memory(&self) -> bool {
-        !self.pieces.is_empty() || !self.coming.is_empty() || self.joined.is_some()
+        !self.chunks.is_empty() || !self.in_flight.is_empty() || self.joined.is_some()
     }
 
     fn begin_at(&mut self, position: Position) {
@@ -134,96 +134,97 @@ impl<'a, D: Disk> Window<'a, D> {
     /// buffered range.
     fn move_to(&mut self, position: Position) {
         self.joined.take_if(|joined| joined.end() <= position);
-        let starts_before = self.pieces.front().is_none_or(|front| position < front.start);
+        let starts_before = self.chunks.front().is_none_or(|front| position < front.start);
         if starts_before || position > self.read_end() {
             // Reads in flight own their buffers, so they can complete and be discarded.
             self.begin_at(position);
             return;
         }
-        while self.pieces.len() > 1 && self.pieces[0].end() <= position {
-            self.pieces.pop_front();
+        while self.chunks.len() > 1 && self.chunks[0].end() <= position {
+            self.chunks.pop_front();
         }
     }
 
     fn read_end(&self) -> Position {
-        self.pieces.back().map_or(self.next, Piece::end)
+        self.chunks.back().map_or(self.next, Chunk::end)
     }
 
     /// Awaits the next chunk, and starts read-ahead for the following ones.
-    async fn read_piece(&mut self, end: Position) -> Result<(), WindowError> {
+    async fn read_chunk(&mut self, end: Position) -> Result<(), WindowError> {
         let start = self.read_end();
         let needed = usize::try_from(end.0 - start.0).unwrap_or(usize::MAX);
-        if self.coming.is_empty() {
+        if self.in_flight.is_empty() {
             let least = needed.next_multiple_of(BLOCK_BYTES);
-            let piece_bytes = self.piece_bytes.max(least);
-            let room = self.disk.arena().allocate(piece_bytes);
-            let room = room.or_else(|| self.disk.arena().allocate(least));
-            self.begin(room.ok_or(WindowError::ArenaFull { bytes: least })?);
+            let chunk_bytes = self.chunk_bytes.max(least);
+            let buffer = self.disk.arena().allocate(chunk_bytes);
+            let buffer = buffer.or_else(|| self.disk.arena().allocate(least));
+            self.begin(buffer.ok_or(WindowError::ArenaFull { bytes: least })?);
         }
         // Read ahead only while at least half of the arena is free, because other work needs memory
         // too.
         let arena = self.disk.arena();
-        while self.coming.len() <= self.run.min(AHEAD_MAX)
+        while self.in_flight.len() <= self.sequential_chunks.min(AHEAD_MAX)
             && arena.available_bytes() >= arena.capacity_bytes() / 2
         {
-            let Some(room) = arena.allocate(self.piece_bytes) else { break };
-            self.begin(room);
+            let Some(buffer) = arena.allocate(self.chunk_bytes) else { break };
+            self.begin(buffer);
         }
-        let (asked_bytes, read) = self.coming.next().await.expect("one is on its way");
+        let (asked_bytes, read) = self.in_flight.next().await.expect("a read is in flight");
         let bytes = read.map_err(WindowError::Disk)?;
-        self.run += 1;
-        self.piece_bytes = (2 * self.piece_bytes).min(PIECE_BYTES_MAX);
+        self.sequential_chunks += 1;
+        self.chunk_bytes = (2 * self.chunk_bytes).min(CHUNK_BYTES_MAX);
         // A short read marks the end of the file. Reads in flight beyond it will be empty.
         self.has_ended = bytes.len() < asked_bytes;
-        self.pieces.push_back(Piece { start, bytes });
+        self.chunks.push_back(Chunk { start, bytes });
         Ok(())
     }
 
-    fn begin(&mut self, room: Extent) {
-        let (file, position, bytes) = (self.file.clone(), self.next, room.len());
+    fn begin(&mut self, buffer: Extent) {
+        let (file, position, bytes) = (self.file.clone(), self.next, buffer.len());
         self.next = position.plus(bytes as u64);
-        self.coming.push_back(Box::pin(async move { (bytes, file.read(room, position).await) }));
+        self.in_flight
+            .push_back(Box::pin(async move { (bytes, file.read(buffer, position).await) }));
     }
 
     /// Returns the chunk that contains `position`, unless the next `bytes` span several chunks.
-    fn whole_piece(&self, position: Position, bytes: usize) -> Option<&Piece> {
-        let first = self.pieces.iter().position(|piece| position < piece.end())?;
-        let is_whole = self.pieces[first].holds(position, bytes) || first + 1 == self.pieces.len();
-        is_whole.then(|| &self.pieces[first])
+    fn whole_chunk(&self, position: Position, bytes: usize) -> Option<&Chunk> {
+        let first = self.chunks.iter().position(|chunk| position < chunk.end())?;
+        let is_whole = self.chunks[first].holds(position, bytes) || first + 1 == self.chunks.len();
+        is_whole.then(|| &self.chunks[first])
     }
 
     /// Copies a range that spans several chunks into one buffer.
     fn join(&mut self, position: Position, bytes: usize) -> Result<(), WindowError> {
         let is_joined = self.joined.as_ref().is_some_and(|joined| joined.holds(position, bytes));
-        let is_behind = position >= self.read_end();
-        if is_joined || is_behind || self.whole_piece(position, bytes).is_some() {
+        let is_past_end = position >= self.read_end();
+        if is_joined || is_past_end || self.whole_chunk(position, bytes).is_some() {
             return Ok(());
         }
         self.joined = None;
         let there = usize::try_from(self.read_end().0 - position.0).unwrap_or(usize::MAX);
         let wanted = bytes.next_multiple_of(BLOCK_BYTES).min(there);
-        let room_bytes = wanted.next_multiple_of(BLOCK_BYTES);
-        let room = self.disk.arena().allocate(room_bytes);
-        let mut room = room.ok_or(WindowError::ArenaFull { bytes: room_bytes })?;
+        let buffer_bytes = wanted.next_multiple_of(BLOCK_BYTES);
+        let buffer = self.disk.arena().allocate(buffer_bytes);
+        let mut buffer = buffer.ok_or(WindowError::ArenaFull { bytes: buffer_bytes })?;
         let mut filled = 0;
-        for piece in self.pieces.iter().filter(|piece| position < piece.end()) {
-            let from = piece.from(position.plus(filled as u64));
+        for chunk in self.chunks.iter().filter(|chunk| position < chunk.end()) {
+            let from = chunk.from(position.plus(filled as u64));
             let taken = from.len().min(wanted - filled);
-            room.as_mut_slice()[filled..][..taken].copy_from_slice(&from[..taken]);
+            buffer.as_mut_slice()[filled..][..taken].copy_from_slice(&from[..taken]);
             filled += taken;
         }
-        room.truncate(wanted);
-        self.joined = Some(Piece { start: position, bytes: room });
+        buffer.truncate(wanted);
+        self.joined = Some(Chunk { start: position, bytes: buffer });
         Ok(())
     }
 
     /// Returns the buffered bytes from `position` on.
-    fn look(&self, position: Position, bytes: usize) -> &[u8] {
+    fn buffered(&self, position: Position, bytes: usize) -> &[u8] {
         if position >= self.read_end() {
             return &[];
         }
-        let piece = self.whole_piece(position, bytes).or(self.joined.as_ref());
-        piece.map(|piece| piece.from(position)).unwrap_or_default()
+        let chunk = self.whole_chunk(position, bytes).or(self.joined.as_ref());
+        chunk.map(|chunk| chunk.from(position)).unwrap_or_default()
     }
 }
 
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn every_stretch_shows_the_bytes_of_the_file_across_pieces() {
+    fn every_range_matches_the_file_across_chunks() {
         for (arena_bytes, asked_bytes) in [
             (16 << 20, 3 * BLOCK_BYTES),
             (16 << 20, 700_001),
@@ -300,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn jumps_start_anew_and_the_end_is_empty() {
+    fn seeks_reset_the_window_and_the_end_is_empty() {
         with_file(16 << 20, async |disk, file| {
             let mut window = Window::new(&disk, &file);
             for block in [0, 900, 3, 4, 600, BLOCKS - 1, BLOCKS, BLOCKS + 40, 0, BLOCKS - 1] {
@@ -311,7 +312,7 @@ mod tests {
 
     /// Read-ahead occupies most of a small arena when the large range is requested.
     #[test]
-    fn long_stretch_finds_the_memory_that_was_read_ahead() {
+    fn large_range_reclaims_read_ahead_memory() {
         for arena_bytes in [4 << 20, 2 << 20] {
             with_file(arena_bytes, async |disk, file| {
                 let mut window = Window::new(&disk, &file);
@@ -325,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_arena_does_not_have_is_named() {
+    fn full_arena_reports_the_size_needed() {
         with_file(256 << 10, async |disk, file| {
             let mut window = Window::new(&disk, &file);
             let at = window.at(Position::ZERO, 1 << 20).await;

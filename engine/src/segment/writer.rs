@@ -58,15 +58,15 @@ impl SegmentWriter {
     /// Starts writing a preallocated segment. Its first record gets `base_offset`. `before` is the
     /// chain at the end of the previous segment, or the default for the first segment.
     #[must_use]
-    pub fn begin(made: NextSegment, base_offset: Offset, before: Chain) -> SegmentWriter {
+    pub fn begin(segment_file: NextSegment, base_offset: Offset, before: Chain) -> SegmentWriter {
         SegmentWriter {
-            segment: made.segment,
-            file_bytes: made.file_bytes,
+            segment: segment_file.segment,
+            file_bytes: segment_file.file_bytes,
             base_offset,
             point: SegmentPoint {
                 position: FIRST_GROUP_POSITION,
                 offset: base_offset,
-                chain: Chain::seed(made.segment, before),
+                chain: Chain::seed(segment_file.segment, before),
                 group: 0,
             },
             index: SparseIndex::default(),
@@ -126,9 +126,8 @@ impl SegmentWriter {
         let padded_bytes = self.reserve(filled_bytes)?;
         assert!(extent.len() >= padded_bytes);
         let bytes = extent.as_mut_slice();
-        let batches =
-            GatheredBatches::walk(&bytes[GROUP_HEADER_BYTES..filled_bytes], self.point.chain);
-        assert!(batches.base_offset == self.point.offset, "the group goes on from the log end");
+        let batches = BatchSummary::of(&bytes[GROUP_HEADER_BYTES..filled_bytes], self.point.chain);
+        assert!(batches.base_offset == self.point.offset, "a group must start at the log end");
         let header = GroupHeader {
             segment: self.segment,
             position: self.point.position,
@@ -225,8 +224,8 @@ impl SegmentWriter {
 
     /// Adds the index of the part that [`unindexed`](Self::unindexed) returns.
     pub fn add_index(&mut self, before: &SparseIndex) {
-        let behind = std::mem::replace(&mut self.index, before.clone());
-        behind.entries().iter().for_each(|entry| self.index.note(*entry));
+        let later = std::mem::replace(&mut self.index, before.clone());
+        later.entries().iter().for_each(|entry| self.index.note(*entry));
         self.unindexed = None;
     }
 
@@ -246,7 +245,7 @@ impl SegmentWriter {
         }
     }
 
-    fn advance(&mut self, header: &GroupHeader, batches: &GatheredBatches, chain: Chain) {
+    fn advance(&mut self, header: &GroupHeader, batches: &BatchSummary, chain: Chain) {
         let time = batches.first_time;
         self.index.note(IndexEntry { offset: header.base_offset, position: header.position, time });
         if self.first_time == WallTime::UNKNOWN {
@@ -276,7 +275,7 @@ impl SegmentWriter {
 }
 
 /// A summary of the batch headers in a group's buffer.
-struct GatheredBatches {
+struct BatchSummary {
     count: u32,
     base_offset: Offset,
     next_offset: Offset,
@@ -286,12 +285,12 @@ struct GatheredBatches {
     chain: Chain,
 }
 
-impl GatheredBatches {
-    fn walk(batches: &[u8], before: Chain) -> GatheredBatches {
+impl BatchSummary {
+    fn of(batches: &[u8], before: Chain) -> BatchSummary {
         let decode =
             |batches| BatchHeader::decode_own(batches).expect("the caller wrote whole batches");
         let mut header = decode(batches);
-        let mut gathered = GatheredBatches {
+        let mut summary = BatchSummary {
             count: 0,
             base_offset: header.stamp.base_offset,
             next_offset: header.stamp.base_offset,
@@ -301,11 +300,11 @@ impl GatheredBatches {
         };
         let mut at = 0;
         loop {
-            assert!(header.stamp.base_offset == gathered.next_offset, "batches follow each other");
-            gathered.count += 1;
-            gathered.next_offset = header.next_offset();
-            gathered.last_time = header.stamp.append_time;
-            gathered.chain = gathered.chain.with_crc(header.header_crc);
+            assert!(header.stamp.base_offset == summary.next_offset, "batches must be consecutive");
+            summary.count += 1;
+            summary.next_offset = header.next_offset();
+            summary.last_time = header.stamp.append_time;
+            summary.chain = summary.chain.with_crc(header.header_crc);
             at += header.total_bytes();
             if at >= batches.len() {
                 break;
@@ -313,6 +312,6 @@ impl GatheredBatches {
             header = decode(&batches[at..]);
         }
         assert!(at == batches.len(), "the last batch is whole");
-        gathered
+        summary
     }
 }

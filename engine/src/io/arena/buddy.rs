@@ -34,7 +34,7 @@ impl FreeBlocks {
             order_at: vec![NOT_FREE; length],
             count: 0,
         };
-        free.give_back(0, blocks);
+        free.free_run(0, blocks);
         free
     }
 
@@ -46,7 +46,7 @@ impl FreeBlocks {
     /// Allocates a run of `blocks` blocks and returns its first block. The rest of the chunk stays
     /// free.
     pub(super) fn take(&mut self, blocks: u32) -> Option<u32> {
-        assert!(blocks > 0, "a run has blocks");
+        assert!(blocks > 0, "a run must not be empty");
         let order = blocks.checked_next_power_of_two()?.trailing_zeros();
         let found = (order..=ORDER_MAX).find(|at| self.heads[*at as usize] != NO_BLOCK)?;
 
@@ -57,14 +57,14 @@ impl FreeBlocks {
         }
 
         let rest = (1 << order) - blocks;
-        self.give_back(first + blocks, rest);
+        self.free_run(first + blocks, rest);
         Some(first)
     }
 
     /// Frees all or part of a run that [`take`](FreeBlocks::take) returned.
-    pub(super) fn give_back(&mut self, first: u32, blocks: u32) {
+    pub(super) fn free_run(&mut self, first: u32, blocks: u32) {
         let end = first + blocks;
-        assert!(end as usize <= self.order_at.len(), "blocks {first}..{end} are not the arena's");
+        assert!(end as usize <= self.order_at.len(), "blocks {first}..{end} are out of range");
         let mut at = first;
         while at < end {
             let aligned = at.trailing_zeros();
@@ -92,7 +92,7 @@ impl FreeBlocks {
 
     fn link(&mut self, first: u32, order: u32) {
         let at = first as usize;
-        assert!(self.order_at[at] == NOT_FREE, "block {first} was returned twice");
+        assert!(self.order_at[at] == NOT_FREE, "block {first} was freed twice");
         let head = std::mem::replace(&mut self.heads[order as usize], first);
         self.next[at] = head;
         self.previous[at] = NO_BLOCK;
@@ -137,14 +137,14 @@ mod tests {
     }
 
     #[test]
-    fn returned_pieces_merge_to_the_whole() {
+    fn freed_runs_merge_into_one_chunk() {
         let mut free = FreeBlocks::new(64);
         let runs: Vec<u32> = (0..16).map(|_| free.take(4).unwrap()).collect();
         assert_eq!(free.count(), 0);
 
         for first in runs.iter().step_by(2).chain(runs.iter().skip(1).step_by(2)) {
-            free.give_back(*first + 1, 3);
-            free.give_back(*first, 1);
+            free.free_run(*first + 1, 3);
+            free.free_run(*first, 1);
         }
 
         assert_eq!(free.count(), 64);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn size_that_is_no_power_of_two_is_all_usable() {
+    fn capacity_need_not_be_a_power_of_two() {
         let mut free = FreeBlocks::new(13);
 
         let taken: u32 =
@@ -172,12 +172,12 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "returned twice")]
-    fn block_returned_twice_is_our_mistake() {
+    #[should_panic(expected = "freed twice")]
+    fn double_free_panics() {
         let mut free = FreeBlocks::new(8);
         let first = free.take(1).unwrap();
-        free.give_back(first, 1);
+        free.free_run(first, 1);
 
-        free.give_back(first, 1);
+        free.free_run(first, 1);
     }
 }

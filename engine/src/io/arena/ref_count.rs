@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU32, Ordering, fence};
 
 /// A flag in the count's top bit, set once a reader has pinned part of the run. The last holder
 /// clears it.
-const LENT: u32 = 1 << 31;
+const PINNED: u32 = 1 << 31;
 
 /// More holders than this indicate a leak. The margin ensures that no race can carry the count into
-/// [`LENT`].
-const HOLDERS_MAX: u32 = LENT / 2;
+/// [`PINNED`].
+const REFERENCES_MAX: u32 = PINNED / 2;
 
 /// The atomic integer behind a count: the standard one, or loom's in tests.
 pub(super) trait AtomicCount {
@@ -25,57 +25,57 @@ pub(super) trait AtomicCount {
 
 /// The state of a run after a reference is released.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Left {
+pub(super) enum Released {
     /// Other references remain.
-    Held,
+    Shared,
     /// The last reference is gone, so the run must be returned to the arena.
-    Free { was_lent: bool },
+    Free { was_pinned: bool },
 }
 
 /// The reference count of one run.
 #[derive(Debug, Default)]
-pub(super) struct Holders<C = AtomicU32>(C);
+pub(super) struct RefCount<C = AtomicU32>(C);
 
-impl<C: AtomicCount> Holders<C> {
+impl<C: AtomicCount> RefCount<C> {
     /// Takes the first reference to a newly allocated run. Returns whether the count was zero.
-    pub(super) fn begin(&self) -> bool {
+    pub(super) fn acquire_first(&self) -> bool {
         self.0.swap(1, Ordering::Relaxed) == 0
     }
 
     /// Takes another reference. The caller must already hold one.
-    pub(super) fn join(&self) {
-        let before = self.0.fetch_add(1, Ordering::Relaxed) & !LENT;
-        assert!(before < HOLDERS_MAX, "an extent is held {before} times");
+    pub(super) fn acquire(&self) {
+        let before = self.0.fetch_add(1, Ordering::Relaxed) & !PINNED;
+        assert!(before < REFERENCES_MAX, "an extent has {before} references");
     }
 
     /// Releases a reference.
-    pub(super) fn leave(&self) -> Left {
+    pub(super) fn release(&self) -> Released {
         // Release here, with Acquire for the last holder, orders every holder's accesses before the
         // next owner's writes. The return queue carries that ordering on to the arena's thread.
         let before = self.0.fetch_sub(1, Ordering::Release);
-        if before & !LENT != 1 {
-            return Left::Held;
+        if before & !PINNED != 1 {
+            return Released::Shared;
         }
         C::fence(Ordering::Acquire);
-        let was_lent = before & LENT != 0;
-        if was_lent {
+        let was_pinned = before & PINNED != 0;
+        if was_pinned {
             // No other thread can access the count, because none holds a reference.
             self.0.store(0, Ordering::Relaxed);
         }
-        Left::Free { was_lent }
+        Released::Free { was_pinned }
     }
 
     /// Marks the run as pinned by a reader. Returns whether it was not pinned before.
-    pub(super) fn mark_lent(&self) -> bool {
-        !self.is_lent() && self.0.fetch_or(LENT, Ordering::Relaxed) & LENT == 0
+    pub(super) fn mark_pinned(&self) -> bool {
+        !self.is_pinned() && self.0.fetch_or(PINNED, Ordering::Relaxed) & PINNED == 0
     }
 
-    pub(super) fn is_lent(&self) -> bool {
-        self.0.load(Ordering::Relaxed) & LENT != 0
+    pub(super) fn is_pinned(&self) -> bool {
+        self.0.load(Ordering::Relaxed) & PINNED != 0
     }
 
     /// Returns whether the caller holds the only reference and the run is not pinned.
-    pub(super) fn is_only(&self) -> bool {
+    pub(super) fn is_unique(&self) -> bool {
         self.0.load(Ordering::Acquire) == 1
     }
 }
@@ -152,60 +152,60 @@ mod tests {
     /// A model of one run of blocks. Loom fails if an access to `bytes` is not ordered after a
     /// write.
     struct Run {
-        holders: Holders<ModelledU32>,
+        ref_count: RefCount<ModelledU32>,
         bytes: UnsafeCell<()>,
         /// Models the return queue for this single run.
-        is_home: AtomicBool,
-        lent: ModelledU32,
+        is_returned: AtomicBool,
+        pinned: ModelledU32,
     }
 
     impl Run {
-        fn lent_to_one() -> Arc<Run> {
-            let holders = Holders(ModelledU32::new(0));
-            assert!(holders.begin());
-            let (is_home, lent) = (AtomicBool::new(false), ModelledU32::new(0));
-            Arc::new(Run { holders, bytes: UnsafeCell::new(()), is_home, lent })
+        fn allocated() -> Arc<Run> {
+            let ref_count = RefCount(ModelledU32::new(0));
+            assert!(ref_count.acquire_first());
+            let (is_returned, pinned) = (AtomicBool::new(false), ModelledU32::new(0));
+            Arc::new(Run { ref_count, bytes: UnsafeCell::new(()), is_returned, pinned })
         }
 
-        fn read_and_leave(&self, is_reader: bool) {
-            if is_reader && self.holders.mark_lent() {
-                self.lent.fetch_add(1, Ordering::Relaxed);
+        fn read_and_release(&self, is_reader: bool) {
+            if is_reader && self.ref_count.mark_pinned() {
+                self.pinned.fetch_add(1, Ordering::Relaxed);
             }
             self.bytes.with(|_| ());
-            if let Left::Free { was_lent } = self.holders.leave() {
-                if was_lent {
-                    self.lent.fetch_sub(1, Ordering::Relaxed);
+            if let Released::Free { was_pinned } = self.ref_count.release() {
+                if was_pinned {
+                    self.pinned.fetch_sub(1, Ordering::Relaxed);
                 }
-                let was_home = self.is_home.swap(true, Ordering::Release);
-                assert!(!was_home, "a run comes home once");
+                let was_returned = self.is_returned.swap(true, Ordering::Release);
+                assert!(!was_returned, "a run is returned only once");
             }
         }
     }
 
     #[test]
-    fn run_comes_home_once_and_after_all_who_read_it() {
+    fn run_is_returned_once_and_only_after_all_reads() {
         loom::model(|| {
-            let run = Run::lent_to_one();
+            let run = Run::allocated();
             run.bytes.with_mut(|_| ());
             let readers = [true, true].map(|is_reader| {
-                run.holders.join();
+                run.ref_count.acquire();
                 let run = run.clone();
-                thread::spawn(move || run.read_and_leave(is_reader))
+                thread::spawn(move || run.read_and_release(is_reader))
             });
-            run.read_and_leave(false);
+            run.read_and_release(false);
 
             // The arena may reallocate the run as soon as it is returned, even if the reader
             // threads are still running.
-            if run.is_home.load(Ordering::Acquire) {
-                assert!(run.holders.begin(), "nobody holds what is home");
-                assert!(run.holders.is_only());
+            if run.is_returned.load(Ordering::Acquire) {
+                assert!(run.ref_count.acquire_first(), "a returned run has no references");
+                assert!(run.ref_count.is_unique());
                 run.bytes.with_mut(|_| ());
             }
             for reader in readers {
                 reader.join().unwrap();
             }
-            assert!(run.is_home.load(Ordering::Acquire));
-            assert_eq!(run.lent.load(Ordering::Relaxed), 0, "what is home is lent to nobody");
+            assert!(run.is_returned.load(Ordering::Acquire));
+            assert_eq!(run.pinned.load(Ordering::Relaxed), 0, "a returned run is not pinned");
         });
     }
 }

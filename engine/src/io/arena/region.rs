@@ -12,13 +12,13 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use crossbeam::queue::ArrayQueue;
 use memmap2::{Advice, MmapMut};
 
-use super::ref_count::{Holders, Left};
+use super::ref_count::{RefCount, Released};
 use crate::id::BLOCK_BYTES;
 
 /// A canary that debug builds write at the start of each freed block and check on reallocation. It
 /// detects a write after free, even by the kernel. Memory checkers cannot do that, because the
 /// region is a single map and they do not see the kernel's writes.
-const HOME_MARK: u64 = 0x5041_4c49_484f_4d45;
+const CANARY: u64 = 0x5041_4c49_484f_4d45;
 
 /// A run of blocks, by first block and count.
 #[derive(Clone, Copy, Debug)]
@@ -33,9 +33,9 @@ pub(crate) struct Region {
     start: NonNull<u8>,
     length_bytes: usize,
     /// The reference counts, indexed by the first block of an allocated run.
-    holders: Box<[Holders]>,
+    ref_counts: Box<[RefCount]>,
     /// The number of blocks in runs that readers have pinned.
-    lent_blocks: AtomicU32,
+    pinned_blocks: AtomicU32,
     /// Freed runs that are not yet in the free list. Runs are disjoint and not empty, so one slot
     /// per block is always enough.
     returned: ArrayQueue<Run>,
@@ -67,8 +67,8 @@ impl Region {
         Ok(Region {
             start,
             length_bytes,
-            holders: (0..blocks).map(|_| Holders::default()).collect(),
-            lent_blocks: AtomicU32::new(0),
+            ref_counts: (0..blocks).map(|_| RefCount::default()).collect(),
+            pinned_blocks: AtomicU32::new(0),
             returned: ArrayQueue::new(blocks as usize),
             marked: (0..if cfg!(debug_assertions) { blocks } else { 0 })
                 .map(|_| AtomicBool::new(false))
@@ -94,8 +94,8 @@ impl Region {
     }
 
     /// Returns the size of the live runs that readers have pinned.
-    pub(super) fn lent_bytes(&self) -> usize {
-        self.lent_blocks.load(Ordering::Relaxed) as usize * BLOCK_BYTES
+    pub(super) fn pinned_bytes(&self) -> usize {
+        self.pinned_blocks.load(Ordering::Relaxed) as usize * BLOCK_BYTES
     }
 
     /// Pops one freed run from the return queue.
@@ -103,12 +103,12 @@ impl Region {
         self.returned.pop()
     }
 
-    fn give_back(&self, run: Run) {
+    fn free_run(&self, run: Run) {
         for (block, is_marked) in self.marks_of(run) {
             // SAFETY: the block is inside the map and aligned. Its last holder has released it, and
             // it cannot be reallocated before it is pushed to the queue below, so this is the only
             // access.
-            unsafe { self.head_of(block).write(HOME_MARK) };
+            unsafe { self.head_of(block).write(CANARY) };
             is_marked.store(true, Ordering::Relaxed);
         }
         self.returned.push(run).expect("the queue has a slot for each block");
@@ -121,10 +121,10 @@ impl Region {
     fn assert_untouched(&self, run: Run) {
         for (block, is_marked) in self.marks_of(run) {
             if is_marked.swap(false, Ordering::Relaxed) {
-                // SAFETY: as in `give_back`. The block has just left the free list and has not been
+                // SAFETY: as in `free_run`. The block has just left the free list and has not been
                 // handed to a caller yet.
                 let mark = unsafe { self.head_of(block).read_volatile() };
-                assert!(mark == HOME_MARK, "block {block} was written to after it was given back");
+                assert!(mark == CANARY, "block {block} was written after it was freed");
             }
         }
     }
@@ -155,8 +155,8 @@ pub(super) struct Hold {
 impl Hold {
     /// Takes the first reference to a newly allocated run.
     pub(super) fn first(region: &Arc<Region>, run: Run) -> Hold {
-        let is_free = region.holders[run.first as usize].begin();
-        assert!(is_free, "block {} is lent twice", run.first);
+        let is_free = region.ref_counts[run.first as usize].acquire_first();
+        assert!(is_free, "block {} is allocated twice", run.first);
         region.assert_untouched(run);
         Hold { region: Arc::clone(region), run }
     }
@@ -188,7 +188,7 @@ impl Hold {
 
     /// Returns the bytes in `range` for writing.
     pub(super) fn bytes_mut(&mut self, range: Range<usize>) -> &mut [u8] {
-        self.assert_only();
+        self.assert_unique();
         let pointer = self.pointer_to(&range);
         // SAFETY: the bytes are valid and initialised as in `bytes`. This is the only `Hold` on the
         // run (asserted) and it is borrowed mutably, so no other reference to the bytes exists.
@@ -197,56 +197,56 @@ impl Hold {
 
     /// Keeps the first `blocks` blocks and frees the rest.
     pub(super) fn shrink(&mut self, blocks: u32) {
-        self.assert_only();
-        assert!(blocks > 0, "a run has blocks");
+        self.assert_unique();
+        assert!(blocks > 0, "a run must not be empty");
         if blocks >= self.run.blocks {
             return;
         }
         let rest = Run { first: self.run.first + blocks, blocks: self.run.blocks - blocks };
         self.run.blocks = blocks;
-        self.region.give_back(rest);
+        self.region.free_run(rest);
     }
 
     /// Marks the run as pinned by a reader until its last reference is dropped.
-    pub(super) fn mark_lent(&self) {
-        if self.holders().mark_lent() {
-            self.region.lent_blocks.fetch_add(self.run.blocks, Ordering::Relaxed);
+    pub(super) fn mark_pinned(&self) {
+        if self.ref_count().mark_pinned() {
+            self.region.pinned_blocks.fetch_add(self.run.blocks, Ordering::Relaxed);
         }
     }
 
-    pub(super) fn is_lent(&self) -> bool {
-        self.holders().is_lent()
+    pub(super) fn is_pinned(&self) -> bool {
+        self.ref_count().is_pinned()
     }
 
     fn pointer_to(&self, range: &Range<usize>) -> *mut u8 {
-        assert!(range.start <= range.end, "a range runs forward");
-        assert!(range.end <= self.capacity_bytes(), "a range ends inside its run");
+        assert!(range.start <= range.end, "a range must not end before it starts");
+        assert!(range.end <= self.capacity_bytes(), "a range must end inside its run");
         self.start().wrapping_add(range.start)
     }
 
-    fn holders(&self) -> &Holders {
-        &self.region.holders[self.run.first as usize]
+    fn ref_count(&self) -> &RefCount {
+        &self.region.ref_counts[self.run.first as usize]
     }
 
-    fn assert_only(&self) {
-        assert!(self.holders().is_only(), "a shared run is never changed");
+    fn assert_unique(&self) {
+        assert!(self.ref_count().is_unique(), "a shared run must not be changed");
     }
 }
 
 impl Clone for Hold {
     fn clone(&self) -> Hold {
-        self.holders().join();
+        self.ref_count().acquire();
         Hold { region: Arc::clone(&self.region), run: self.run }
     }
 }
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        if let Left::Free { was_lent } = self.holders().leave() {
-            if was_lent {
-                self.region.lent_blocks.fetch_sub(self.run.blocks, Ordering::Relaxed);
+        if let Released::Free { was_pinned } = self.ref_count().release() {
+            if was_pinned {
+                self.region.pinned_blocks.fetch_sub(self.run.blocks, Ordering::Relaxed);
             }
-            self.region.give_back(self.run);
+            self.region.free_run(self.run);
         }
     }
 }
@@ -257,8 +257,8 @@ mod tests {
     use crate::io::arena::Arena;
 
     #[test]
-    #[should_panic(expected = "was written to after it was given back")]
-    fn write_into_memory_that_was_given_back_is_seen() {
+    #[should_panic(expected = "was written after it was freed")]
+    fn write_after_free_is_detected() {
         let arena = Arena::new(4 * BLOCK_BYTES);
         let mut extent = arena.allocate(2 * BLOCK_BYTES).unwrap();
         let second = extent.start().wrapping_add(BLOCK_BYTES);

@@ -25,7 +25,7 @@ fn extent_is_block_aligned_and_as_long_as_asked() {
 }
 
 #[test]
-fn room_returns_when_the_last_sharer_drops() {
+fn memory_is_freed_when_the_last_reference_drops() {
     let arena = Arena::new(4 * BLOCK_BYTES);
     let extent = arena.allocate(4 * BLOCK_BYTES).unwrap();
     assert!(arena.allocate(1).is_none());
@@ -43,7 +43,7 @@ fn room_returns_when_the_last_sharer_drops() {
 }
 
 #[test]
-fn truncate_gives_unused_blocks_back_and_keeps_the_rest() {
+fn truncate_frees_unused_blocks_and_keeps_the_rest() {
     let arena = Arena::new(16 * BLOCK_BYTES);
     let mut extent = arena.allocate(16 * BLOCK_BYTES).unwrap();
     extent.as_mut_slice().fill(7);
@@ -74,7 +74,7 @@ fn frozen_bytes_outlive_the_arena() {
 }
 
 #[test]
-fn lent_extent_counts_until_nobody_holds_it() {
+fn pinned_extent_counts_until_its_last_reference_drops() {
     let arena = Arena::new(8 * BLOCK_BYTES);
     let kept = arena.allocate(2 * BLOCK_BYTES).unwrap().freeze();
     let given = arena.allocate(3 * BLOCK_BYTES).unwrap().freeze();
@@ -110,7 +110,7 @@ fn extent_over_the_limit_is_refused() {
 // is allocated twice, or freed before its last reader finishes, shows up as a wrong stamp or a
 // failed assert.
 #[test]
-fn frees_from_other_threads_never_overlap_and_all_come_home() {
+fn frees_from_other_threads_never_overlap_or_leak() {
     const THREADS: usize = 4;
     const EXTENTS: u32 = 40_000;
     let arena = Arena::new(256 * BLOCK_BYTES);
@@ -166,7 +166,8 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         3 => (0..20 * BLOCK_BYTES).prop_map(Step::Allocate),
-        1 => (any::<usize>(), 0..20 * BLOCK_BYTES).prop_map(|(which, to)| Step::Truncate(which, to)),
+        1 => (any::<usize>(), 0..20 * BLOCK_BYTES)
+            .prop_map(|(which, to)| Step::Truncate(which, to)),
         2 => any::<usize>().prop_map(Step::Free),
     ]
 }
@@ -174,38 +175,38 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     // Each extent is filled with its own stamp, so an overlap overwrites another extent's stamp.
     #[test]
-    fn extents_never_overlap_and_room_is_counted(
+    fn extents_never_overlap_and_free_space_is_exact(
         capacity_blocks in 1_usize..200,
         steps in proptest::collection::vec(step(), 1..120),
     ) {
         let arena = Arena::new(capacity_blocks * BLOCK_BYTES);
-        let mut lent: Vec<(u8, Extent)> = Vec::new();
+        let mut live: Vec<(u8, Extent)> = Vec::new();
         for (number, step) in steps.into_iter().enumerate() {
             let stamp = number.to_le_bytes()[0];
             match step {
                 Step::Allocate(bytes) => {
                     let Some(mut extent) = arena.allocate(bytes) else { continue };
                     extent.as_mut_slice().fill(stamp);
-                    lent.push((stamp, extent));
+                    live.push((stamp, extent));
                 }
-                Step::Truncate(which, to) if !lent.is_empty() => {
-                    let at = which % lent.len();
-                    lent[at].1.truncate(to);
+                Step::Truncate(which, to) if !live.is_empty() => {
+                    let at = which % live.len();
+                    live[at].1.truncate(to);
                 }
-                Step::Free(which) if !lent.is_empty() => {
-                    let at = which % lent.len();
-                    drop(lent.swap_remove(at));
+                Step::Free(which) if !live.is_empty() => {
+                    let at = which % live.len();
+                    drop(live.swap_remove(at));
                 }
                 Step::Truncate(..) | Step::Free(_) => {}
             }
 
-            let lent_blocks: usize = lent.iter().map(|(_, extent)| extent.block_bytes()).sum();
-            prop_assert_eq!(arena.available_bytes() + lent_blocks, arena.capacity_bytes());
-            for (stamp, extent) in &lent {
+            let live_bytes: usize = live.iter().map(|(_, extent)| extent.block_bytes()).sum();
+            prop_assert_eq!(arena.available_bytes() + live_bytes, arena.capacity_bytes());
+            for (stamp, extent) in &live {
                 prop_assert!(extent.as_slice().iter().all(|byte| byte == stamp));
             }
         }
-        lent.clear();
+        live.clear();
         prop_assert_eq!(arena.available_bytes(), arena.capacity_bytes());
     }
 }

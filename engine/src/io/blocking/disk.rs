@@ -148,7 +148,7 @@ impl DiskFile for BlockingFile {
     }
 
     async fn read(&self, buffer: Extent, position: Position) -> Result<Extent, DiskError> {
-        assert!(position.is_block_aligned(), "a read starts on a block, not at {position}");
+        assert!(position.is_block_aligned(), "a read must be block-aligned, got {position}");
         let read = move |file: &OpenedFile| disk_calls::read(file, buffer, position);
         self.call(DiskOperation::Read, Some(position), read).await
     }

@@ -11,7 +11,7 @@ use super::transport::TokioTransport;
 use crate::io::arena::Arena;
 use crate::io::environment::{Environment, ShardMain, StartError, ThreadOptions};
 use crate::io::in_flight::InFlight;
-use crate::io::runtime::{LocalFuture, Runtime, Turn, give_core_away};
+use crate::io::runtime::{LocalFuture, Runtime, Turn, yield_core};
 use crate::io::tasks::Tasks;
 
 /// The maximum number of concurrent disk operations per shard. Further operations are queued.
@@ -42,7 +42,7 @@ impl Runtime for BlockingRuntime {
     }
 
     fn turn(&self) -> Turn {
-        give_core_away();
+        yield_core();
         self.busy_turn()
     }
 

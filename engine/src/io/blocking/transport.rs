@@ -109,9 +109,9 @@ impl Connection for TokioConnection {
         let _turn = self.shared.sender.lock().await;
         // Close the connection if this future is dropped mid-frame. Otherwise the next frame's
         // bytes would follow a partial frame.
-        let mut broken_off = ShutDown { connection: Some(self) };
+        let mut close_guard = CloseOnDrop { connection: Some(self) };
         write_all(&self.shared.stream, frame).await.map_err(failed("send", self.shared.peer))?;
-        broken_off.connection = None;
+        close_guard.connection = None;
         Ok(())
     }
 
@@ -127,7 +127,7 @@ impl Connection for TokioConnection {
             }
             let stream = &self.shared.stream;
             stream.readable().await.map_err(failed("receive", self.shared.peer))?;
-            let mut bytes = frames.take_with_room();
+            let mut bytes = frames.take_with_capacity();
             let answer = stream.try_read_buf(&mut bytes);
             frames.put_back(bytes);
             match answer {
@@ -167,11 +167,11 @@ async fn write_all(stream: &TcpStream, mut frame: OutgoingFrame) -> std::io::Res
 }
 
 /// A guard that closes the connection on drop, unless `connection` has been cleared.
-struct ShutDown<'a> {
+struct CloseOnDrop<'a> {
     connection: Option<&'a TokioConnection>,
 }
 
-impl Drop for ShutDown<'_> {
+impl Drop for CloseOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(connection) = self.connection {
             connection.close();

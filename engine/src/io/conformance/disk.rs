@@ -19,29 +19,29 @@ const BLOCK: u64 = BLOCK_BYTES as u64;
 ///
 /// If the disk violates its contract.
 pub async fn check_disk<D: Disk>(disk: &D, directory: &Path) {
-    let room = disk.arena().available_bytes();
-    bytes_come_back_as_written(disk, &directory.join("round-trip")).await;
+    let available = disk.arena().available_bytes();
+    bytes_round_trip(disk, &directory.join("round-trip")).await;
     writes_land_in_any_order(disk, &directory.join("any-order")).await;
     reads_stop_at_the_end(disk, &directory.join("end")).await;
     sixteen_writes_run_together(disk, &directory.join("together")).await;
     readers_share_bytes_being_written(disk, &directory.join("shared")).await;
     dropped_operation_keeps_its_buffer(disk, &directory.join("dropped")).await;
     lengths_change(disk, &directory.join("length")).await;
-    allocated_room_reads_as_zeros(disk, &directory.join("allocated")).await;
+    allocated_space_reads_as_zeros(disk, &directory.join("allocated")).await;
     new_files_replace_nothing(disk, &directory.join("new")).await;
-    missing_names_are_missing(disk, &directory.join("missing")).await;
+    missing_paths_report_not_found(disk, &directory.join("missing")).await;
     files_and_directories_do_not_mix(disk, &directory.join("kinds")).await;
-    names_move_and_go(disk, &directory.join("names")).await;
+    renames_and_removals_take_effect(disk, &directory.join("names")).await;
     files_are_synced_in_place_together(disk, directory).await;
     let space = disk.space(directory).await.expect("space is known");
     assert!(space.available_bytes <= space.total_bytes);
-    assert_eq!(disk.arena().available_bytes(), room, "every buffer came home");
+    assert_eq!(disk.arena().available_bytes(), available, "every buffer was freed");
 }
 
 /// Returns `blocks` blocks, filled with `stamp`, `stamp + 1` and so on.
 fn stamped<D: Disk>(disk: &D, stamp: u8, blocks: u8) -> SharedExtent {
     let bytes = usize::from(blocks) * BLOCK_BYTES;
-    let mut extent = disk.arena().allocate(bytes).expect("the arena has room");
+    let mut extent = disk.arena().allocate(bytes).expect("the arena has free space");
     for (number, block) in (0..blocks).zip(extent.as_mut_slice().chunks_mut(BLOCK_BYTES)) {
         block.fill(stamp.wrapping_add(number));
     }
@@ -49,7 +49,7 @@ fn stamped<D: Disk>(disk: &D, stamp: u8, blocks: u8) -> SharedExtent {
 }
 
 async fn read<D: Disk>(disk: &D, file: &D::File, block: u64, bytes: usize) -> Vec<u8> {
-    let buffer = disk.arena().allocate(bytes).expect("the arena has room");
+    let buffer = disk.arena().allocate(bytes).expect("the arena has free space");
     let read = file.read(buffer, Position(block * BLOCK)).await.expect("the read succeeds");
     read.as_slice().to_vec()
 }
@@ -58,7 +58,7 @@ async fn create<D: Disk>(disk: &D, path: &Path) -> D::File {
     disk.open(path, OpenMode::CreateNew).await.expect("a new file opens")
 }
 
-async fn bytes_come_back_as_written<D: Disk>(disk: &D, path: &Path) {
+async fn bytes_round_trip<D: Disk>(disk: &D, path: &Path) {
     let file = create(disk, path).await;
     assert_eq!(file.path(), path);
     for (block, mode) in [(0, WriteMode::Written), (2, WriteMode::Durable)] {
@@ -148,13 +148,13 @@ async fn readers_share_bytes_being_written<D: Disk>(disk: &D, path: &Path) {
 /// Starts a read and a write and drops both futures. It then allocates all free memory, to prove
 /// that their buffers are not reused while the kernel still has them.
 async fn dropped_operation_keeps_its_buffer<D: Disk>(disk: &D, path: &Path) {
-    let room = disk.arena().available_bytes();
+    let available = disk.arena().available_bytes();
     let file = create(disk, path).await;
     file.write(stamped(disk, 1, 8), Position::ZERO, WriteMode::Durable).await.expect("it succeeds");
 
     // The dropped write may still be in flight in the next round, and writes must not overlap.
     for round in 1..=16 {
-        let buffer = disk.arena().allocate(8 * BLOCK_BYTES).expect("the arena has room");
+        let buffer = disk.arena().allocate(8 * BLOCK_BYTES).expect("the arena has free space");
         let mut read = Box::pin(file.read(buffer, Position::ZERO));
         let bytes = stamped(disk, 9, 8);
         let position = Position(round * 8 * BLOCK);
@@ -171,18 +171,21 @@ async fn dropped_operation_keeps_its_buffer<D: Disk>(disk: &D, path: &Path) {
         }
         file.sync().await.expect("the sync succeeds");
         for other in &others {
-            assert!(other.as_slice().iter().all(|byte| *byte == 0xee), "a lent buffer was written");
+            assert!(
+                other.as_slice().iter().all(|byte| *byte == 0xee),
+                "a buffer in use was overwritten"
+            );
         }
     }
     // The end of a dropped operation is not signalled, so run other operations until its buffer is
     // freed.
     for _ in 0..10_000 {
-        if disk.arena().available_bytes() == room {
+        if disk.arena().available_bytes() == available {
             return;
         }
         file.sync().await.expect("the sync succeeds");
     }
-    panic!("a dropped operation never gave its buffer back");
+    panic!("a dropped operation never freed its buffer");
 }
 
 async fn lengths_change<D: Disk>(disk: &D, path: &Path) {
@@ -190,7 +193,7 @@ async fn lengths_change<D: Disk>(disk: &D, path: &Path) {
     assert_eq!(file.length().await.expect("the length is known"), 0);
     file.write(stamped(disk, 7, 4), Position::ZERO, WriteMode::Written).await.expect("it succeeds");
 
-    file.set_length(2 * BLOCK).await.expect("the file is cut");
+    file.set_length(2 * BLOCK).await.expect("the file is truncated");
     assert_eq!(file.length().await.expect("the length is known"), 2 * BLOCK);
     file.set_length(4 * BLOCK).await.expect("the file is extended");
     file.sync().await.expect("the sync succeeds");
@@ -198,15 +201,18 @@ async fn lengths_change<D: Disk>(disk: &D, path: &Path) {
     let bytes = read(disk, &file, 0, 8 * BLOCK_BYTES).await;
     assert_eq!(bytes.len(), 4 * BLOCK_BYTES);
     assert_eq!(bytes[BLOCK_BYTES..2 * BLOCK_BYTES], [8; BLOCK_BYTES]);
-    assert!(bytes[2 * BLOCK_BYTES..].iter().all(|byte| *byte == 0), "a cut hides what was there");
+    assert!(
+        bytes[2 * BLOCK_BYTES..].iter().all(|byte| *byte == 0),
+        "truncation discards the old bytes"
+    );
 }
 
-async fn allocated_room_reads_as_zeros<D: Disk>(disk: &D, path: &Path) {
+async fn allocated_space_reads_as_zeros<D: Disk>(disk: &D, path: &Path) {
     let file = create(disk, path).await;
     file.write(stamped(disk, 7, 1), Position::ZERO, WriteMode::Durable).await.expect("written");
     assert!(file.is_prewritten());
 
-    if !file.allocate(64 * BLOCK).await.expect("there is room") {
+    if !file.allocate(64 * BLOCK).await.expect("the disk has free space") {
         assert_eq!(file.length().await.expect("the length is known"), BLOCK);
         return;
     }
@@ -236,7 +242,7 @@ async fn files_are_synced_in_place_together<D: Disk>(disk: &D, directory: &Path)
 
     for (stamp, file) in (4..7).zip(&files) {
         assert_eq!(read(disk, file, 0, BLOCK_BYTES).await, vec![stamp; BLOCK_BYTES]);
-        disk.remove(file.path()).await.expect("the name goes");
+        disk.remove(file.path()).await.expect("the file is removed");
     }
 }
 
@@ -257,7 +263,7 @@ async fn new_files_replace_nothing<D: Disk>(disk: &D, path: &Path) {
     assert_eq!(read(disk, &file, 0, BLOCK_BYTES).await, vec![3; BLOCK_BYTES]);
 }
 
-async fn missing_names_are_missing<D: Disk>(disk: &D, path: &Path) {
+async fn missing_paths_report_not_found<D: Disk>(disk: &D, path: &Path) {
     let missing = ErrorKind::NotFound;
     let child = path.join("child");
 
@@ -276,7 +282,7 @@ async fn missing_names_are_missing<D: Disk>(disk: &D, path: &Path) {
 }
 
 async fn files_and_directories_do_not_mix<D: Disk>(disk: &D, directory: &Path) {
-    disk.create_directory(directory).await.expect("the directory is made");
+    disk.create_directory(directory).await.expect("the directory is created");
     disk.create_directory(directory).await.expect("an existing directory is no error");
     let path = directory.join("file");
     drop(create(disk, &path).await);
@@ -299,15 +305,15 @@ async fn files_and_directories_do_not_mix<D: Disk>(disk: &D, directory: &Path) {
     expect_error(removed, DiskOperation::Remove, ErrorKind::DirectoryNotEmpty);
 }
 
-async fn names_move_and_go<D: Disk>(disk: &D, directory: &Path) {
-    disk.create_directory(directory).await.expect("the directory is made");
-    disk.create_directory(&directory.join("sub")).await.expect("the directory is made");
+async fn renames_and_removals_take_effect<D: Disk>(disk: &D, directory: &Path) {
+    disk.create_directory(directory).await.expect("the directory is created");
+    disk.create_directory(&directory.join("sub")).await.expect("the directory is created");
     let (old, new) = (directory.join("old"), directory.join("new"));
     let file = create(disk, &old).await;
     file.write(stamped(disk, 8, 1), Position::ZERO, WriteMode::Durable).await.expect("it succeeds");
     drop(create(disk, &new).await);
 
-    disk.rename(&old, &new).await.expect("the new name is taken over");
+    disk.rename(&old, &new).await.expect("the rename replaces the target");
     disk.sync_directory(directory).await.expect("the names are durable");
 
     expect_error(disk.open(&old, OpenMode::Read).await, DiskOperation::Open, ErrorKind::NotFound);
@@ -323,8 +329,8 @@ async fn names_move_and_go<D: Disk>(disk: &D, directory: &Path) {
     let whole = disk.read_file(&new).await.expect("the file is read");
     assert_eq!(whole, vec![8; BLOCK_BYTES]);
     let both = vec![directory.to_path_buf(), directory.join("gone")];
-    let looks = disk.look_into(both, "new").await.expect("both are looked into");
-    let [there, gone] = looks.try_into().expect("one look for each");
+    let looks = disk.look_into(both, "new").await.expect("the call succeeds");
+    let [there, gone] = looks.try_into().expect("one result per directory");
     assert_eq!(there.content.expect("the file is read"), whole);
     assert_eq!(there.entries.expect("the directory lists").len(), entries.len());
     expect_error(gone.entries, DiskOperation::List, ErrorKind::NotFound);
@@ -333,9 +339,9 @@ async fn names_move_and_go<D: Disk>(disk: &D, directory: &Path) {
         assert!(error.is_declined_sync(), "everything is durable, or nothing was tried: {error}");
     }
 
-    disk.remove(&new).await.expect("the name goes");
+    disk.remove(&new).await.expect("the file is removed");
     assert_eq!(read(disk, &moved, 0, BLOCK_BYTES).await.len(), BLOCK_BYTES, "an open file stays");
-    disk.remove_directory(&directory.join("sub")).await.expect("the directory goes");
+    disk.remove_directory(&directory.join("sub")).await.expect("the directory is removed");
     assert!(disk.list(directory).await.expect("the directory lists").is_empty());
     disk.sync_directory(directory).await.expect("the names are durable");
 }

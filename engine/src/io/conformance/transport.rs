@@ -38,9 +38,9 @@ async fn pair<T: Transport>(
 ) -> (T::Connection, T::Connection) {
     let target = listener.local_address();
     let (dialled, accepted) = join(transport.connect(target), listener.accept()).await;
-    let dialled = dialled.expect("somebody listens");
+    let dialled = dialled.expect("the listener is bound");
     assert_eq!(dialled.peer(), target);
-    (dialled, accepted.expect("somebody connects"))
+    (dialled, accepted.expect("the connection is accepted"))
 }
 
 /// Returns `length` bytes that vary by position and by `seed`.
@@ -49,7 +49,7 @@ fn pattern(seed: u8, length: usize) -> Bytes {
 }
 
 async fn receive<C: Connection>(connection: &C) -> Bytes {
-    let frame = connection.receive().await.expect("the connection stands");
+    let frame = connection.receive().await.expect("the connection is open");
     frame.expect("the peer has not closed")
 }
 
@@ -84,7 +84,7 @@ async fn many_frames_arrive_in_order<T: Transport>(transport: &T, listener: &T::
     };
     let receive = async {
         let mut held = Vec::new();
-        while let Some(frame) = accepted.receive().await.expect("the connection stands") {
+        while let Some(frame) = accepted.receive().await.expect("the connection is open") {
             held.push(frame);
         }
         held
@@ -104,7 +104,7 @@ async fn frame_over_the_limit_is_refused<T: Transport>(transport: &T, listener: 
     let refused = dialled.send(parts).await;
 
     let Err(TransportError::FrameTooLarge { bytes, bytes_max, address }) = refused else {
-        panic!("an oversized frame was taken: {refused:?}");
+        panic!("an oversized frame was accepted: {refused:?}");
     };
     assert_eq!((bytes, bytes_max), (FRAME_BYTES_MAX as u64 + 1, FRAME_BYTES_MAX as u64));
     assert_eq!(address, dialled.peer());
@@ -129,7 +129,7 @@ async fn longer_frame_than_the_receiver_allows_ends_the_connection<T: Transport>
         matches!(longer, Err(TransportError::FrameTooLarge { bytes: 101, bytes_max: 100, .. })),
         "{longer:?}"
     );
-    assert!(!matches!(dialled.receive().await, Ok(Some(_))), "the connection is over");
+    assert!(!matches!(dialled.receive().await, Ok(Some(_))), "the connection is closed");
 }
 
 async fn sends_never_interleave<T: Transport>(transport: &T, listener: &T::Listener) {
@@ -206,7 +206,7 @@ async fn dropped_send_leaves_no_broken_frame<T: Transport>(transport: &T, listen
     assert!(!sent || second.is_ok(), "a frame sent whole does no harm to the next");
     for frame in frames {
         let is_whole = frame == pattern(2, 10) || frame == pattern(1, FRAME_BYTES_MAX);
-        assert!(is_whole, "a frame of {} bytes that nobody sent", frame.len());
+        assert!(is_whole, "received a frame of {} bytes that was never sent", frame.len());
     }
 }
 
@@ -266,10 +266,10 @@ async fn addresses_are_exclusive<T: Transport>(transport: &T, listener: T::Liste
     drop(listener);
     let refused = transport.connect(taken).await;
     let Err(TransportError::Io { address, source, .. }) = refused else {
-        panic!("connected to {taken} where nobody listens");
+        panic!("connected to {taken} without a listener");
     };
     assert_eq!(address, taken);
     assert_eq!(source.kind(), std::io::ErrorKind::ConnectionRefused);
     let again = transport.listen(taken).await;
-    assert!(again.is_ok(), "an address let go can be used at once");
+    assert!(again.is_ok(), "a released address can be bound immediately");
 }

@@ -37,10 +37,10 @@ const CALLS_MAX: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caching {
     /// Use `O_DIRECT` if the file system supports it.
-    Around,
+    Direct,
     /// Use the page cache, as on a file system without `O_DIRECT`.
     #[cfg(test)]
-    Through,
+    Buffered,
 }
 
 /// A disk on a shard's ring. It must be created and used inside that ring's runtime.
@@ -81,7 +81,7 @@ impl RingDisk {
         let arena = &self.shared.arena;
         let region = Arc::clone(arena.region());
         if let Ok(Err(error)) = spawn_helper(move || region.populate()).await {
-            tracing::debug!(%error, "the arena's pages are found when it is registered");
+            tracing::debug!(%error, "cannot prefault the arena; registration will do it");
         }
         match registration::register(arena) {
             Ok(()) => self.shared.is_registered.set(true),
@@ -116,16 +116,16 @@ fn warn_unregistered(arena: &Arena, error: &io::Error) {
     tracing::warn!(
         arena_bytes = arena.capacity_bytes(),
         %error,
-        "the arena is not registered with the ring, writes cost a little more: \
-         raise the memlock limit (ulimit -l, LimitMEMLOCK=) above the sum of all arenas"
+        "the arena is not registered with the ring, so writes are slightly slower: raise the \
+         memlock limit (ulimit -l, LimitMEMLOCK=) above the sum of all arenas"
     );
 }
 
 fn warn_direct_refused(path: &Path) {
     tracing::warn!(
         path = %path.display(),
-        "the file system refuses O_DIRECT, files go through the page cache: \
-         put the data directory on ext4 or xfs for full speed"
+        "the file system does not support O_DIRECT, so files go through the page cache: put the \
+         data directory on ext4 or xfs for full speed"
     );
 }
 
@@ -149,7 +149,7 @@ impl Disk for RingDisk {
     }
 
     async fn open(&self, path: &Path, mode: OpenMode) -> Result<RingFile, DiskError> {
-        let direct = self.shared.caching == Caching::Around;
+        let direct = self.shared.caching == Caching::Direct;
         let file = self.shared.calls.open(path, mode, direct).await?;
         if mode != OpenMode::Read && !file.writes_to_device {
             self.shared.boot.set(None);
@@ -201,7 +201,7 @@ impl Disk for RingDisk {
     }
 
     async fn sync_in_place(&self, files: &[RingFile]) -> Result<(), DiskError> {
-        for file in disk_calls::one_a_cache(files, |file| &file.file) {
+        for file in disk_calls::one_per_cache(files, |file| &file.file) {
             file.sync().await?;
         }
         Ok(())
@@ -389,7 +389,7 @@ impl DiskFile for RingFile {
     }
 
     async fn read(&self, buffer: Extent, position: Position) -> Result<Extent, DiskError> {
-        assert!(position.is_block_aligned(), "a read starts on a block, not at {position}");
+        assert!(position.is_block_aligned(), "a read must be block-aligned, got {position}");
         let failed = |source| self.failed(DiskOperation::Read, Some(position), source);
         self.read_all(buffer, position).await.map_err(failed)
     }

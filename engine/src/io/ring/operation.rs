@@ -16,30 +16,30 @@ use crate::io::in_flight::{InFlight, Ticket};
 
 /// An operation in flight. It resolves to the kernel's result and the buffers. If it is dropped
 /// first, the ring keeps the buffers until the completion arrives.
-pub(super) type Operation<B> = InFlightOneshot<Lent<B>, Answered<B>>;
+pub(super) type Operation<B> = InFlightOneshot<Owned<B>, ToResult<B>>;
 
 /// The resources that an operation owns.
-pub(super) struct Lent<B> {
+pub(super) struct Owned<B> {
     buffers: B,
     /// Declared after `buffers`, so that they are dropped before the in-flight count falls.
     _ticket: Ticket,
 }
 
 /// Converts a completion into the operation's result.
-pub(super) struct Answered<B> {
+pub(super) struct ToResult<B> {
     _buffers: PhantomData<B>,
 }
 
-impl<B: 'static> OneshotOutputTransform for Answered<B> {
+impl<B: 'static> OneshotOutputTransform for ToResult<B> {
     type Output = (io::Result<usize>, B);
-    type StoredData = Lent<B>;
+    type StoredData = Owned<B>;
 
-    fn transform_oneshot_output(self, lent: Lent<B>, completion: cqueue::Entry) -> Self::Output {
+    fn transform_oneshot_output(self, owned: Owned<B>, completion: cqueue::Entry) -> Self::Output {
         let result = completion.result();
         #[cfg(test)]
         let result = super::retries::tests::unless_refused(result);
         let answer = usize::try_from(result).map_err(|_negative| errno(result));
-        (answer, lent.buffers)
+        (answer, owned.buffers)
     }
 }
 
@@ -64,8 +64,8 @@ pub(super) unsafe fn submit<B: Unpin + 'static>(
     buffers: B,
     entry: squeue::Entry,
 ) -> Operation<B> {
-    let lent = Lent { buffers, _ticket: in_flight.ticket() };
-    UnsubmittedOneshot::new(lent, Answered { _buffers: PhantomData }, entry).submit()
+    let owned = Owned { buffers, _ticket: in_flight.ticket() };
+    UnsubmittedOneshot::new(owned, ToResult { _buffers: PhantomData }, entry).submit()
 }
 
 /// A yield, implemented as a no-op that passes through the ring.
@@ -103,11 +103,11 @@ pub(super) fn begin_timer(duration: Duration) -> Operation<Box<types::Timespec>>
 const ROUNDS_MAX: usize = 16;
 
 /// How long to wait for operations that cannot be cancelled.
-const ENDING_WAIT: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Cancels every operation on the ring, including those that an application task started directly
 /// through tokio-uring. Returns whether none is left.
-pub(super) async fn end_all(in_flight: &InFlight) -> bool {
+pub(super) async fn cancel_all(in_flight: &InFlight) -> bool {
     for _ in 0..ROUNDS_MAX {
         let any = opcode::AsyncCancel2::new(types::CancelBuilder::any()).build();
         // SAFETY: a cancellation refers to no memory and no file.
@@ -117,7 +117,7 @@ pub(super) async fn end_all(in_flight: &InFlight) -> bool {
         let last = opcode::Nop::new().build().flags(squeue::Flags::IO_DRAIN);
         // SAFETY: a no-op refers to no memory and no file.
         let last = unsafe { submit(in_flight, (), last) };
-        if tokio::time::timeout(ENDING_WAIT, last).await.is_err() {
+        if tokio::time::timeout(DRAIN_TIMEOUT, last).await.is_err() {
             return false;
         }
         // Kernels before 5.19 reject this cancellation. In that case the drain above shows that
@@ -158,13 +158,13 @@ mod tests {
 
     /// Starts to read a pipe into a watched buffer, then exits. The operation is either held by a
     /// task or dropped.
-    struct LeaveReading {
+    struct ExitReading {
         pipe: PipeReader,
         freed: Sender<()>,
         holds: bool,
     }
 
-    impl ShardMain for LeaveReading {
+    impl ShardMain for ExitReading {
         async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
             let disk: &dyn Any = &environment.disk;
             let disk = disk.downcast_ref::<RingDisk>().unwrap();
@@ -207,7 +207,7 @@ mod tests {
             });
 
             let options = ThreadOptions::new(4096);
-            RingRuntime::run(options, LeaveReading { pipe: reader, freed, holds }).unwrap();
+            RingRuntime::run(options, ExitReading { pipe: reader, freed, holds }).unwrap();
 
             let (too_early, freed_later) = ender.join().unwrap();
             assert!(!too_early, "the kernel may still write into a freed buffer");
@@ -215,12 +215,12 @@ mod tests {
         }
     }
     /// Exits while a task that was spawned directly on tokio-uring is reading from its own socket.
-    struct LeaveSocket {
+    struct ExitWithSocket {
         socket: std::net::TcpStream,
         ended: Sender<io::Result<usize>>,
     }
 
-    impl ShardMain for LeaveSocket {
+    impl ShardMain for ExitWithSocket {
         async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
             let socket = tokio_uring::net::TcpStream::from_std(self.socket);
             tokio_uring::spawn(async move {
@@ -232,13 +232,13 @@ mod tests {
     }
 
     #[test]
-    fn operations_of_others_end_before_the_ring_goes() {
+    fn foreign_operations_are_cancelled_before_the_ring_is_dropped() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let socket = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (ended, end) = channel();
 
         let options = ThreadOptions::new(4096);
-        RingRuntime::run(options, LeaveSocket { socket, ended }).unwrap();
+        RingRuntime::run(options, ExitWithSocket { socket, ended }).unwrap();
 
         let error = end.recv().expect("the read has ended, not only its task").unwrap_err();
         assert_eq!(Errno::from_io_error(&error), Some(Errno::CANCELED));
@@ -253,10 +253,10 @@ mod tests {
         async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
             let timer = begin_timer(Duration::from_secs(3600));
 
-            let is_quiet = end_all(&InFlight::default()).await;
+            let is_quiet = cancel_all(&InFlight::default()).await;
 
             let (answer, _length) = timer.await;
-            let error = answer.expect_err("it was ended, an hour early");
+            let error = answer.expect_err("the timer was cancelled");
             assert_eq!(Errno::from_io_error(&error), Some(Errno::CANCELED));
             drop(environment);
             self.ended.send(is_quiet).unwrap();

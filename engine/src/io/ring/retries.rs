@@ -28,8 +28,8 @@ impl Retries {
     /// used up.
     #[cold]
     pub(super) async fn pause_after(&mut self, error: io::Error) -> io::Result<()> {
-        let is_passing = matches!(Errno::from_io_error(&error), Some(Errno::AGAIN | Errno::INTR));
-        if !is_passing || self.0 == RETRIES_MAX {
+        let is_transient = matches!(Errno::from_io_error(&error), Some(Errno::AGAIN | Errno::INTR));
+        if !is_transient || self.0 == RETRIES_MAX {
             return Err(error);
         }
         let pause = Duration::from_millis(1 << self.0);
@@ -57,7 +57,7 @@ pub(super) fn resubmitter() -> io::Result<impl Future<Output = ()>> {
         loop {
             let read = |timer: &_| Ok(rustix::io::read(timer, &mut [0_u8; 8])?);
             if let Err(error) = timer.async_io(Interest::READABLE, read).await {
-                tracing::error!(%error, "a submission that the kernel refuses is no longer repeated");
+                tracing::error!(%error, "timer failed; rejected submissions are not retried");
                 return;
             }
         }
@@ -115,12 +115,12 @@ pub(super) mod tests {
             REFUSALS.set((1, Errno::IO));
             assert!(write().await.is_err(), "an error of the device is final");
             REFUSALS.set((RETRIES_MAX + 1, Errno::AGAIN));
-            assert!(write().await.is_err(), "the tries have a limit");
+            assert!(write().await.is_err(), "retries are bounded");
         }
     }
 
     #[test]
-    fn passing_refusals_are_tried_again_and_fail_no_sync() {
+    fn transient_errors_are_retried_and_are_not_failed_syncs() {
         if has_ring() {
             RingRuntime::run(ThreadOptions::new(1 << 20), Refused).unwrap();
         }

@@ -13,13 +13,13 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use super::disk::{Caching, RingDisk};
-use super::operation::{RingTurn, begin_timer, end_all};
+use super::operation::{RingTurn, begin_timer, cancel_all};
 use super::retries::resubmitter;
 use super::transport::RingTransport;
 use crate::io::arena::Arena;
 use crate::io::environment::{Environment, ShardMain, StartError, ThreadOptions};
 use crate::io::in_flight::InFlight;
-use crate::io::runtime::{LocalFuture, Runtime, Turn, give_core_away};
+use crate::io::runtime::{LocalFuture, Runtime, Turn, yield_core};
 use crate::io::tasks::Tasks;
 
 /// Entries are submitted when the thread parks or when this many are queued. With a longer queue, a
@@ -61,7 +61,7 @@ impl Runtime for RingRuntime {
     }
 
     fn turn(&self) -> Turn {
-        give_core_away();
+        yield_core();
         self.busy_turn()
     }
 
@@ -78,7 +78,7 @@ impl RingRuntime {
     ///
     /// [`StartError`]: `main` never ran.
     pub fn run<M: ShardMain>(options: ThreadOptions, main: M) -> Result<(), StartError> {
-        RingRuntime::run_cached(options, Caching::Around, main)
+        RingRuntime::run_cached(options, Caching::Direct, main)
     }
 
     pub(in crate::io) fn run_cached<M: ShardMain>(
@@ -120,12 +120,12 @@ impl RingRuntime {
                 transport.close();
             }
             in_flight.drained().await;
-            end_all(&in_flight).await
+            cancel_all(&in_flight).await
         });
         if is_quiet {
             drop(ring);
         } else {
-            tracing::warn!("somebody's operations do not end: the ring and their buffers are kept");
+            tracing::warn!("some operations cannot be cancelled; leaking the ring and its buffers");
             std::mem::forget(ring);
         }
 

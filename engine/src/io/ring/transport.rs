@@ -86,7 +86,7 @@ impl Transport for RingTransport {
         let socket = self.keep(sockets::open(address).map_err(failed("connect", address))?);
         // Shut the socket down if this future is dropped. Otherwise the attempt would continue for
         // minutes.
-        let broken_off = ShutDown { socket: Some(Rc::clone(&socket)) };
+        let close_guard = CloseOnDrop { socket: Some(Rc::clone(&socket)) };
         // Boxed, so that the address that the kernel reads stays valid when the operation moves.
         let target = Box::new(SockAddr::from(address));
         let entry = opcode::Connect::new(
@@ -101,7 +101,7 @@ impl Transport for RingTransport {
         let connect = unsafe { submit(&self.shared.in_flight, buffers, entry) };
         let (answer, _) = connect.await;
         answer.map_err(failed("connect", address))?;
-        broken_off.disarm();
+        close_guard.disarm();
         Ok(self.connection(socket, address))
     }
 }
@@ -215,7 +215,7 @@ impl Connection for RingConnection {
         let _turn = self.shared.sender.lock().await;
         // Close the connection if this future is dropped mid-frame. Otherwise the next frame's
         // bytes would follow a partial frame.
-        let broken_off = ShutDown { socket: Some(Rc::clone(&self.shared.socket)) };
+        let close_guard = CloseOnDrop { socket: Some(Rc::clone(&self.shared.socket)) };
         let mut outgoing = Outgoing::new(frame);
         while !outgoing.is_empty() {
             let entry = outgoing.write_entry(types::Fd(self.shared.socket.as_raw_fd()));
@@ -228,7 +228,7 @@ impl Connection for RingConnection {
             let written = answer.map_err(failed("send", self.shared.peer))?;
             outgoing.advance(written);
         }
-        broken_off.disarm();
+        close_guard.disarm();
         Ok(())
     }
 
@@ -271,7 +271,7 @@ impl Connection for RingConnection {
 
 impl ConnectionState {
     fn begin_receive(&self, frames: &mut FrameBuffer) -> Operation<(BytesMut, Rc<Socket>)> {
-        let mut bytes = frames.take_with_room();
+        let mut bytes = frames.take_with_capacity();
         let room = bytes.spare_capacity_mut();
         let length = u32::try_from(room.len()).unwrap_or(u32::MAX);
         let fd = types::Fd(self.socket.as_raw_fd());
@@ -306,18 +306,18 @@ impl Drop for ConnectionState {
     }
 }
 
-/// A guard that shuts a socket down on drop, unless it was [disarmed](ShutDown::disarm).
-struct ShutDown {
+/// A guard that shuts a socket down on drop, unless it was [disarmed](CloseOnDrop::disarm).
+struct CloseOnDrop {
     socket: Option<Rc<Socket>>,
 }
 
-impl ShutDown {
+impl CloseOnDrop {
     fn disarm(mut self) {
         self.socket = None;
     }
 }
 
-impl Drop for ShutDown {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         if let Some(socket) = &self.socket {
             sockets::shut_down(&**socket);

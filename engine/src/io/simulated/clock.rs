@@ -33,22 +33,22 @@ pub enum SimulatedClockKind {
 pub struct SimulatedClock {
     virtual_time: Arc<VirtualTime>,
     /// In the order of [`SimulatedClockKind`].
-    bends: Arc<Mutex<[Bend; 3]>>,
+    skews: Arc<Mutex<[Skew; 3]>>,
 }
 
 /// A linear mapping from virtual time to a clock's reading, valid from `since`.
 #[derive(Clone, Copy, Debug)]
-struct Bend {
+struct Skew {
     since: Duration,
-    shown_then: Duration,
+    reading_then: Duration,
     drift_ppm: i32,
 }
 
-impl Bend {
-    fn shown_at(&self, now: Duration) -> Duration {
+impl Skew {
+    fn reading_at(&self, now: Duration) -> Duration {
         let passed = i128::try_from(now.saturating_sub(self.since).as_nanos()).expect("fits");
-        let bent = passed * (MILLION + i128::from(self.drift_ppm)) / MILLION;
-        self.shown_then + Duration::from_nanos(u64::try_from(bent.max(0)).expect("fits"))
+        let skewed = passed * (MILLION + i128::from(self.drift_ppm)) / MILLION;
+        self.reading_then + Duration::from_nanos(u64::try_from(skewed.max(0)).expect("fits"))
     }
 }
 
@@ -56,10 +56,10 @@ impl SimulatedClock {
     /// Creates a machine's clocks, initially without drift.
     #[must_use]
     pub fn new(runtime: &SimulatedRuntime) -> SimulatedClock {
-        let line = |shown_then| Bend { since: Duration::ZERO, shown_then, drift_ppm: 0 };
+        let line = |reading_then| Skew { since: Duration::ZERO, reading_then, drift_ppm: 0 };
         SimulatedClock {
             virtual_time: runtime.scheduler().virtual_time(),
-            bends: Arc::new(Mutex::new([
+            skews: Arc::new(Mutex::new([
                 line(Duration::ZERO),
                 line(Duration::ZERO),
                 line(WALL_AT_START),
@@ -75,60 +75,60 @@ impl SimulatedClock {
     /// If `drift_ppm` is below -1,000,000. A clock can jump backwards but never runs backwards.
     pub fn set_drift(&self, kind: SimulatedClockKind, drift_ppm: i32) {
         assert!(i128::from(drift_ppm) >= -MILLION, "a drift below -1,000,000 ppm");
-        self.bend(kind, |shown| shown, drift_ppm);
+        self.skew(kind, |reading| reading, drift_ppm);
     }
 
     /// Steps one clock forward by `duration`. This models a suspend for boottime and a clock step
     /// for wall time.
     pub fn jump(&self, kind: SimulatedClockKind, duration: Duration) {
         let drift_ppm = self.drift_of(kind);
-        self.bend(kind, |shown| shown + duration, drift_ppm);
+        self.skew(kind, |reading| reading + duration, drift_ppm);
     }
 
     /// Moves wall time backwards by `duration`, at most to 0. The lease clocks never do that.
     pub fn jump_wall_back(&self, duration: Duration) {
         let drift_ppm = self.drift_of(SimulatedClockKind::Wall);
-        self.bend(SimulatedClockKind::Wall, |shown| shown.saturating_sub(duration), drift_ppm);
+        self.skew(SimulatedClockKind::Wall, |reading| reading.saturating_sub(duration), drift_ppm);
     }
 
     /// Resets the lease clocks to zero, as a reboot does. Wall time continues.
     pub fn reboot(&self) {
-        self.bend(
+        self.skew(
             SimulatedClockKind::Boottime,
             |_| Duration::ZERO,
             self.drift_of(SimulatedClockKind::Boottime),
         );
-        self.bend(
+        self.skew(
             SimulatedClockKind::MonotonicRaw,
             |_| Duration::ZERO,
             self.drift_of(SimulatedClockKind::MonotonicRaw),
         );
     }
 
-    fn bend(&self, kind: SimulatedClockKind, to: impl Fn(Duration) -> Duration, drift_ppm: i32) {
+    fn skew(&self, kind: SimulatedClockKind, to: impl Fn(Duration) -> Duration, drift_ppm: i32) {
         let now = self.virtual_time.now();
-        let bend = &mut self.bends()[kind as usize];
-        *bend = Bend { since: now, shown_then: to(bend.shown_at(now)), drift_ppm };
+        let skew = &mut self.skews()[kind as usize];
+        *skew = Skew { since: now, reading_then: to(skew.reading_at(now)), drift_ppm };
     }
 
     fn drift_of(&self, kind: SimulatedClockKind) -> i32 {
-        self.bends()[kind as usize].drift_ppm
+        self.skews()[kind as usize].drift_ppm
     }
 
-    fn bends(&self) -> MutexGuard<'_, [Bend; 3]> {
-        self.bends.lock().unwrap_or_else(PoisonError::into_inner)
+    fn skews(&self) -> MutexGuard<'_, [Skew; 3]> {
+        self.skews.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn shown(&self, kind: SimulatedClockKind) -> Duration {
-        self.bends()[kind as usize].shown_at(self.virtual_time.now())
+    fn reading(&self, kind: SimulatedClockKind) -> Duration {
+        self.skews()[kind as usize].reading_at(self.virtual_time.now())
     }
 }
 
 impl Clock for SimulatedClock {
     fn now(&self) -> ClockReading {
         ClockReading {
-            boottime: self.shown(SimulatedClockKind::Boottime),
-            monotonic_raw: self.shown(SimulatedClockKind::MonotonicRaw),
+            boottime: self.reading(SimulatedClockKind::Boottime),
+            monotonic_raw: self.reading(SimulatedClockKind::MonotonicRaw),
         }
     }
 
@@ -139,7 +139,7 @@ impl Clock for SimulatedClock {
     }
 
     fn wall(&self) -> WallTime {
-        let microseconds = self.shown(SimulatedClockKind::Wall).as_micros();
+        let microseconds = self.reading(SimulatedClockKind::Wall).as_micros();
         WallTime(u64::try_from(microseconds).expect("a wall time before the year 586912"))
     }
 }
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn wall_jumps_both_ways_and_leases_do_not_notice() {
+    fn wall_clock_steps_do_not_affect_lease_clocks() {
         let runtime = SimulatedRuntime::new(1);
         let clock = SimulatedClock::new(&runtime);
         let (start, wall) = (clock.now(), clock.wall());

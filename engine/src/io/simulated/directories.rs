@@ -34,7 +34,7 @@ struct Directory {
 }
 
 #[derive(Clone, Debug)]
-struct Naming {
+struct EntryChange {
     directory: Inode,
     name: String,
     entry: Option<Entry>,
@@ -43,24 +43,24 @@ struct Naming {
 #[derive(Clone, Debug)]
 struct Change {
     number: u64,
-    namings: Vec<Naming>,
+    entry_changes: Vec<EntryChange>,
     /// Directories still to be synced.
     unsynced: BTreeSet<Inode>,
     /// Whether a sync of this change failed, so that no later sync makes it durable.
-    is_doomed: bool,
+    has_failed_sync: bool,
 }
 
 /// The directory tree of one disk.
 #[derive(Clone, Debug)]
-pub(super) struct Names {
+pub(super) struct DirectoryTree {
     directories: BTreeMap<Inode, Directory>,
     changes: Vec<Change>,
     last_inode: Inode,
 }
 
-impl Names {
-    pub(super) fn new() -> Names {
-        Names {
+impl DirectoryTree {
+    pub(super) fn new() -> DirectoryTree {
+        DirectoryTree {
             directories: BTreeMap::from([(ROOT, Directory::default())]),
             changes: Vec::new(),
             last_inode: ROOT,
@@ -95,7 +95,7 @@ impl Names {
         }
         self.last_inode += 1;
         let entry = Entry { inode: self.last_inode, is_directory: false };
-        self.change(number, vec![Naming { directory, name, entry: Some(entry) }]);
+        self.change(number, vec![EntryChange { directory, name, entry: Some(entry) }]);
         Ok(entry.inode)
     }
 
@@ -110,7 +110,7 @@ impl Names {
         self.last_inode += 1;
         let entry = Entry { inode: self.last_inode, is_directory: true };
         self.directories.insert(entry.inode, Directory::default());
-        self.change(number, vec![Naming { directory, name, entry: Some(entry) }]);
+        self.change(number, vec![EntryChange { directory, name, entry: Some(entry) }]);
         Ok(())
     }
 
@@ -125,11 +125,11 @@ impl Names {
             }
             self.check_replaceable(entry, replaced)?;
         }
-        let namings = vec![
-            Naming { directory: from_directory, name: from_name, entry: None },
-            Naming { directory: to_directory, name: to_name, entry: Some(entry) },
+        let entry_changes = vec![
+            EntryChange { directory: from_directory, name: from_name, entry: None },
+            EntryChange { directory: to_directory, name: to_name, entry: Some(entry) },
         ];
-        self.change(number, namings);
+        self.change(number, entry_changes);
         Ok(())
     }
 
@@ -150,7 +150,7 @@ impl Names {
             _ => {}
         }
         let (directory, name) = self.split(path)?;
-        self.change(number, vec![Naming { directory, name, entry: None }]);
+        self.change(number, vec![EntryChange { directory, name, entry: None }]);
         Ok(())
     }
 
@@ -166,7 +166,7 @@ impl Names {
     /// Makes the changes up to `number` in one directory durable.
     pub(super) fn sync(&mut self, number: u64, directory: Inode) {
         for change in &mut self.changes {
-            if change.number <= number && !change.is_doomed {
+            if change.number <= number && !change.has_failed_sync {
                 change.unsynced.remove(&directory);
             }
         }
@@ -188,7 +188,7 @@ impl Names {
     pub(super) fn fail_sync(&mut self, number: u64, directory: Inode, random: &mut Rng) {
         for change in &mut self.changes {
             if change.number <= number && change.unsynced.contains(&directory) {
-                change.is_doomed |= random.bool();
+                change.has_failed_sync |= random.bool();
             }
         }
         self.sync(number, directory);
@@ -233,9 +233,9 @@ impl Names {
                 }
             }
         }
-        for naming in self.changes.iter().flat_map(|change| &change.namings) {
-            live.insert(naming.directory);
-            live.extend(naming.entry.map(|entry| entry.inode));
+        for entry_change in self.changes.iter().flat_map(|change| &change.entry_changes) {
+            live.insert(entry_change.directory);
+            live.extend(entry_change.entry.map(|entry| entry.inode));
         }
         self.directories.retain(|inode, _| live.contains(inode));
         live
@@ -258,25 +258,27 @@ impl Names {
         Ok((self.directory(parent)?, name.to_owned()))
     }
 
-    fn change(&mut self, number: u64, namings: Vec<Naming>) {
-        for naming in &namings {
-            let directory = self.directories.get_mut(&naming.directory).expect("just found");
-            match naming.entry {
-                Some(entry) => directory.current.insert(naming.name.clone(), entry),
-                None => directory.current.remove(&naming.name),
+    fn change(&mut self, number: u64, entry_changes: Vec<EntryChange>) {
+        for entry_change in &entry_changes {
+            let directory = self.directories.get_mut(&entry_change.directory).expect("just found");
+            match entry_change.entry {
+                Some(entry) => directory.current.insert(entry_change.name.clone(), entry),
+                None => directory.current.remove(&entry_change.name),
             };
         }
-        let unsynced = namings.iter().map(|naming| naming.directory).collect();
-        self.changes.push(Change { number, namings, unsynced, is_doomed: false });
+        let unsynced = entry_changes.iter().map(|entry_change| entry_change.directory).collect();
+        self.changes.push(Change { number, entry_changes, unsynced, has_failed_sync: false });
     }
 
     fn make_durable(&mut self, change: &Change) {
-        for naming in &change.namings {
-            let Some(directory) = self.directories.get_mut(&naming.directory) else { continue };
-            let slot = directory.durable.entry(naming.name.clone()).or_insert((0, None));
+        for entry_change in &change.entry_changes {
+            let Some(directory) = self.directories.get_mut(&entry_change.directory) else {
+                continue;
+            };
+            let slot = directory.durable.entry(entry_change.name.clone()).or_insert((0, None));
             // A later change of the same name may have become durable first.
             if slot.0 <= change.number {
-                *slot = (change.number, naming.entry);
+                *slot = (change.number, entry_change.entry);
             }
         }
     }

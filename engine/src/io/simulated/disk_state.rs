@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::directories::{Entry, Inode, Names};
+use super::directories::{DirectoryTree, Entry, Inode};
 use super::faults::{FaultKind, FaultPlan};
 use super::file_content::{FileContent, PowerLoss};
 use super::latency;
@@ -56,7 +56,7 @@ pub(super) struct DiskState {
     pub(super) open_files_max: usize,
     /// The numbers of the handles dropped since the last `note_closed`.
     pub(super) closed: Rc<RefCell<Vec<u64>>>,
-    names: Names,
+    names: DirectoryTree,
     files: BTreeMap<Inode, FileContent>,
     /// Open files: the process and the inode.
     handles: BTreeMap<u64, (u64, Inode)>,
@@ -86,7 +86,7 @@ impl DiskState {
             capacity_bytes: CAPACITY_BYTES_DEFAULT,
             open_files_max: usize::MAX,
             closed: Rc::default(),
-            names: Names::new(),
+            names: DirectoryTree::new(),
             files: BTreeMap::new(),
             handles: BTreeMap::new(),
             submitted: BTreeMap::new(),
@@ -155,7 +155,7 @@ impl DiskState {
         self.crash_watchers.push(waker.clone());
     }
 
-    pub(super) fn names(&self) -> &Names {
+    pub(super) fn names(&self) -> &DirectoryTree {
         &self.names
     }
 
@@ -189,7 +189,7 @@ impl DiskState {
             let (operation, path) = (request.operation(), request.path().display());
             format!("{number} process {process}: {operation:?} {path} {:?}", request.position())
         });
-        let fault = self.faults.strike(request.operation(), request.path());
+        let fault = self.faults.next_match(request.operation(), request.path());
         let mut duration = latency::draw(&request, &mut self.random);
         if let Some(FaultKind::Delay(delay)) = fault {
             duration += delay;
@@ -343,7 +343,7 @@ impl DiskState {
             }
             Request::Write { file, bytes, position, mode } => {
                 let bytes = bytes.as_slice();
-                self.check_room(file.inode, position.0, bytes.len())?;
+                self.check_space(file.inode, position.0, bytes.len())?;
                 let Some(content) = self.files.get_mut(&file.inode) else {
                     return Ok(Answer::Done);
                 };
@@ -408,7 +408,7 @@ impl DiskState {
     }
 
     fn allocate(&mut self, number: u64, file: &OpenFile, length_bytes: u64) -> io::Result<()> {
-        self.check_room(file.inode, 0, usize::try_from(length_bytes).map_err(io::Error::other)?)?;
+        self.check_space(file.inode, 0, usize::try_from(length_bytes).map_err(io::Error::other)?)?;
         if let Some(content) = self.files.get_mut(&file.inode) {
             content.allocate(number, length_bytes);
         }
@@ -537,7 +537,7 @@ impl DiskState {
         }
     }
 
-    fn check_room(&self, inode: Inode, position: u64, length: usize) -> io::Result<()> {
+    fn check_space(&self, inode: Inode, position: u64, length: usize) -> io::Result<()> {
         let Some(content) = self.files.get(&inode) else { return Ok(()) };
         if content.bytes_to_allocate(position, length) > self.space().available_bytes {
             return Err(rustix::io::Errno::NOSPC.into());

@@ -45,14 +45,14 @@ pub struct Fault {
     under: Option<PathBuf>,
     extension: Option<String>,
     spared: u64,
-    is_for_ever: bool,
+    repeats: bool,
 }
 
 impl Fault {
     /// Plans `kind` for the next `operation` on any path.
     #[must_use]
     pub fn new(operation: DiskOperation, kind: FaultKind) -> Fault {
-        Fault { operation, kind, under: None, extension: None, spared: 0, is_for_ever: false }
+        Fault { operation, kind, under: None, extension: None, spared: 0, repeats: false }
     }
 
     /// Restricts the fault to this path and the paths under it. An open file matches by the path
@@ -77,7 +77,7 @@ impl Fault {
     /// Repeats the fault for every later matching operation.
     #[must_use]
     pub fn for_ever(self) -> Fault {
-        Fault { is_for_ever: true, ..self }
+        Fault { repeats: true, ..self }
     }
 
     fn matches(&self, operation: DiskOperation, path: &Path) -> bool {
@@ -104,7 +104,11 @@ impl FaultPlan {
     }
 
     /// Returns the fault that hits this operation. If several match, the earliest planned one wins.
-    pub(super) fn strike(&mut self, operation: DiskOperation, path: &Path) -> Option<FaultKind> {
+    pub(super) fn next_match(
+        &mut self,
+        operation: DiskOperation,
+        path: &Path,
+    ) -> Option<FaultKind> {
         let matching = self.0.iter_mut().enumerate().filter(|(_, f)| f.matches(operation, path));
         for (index, fault) in matching {
             if fault.spared > 0 {
@@ -112,7 +116,7 @@ impl FaultPlan {
                 continue;
             }
             let kind = fault.kind;
-            if !fault.is_for_ever {
+            if !fault.repeats {
                 self.0.remove(index);
             }
             return Some(kind);

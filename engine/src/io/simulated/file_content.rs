@@ -212,10 +212,10 @@ impl FileContent {
 
     /// Truncates or extends the file without syncing it.
     pub(super) fn set_length(&mut self, number: u64, length_bytes: u64) {
-        let first_cut = length_bytes / BLOCK_BYTES_U64;
+        let first_truncated = length_bytes / BLOCK_BYTES_U64;
         let kept = block_rest(length_bytes);
-        for (index, block) in self.blocks.range_mut(first_cut..) {
-            let cut = match (*index == first_cut, block.visible()) {
+        for (index, block) in self.blocks.range_mut(first_truncated..) {
+            let cut = match (*index == first_truncated, block.visible()) {
                 (_, None) => continue,
                 (true, Some(bytes)) if kept > 0 => zero_from(bytes, kept),
                 _ => None,

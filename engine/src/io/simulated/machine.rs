@@ -218,7 +218,7 @@ mod tests {
     }
     /// Returns what a peer observes on its connection within a second after `end` stops the other
     /// process.
-    fn last_words(seed: u64, end: impl FnOnce(&SimulatedMachine)) -> Option<&'static str> {
+    fn observed_by_peer(seed: u64, end: impl FnOnce(&SimulatedMachine)) -> Option<&'static str> {
         let runtime = SimulatedRuntime::new(seed);
         let network = SimulatedNetwork::new(&runtime);
         let [one, other] =
@@ -252,13 +252,13 @@ mod tests {
     }
 
     #[test]
-    fn killed_process_ends_or_resets_its_connections_and_a_power_cut_says_nothing() {
+    fn kill_closes_or_resets_connections_and_a_power_cut_is_silent() {
         let killed: std::collections::BTreeSet<_> =
-            (0..40).map(|seed| last_words(seed, SimulatedMachine::kill_process)).collect();
+            (0..40).map(|seed| observed_by_peer(seed, SimulatedMachine::kill_process)).collect();
         assert_eq!(killed, [Some("a reset"), Some("an end")].into());
 
         for seed in 0..10 {
-            let cut = last_words(seed, |machine| machine.lose_power(PowerLoss::Random));
+            let cut = observed_by_peer(seed, |machine| machine.lose_power(PowerLoss::Random));
             assert_eq!(cut, None, "seed {seed}");
         }
     }

@@ -141,7 +141,7 @@ pub(super) struct NetworkState {
     pub(super) links: BTreeMap<u64, Link>,
     pub(super) listeners: BTreeMap<SocketAddr, Listening>,
     delays: BTreeMap<(IpAddr, IpAddr), Range<Duration>>,
-    cuts: BTreeSet<(IpAddr, IpAddr)>,
+    blocked: BTreeSet<(IpAddr, IpAddr)>,
     down: BTreeSet<IpAddr>,
     /// The process that runs on each host, by number.
     processes: BTreeMap<IpAddr, u64>,
@@ -167,7 +167,9 @@ impl NetworkState {
     }
 
     pub(super) fn passes(&self, from: IpAddr, to: IpAddr) -> bool {
-        !self.cuts.contains(&(from, to)) && !self.down.contains(&from) && !self.down.contains(&to)
+        !self.blocked.contains(&(from, to))
+            && !self.down.contains(&from)
+            && !self.down.contains(&to)
     }
 
     pub(super) fn wait_for_change(&mut self, waker: &Waker) {
@@ -206,7 +208,7 @@ impl SimulatedNetwork {
             links: BTreeMap::new(),
             listeners: BTreeMap::new(),
             delays: BTreeMap::new(),
-            cuts: BTreeSet::new(),
+            blocked: BTreeSet::new(),
             down: BTreeSet::new(),
             processes: BTreeMap::new(),
             free_port: FIRST_FREE_PORT,
@@ -230,7 +232,7 @@ impl SimulatedNetwork {
     /// Blocks all traffic from one host to another. Blocked frames are delayed and not lost, as
     /// with TCP retransmission.
     pub fn cut(&self, from: IpAddr, to: IpAddr) {
-        self.state.borrow_mut().cuts.insert((from, to));
+        self.state.borrow_mut().blocked.insert((from, to));
     }
 
     /// Blocks traffic in both directions.
@@ -241,14 +243,14 @@ impl SimulatedNetwork {
 
     /// Unblocks one direction. Delayed frames are delivered in order.
     pub fn heal(&self, from: IpAddr, to: IpAddr) {
-        self.state.borrow_mut().cuts.remove(&(from, to));
-        self.go_on();
+        self.state.borrow_mut().blocked.remove(&(from, to));
+        self.deliver_delayed();
     }
 
     /// Unblocks all traffic.
     pub fn heal_all(&self) {
-        self.state.borrow_mut().cuts.clear();
-        self.go_on();
+        self.state.borrow_mut().blocked.clear();
+        self.deliver_delayed();
     }
 
     /// Immediately resets both ends of every connection between two hosts. Frames in transit are
@@ -270,7 +272,7 @@ impl SimulatedNetwork {
     /// Kills the process on `host`. Its listeners close, and each reachable peer sees a close or a
     /// reset.
     pub fn kill_process(&self, host: IpAddr) {
-        for (link, side) in self.leave(host) {
+        for (link, side) in self.remove_process(host) {
             let is_orderly = self.state.borrow_mut().random.bool();
             let packet = if is_orderly { Packet::End } else { Packet::Reset };
             self.send_packet(link, side, packet);
@@ -280,7 +282,7 @@ impl SimulatedNetwork {
     /// Cuts the power of `host`. Its peers are not notified. After the host restarts, it answers
     /// their frames with a reset.
     pub fn lose_power(&self, host: IpAddr) {
-        for (link, side) in self.leave(host) {
+        for (link, side) in self.remove_process(host) {
             let mut state = self.state.borrow_mut();
             if let Some(link) = state.links.get_mut(&link) {
                 link.end(side.other()).transit.clear();
@@ -292,7 +294,7 @@ impl SimulatedNetwork {
     /// Brings a host that lost power back to the network.
     pub fn start(&self, host: IpAddr) {
         self.state.borrow_mut().down.remove(&host);
-        self.go_on();
+        self.deliver_delayed();
     }
 
     pub(super) fn scheduler(&self) -> &Rc<Scheduler> {
@@ -358,7 +360,7 @@ impl SimulatedNetwork {
     }
 
     /// Delivers the packets that a network partition or a powered-off host had delayed.
-    fn go_on(&self) {
+    fn deliver_delayed(&self) {
         let links: Vec<u64> = {
             let mut state = self.state.borrow_mut();
             state.waiting_for_change.drain(..).for_each(Waker::wake);
@@ -371,7 +373,7 @@ impl SimulatedNetwork {
     }
 
     /// Removes the running process from a host, and returns the ends that it had open.
-    fn leave(&self, host: IpAddr) -> Vec<(u64, Side)> {
+    fn remove_process(&self, host: IpAddr) -> Vec<(u64, Side)> {
         let mut state = self.state.borrow_mut();
         *state.processes.entry(host).or_default() += 1;
         state.listeners.retain(|address, _| address.ip() != host);

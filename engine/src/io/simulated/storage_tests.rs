@@ -20,16 +20,16 @@ const SEEDS: u64 = 200;
 const BLOCK: u64 = BLOCK_BYTES as u64;
 const LATER: Duration = Duration::from_secs(1);
 
-struct Bed {
+struct Fixture {
     runtime: SimulatedRuntime,
     storage: SimulatedStorage,
 }
 
-impl Bed {
-    fn new(seed: u64) -> Bed {
+impl Fixture {
+    fn new(seed: u64) -> Fixture {
         let runtime = SimulatedRuntime::new(seed);
         let storage = SimulatedStorage::new(&runtime);
-        Bed { runtime, storage }
+        Fixture { runtime, storage }
     }
 
     fn disk(&self) -> SimulatedDisk {
@@ -81,30 +81,30 @@ fn blocks_of(disk: &SimulatedDisk, stamp: u8, blocks: usize) -> SharedExtent {
 }
 
 /// Runs `outcome` on many seeds and returns every outcome seen.
-fn outcomes<T: Ord>(outcome: impl Fn(Bed) -> T) -> BTreeSet<T> {
-    (0..SEEDS).map(|seed| outcome(Bed::new(seed))).collect()
+fn outcomes<T: Ord>(outcome: impl Fn(Fixture) -> T) -> BTreeSet<T> {
+    (0..SEEDS).map(|seed| outcome(Fixture::new(seed))).collect()
 }
 
 #[test]
-fn simulated_disk_keeps_the_rules_of_disks() {
+fn simulated_disk_conforms() {
     for seed in 0..20 {
-        let bed = Bed::new(seed);
-        let disk = bed.storage.disk(Arena::new(2 << 20));
-        bed.runtime.block_on(async {
+        let fixture = Fixture::new(seed);
+        let disk = fixture.storage.disk(Arena::new(2 << 20));
+        fixture.runtime.block_on(async {
             disk.create_directory(Path::new("/check")).await.unwrap();
             check_disk(&disk, Path::new("/check")).await;
         });
-        assert_eq!(bed.storage.open_files(), 0, "seed {seed}");
+        assert_eq!(fixture.storage.open_files(), 0, "seed {seed}");
     }
 }
 
 #[test]
 fn unsynced_block_is_lost_kept_or_torn_by_a_power_cut() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 1);
-        bed.write(&disk, &file, 2, 0);
-        bed.storage.lose_power(PowerLoss::Random);
-        let bytes = bed.storage.read_file(Path::new("/file")).unwrap();
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
+        fixture.write(&disk, &file, 2, 0);
+        fixture.storage.lose_power(PowerLoss::Random);
+        let bytes = fixture.storage.read_file(Path::new("/file")).unwrap();
         let new_bytes = bytes.iter().filter(|byte| **byte == 2).count();
         assert_eq!(bytes.len(), BLOCK_BYTES);
         assert_eq!(new_bytes % 512, 0, "sectors stay whole");
@@ -120,13 +120,13 @@ fn unsynced_block_is_lost_kept_or_torn_by_a_power_cut() {
 
 #[test]
 fn write_in_flight_is_lost_kept_or_torn_block_by_block() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 2);
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 2);
         for block in 0..2 {
-            bed.start_write(&disk, &file, 2, block);
+            fixture.start_write(&disk, &file, 2, block);
         }
-        bed.storage.lose_power(PowerLoss::Mixed);
-        bed.first_bytes("/file")
+        fixture.storage.lose_power(PowerLoss::Mixed);
+        fixture.first_bytes("/file")
     });
 
     let every = [[1, 1], [1, 2], [2, 1], [2, 2]].map(|bytes| bytes.to_vec());
@@ -135,10 +135,10 @@ fn write_in_flight_is_lost_kept_or_torn_block_by_block() {
 
 #[test]
 fn durable_write_survives_every_power_cut() {
-    let seen = outcomes(|bed| {
-        drop(bed.durable_file("/file", 7, 3));
-        bed.storage.lose_power(PowerLoss::Random);
-        bed.first_bytes("/file")
+    let seen = outcomes(|fixture| {
+        drop(fixture.durable_file("/file", 7, 3));
+        fixture.storage.lose_power(PowerLoss::Random);
+        fixture.first_bytes("/file")
     });
 
     assert_eq!(seen, BTreeSet::from([vec![7, 7, 7]]));
@@ -146,14 +146,14 @@ fn durable_write_survives_every_power_cut() {
 
 #[test]
 fn sync_keeps_the_writes_that_resolved_before_it_and_their_length() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 1);
-        bed.write(&disk, &file, 2, 0);
-        bed.write(&disk, &file, 3, 1);
-        bed.runtime.block_on(file.sync()).unwrap();
-        bed.write(&disk, &file, 4, 2);
-        bed.storage.lose_power(PowerLoss::LoseUnsynced);
-        bed.first_bytes("/file")
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
+        fixture.write(&disk, &file, 2, 0);
+        fixture.write(&disk, &file, 3, 1);
+        fixture.runtime.block_on(file.sync()).unwrap();
+        fixture.write(&disk, &file, 4, 2);
+        fixture.storage.lose_power(PowerLoss::LoseUnsynced);
+        fixture.first_bytes("/file")
     });
 
     assert_eq!(seen, BTreeSet::from([vec![2, 3]]));
@@ -161,15 +161,15 @@ fn sync_keeps_the_writes_that_resolved_before_it_and_their_length() {
 
 #[test]
 fn write_that_resolves_during_a_sync_is_not_covered_by_it() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 1);
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
         let bytes = blocks_of(&disk, 2, 1);
         let sync = file.sync();
         let write = file.write(bytes, Position::ZERO, WriteMode::Written);
-        let (synced, written) = bed.runtime.block_on(join(sync, write));
+        let (synced, written) = fixture.runtime.block_on(join(sync, write));
         synced.and(written).unwrap();
-        bed.storage.lose_power(PowerLoss::LoseUnsynced);
-        bed.first_bytes("/file")
+        fixture.storage.lose_power(PowerLoss::LoseUnsynced);
+        fixture.first_bytes("/file")
     });
 
     assert_eq!(seen, BTreeSet::from([vec![1]]));
@@ -177,32 +177,32 @@ fn write_that_resolves_during_a_sync_is_not_covered_by_it() {
 
 #[test]
 fn length_may_be_lost_although_the_blocks_are_not() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 1);
-        bed.write(&disk, &file, 2, 1);
-        bed.storage.lose_power(PowerLoss::Random);
-        bed.storage.read_file(Path::new("/file")).unwrap().len()
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
+        fixture.write(&disk, &file, 2, 1);
+        fixture.storage.lose_power(PowerLoss::Random);
+        fixture.storage.read_file(Path::new("/file")).unwrap().len()
     });
 
     assert_eq!(seen, BTreeSet::from([BLOCK_BYTES, 2 * BLOCK_BYTES]));
 }
 
 #[test]
-fn unsynced_cut_may_be_undone() {
-    let seen = outcomes(|bed| {
-        let (_, file) = bed.durable_file("/file", 1, 2);
-        bed.runtime.block_on(file.set_length(BLOCK)).unwrap();
-        bed.storage.lose_power(PowerLoss::LoseUnsynced);
-        let before = bed.first_bytes("/file");
+fn unsynced_truncation_may_be_undone() {
+    let seen = outcomes(|fixture| {
+        let (_, file) = fixture.durable_file("/file", 1, 2);
+        fixture.runtime.block_on(file.set_length(BLOCK)).unwrap();
+        fixture.storage.lose_power(PowerLoss::LoseUnsynced);
+        let before = fixture.first_bytes("/file");
 
-        let disk = bed.disk();
-        bed.runtime.block_on(async {
+        let disk = fixture.disk();
+        fixture.runtime.block_on(async {
             let file = disk.open(Path::new("/file"), OpenMode::Write).await.unwrap();
             file.set_length(BLOCK).await.unwrap();
             file.sync().await.unwrap();
         });
-        bed.storage.lose_power(PowerLoss::Random);
-        (before, bed.first_bytes("/file"))
+        fixture.storage.lose_power(PowerLoss::Random);
+        (before, fixture.first_bytes("/file"))
     });
 
     assert_eq!(seen, BTreeSet::from([(vec![1, 1], vec![1])]));
@@ -210,17 +210,17 @@ fn unsynced_cut_may_be_undone() {
 
 #[test]
 fn name_is_lost_unless_its_directory_was_synced() {
-    let seen = outcomes(|bed| {
-        drop(bed.durable_file("/named", 1, 1));
-        let disk = bed.disk();
-        bed.runtime.block_on(async {
+    let seen = outcomes(|fixture| {
+        drop(fixture.durable_file("/named", 1, 1));
+        let disk = fixture.disk();
+        fixture.runtime.block_on(async {
             let file = disk.open(Path::new("/unnamed"), OpenMode::CreateNew).await.unwrap();
             let bytes = blocks_of(&disk, 1, 1);
             file.write(bytes, Position::ZERO, WriteMode::Durable).await.unwrap();
             file.sync().await.unwrap();
         });
-        bed.storage.lose_power(PowerLoss::Random);
-        bed.storage.files(Path::new("/")).len()
+        fixture.storage.lose_power(PowerLoss::Random);
+        fixture.storage.files(Path::new("/")).len()
     });
 
     assert_eq!(seen, BTreeSet::from([1, 2]));
@@ -228,14 +228,14 @@ fn name_is_lost_unless_its_directory_was_synced() {
 
 #[test]
 fn rename_replaces_all_or_nothing() {
-    let seen = outcomes(|bed| {
-        drop(bed.durable_file("/old", 1, 1));
-        drop(bed.durable_file("/new", 2, 1));
-        let disk = bed.disk();
-        bed.runtime.block_on(disk.rename(Path::new("/new"), Path::new("/old"))).unwrap();
-        bed.storage.lose_power(PowerLoss::Random);
-        let files = bed.storage.files(Path::new("/"));
-        (files.len(), bed.first_bytes("/old"))
+    let seen = outcomes(|fixture| {
+        drop(fixture.durable_file("/old", 1, 1));
+        drop(fixture.durable_file("/new", 2, 1));
+        let disk = fixture.disk();
+        fixture.runtime.block_on(disk.rename(Path::new("/new"), Path::new("/old"))).unwrap();
+        fixture.storage.lose_power(PowerLoss::Random);
+        let files = fixture.storage.files(Path::new("/"));
+        (files.len(), fixture.first_bytes("/old"))
     });
 
     assert_eq!(seen, BTreeSet::from([(2, vec![1]), (1, vec![2])]));
@@ -244,17 +244,17 @@ fn rename_replaces_all_or_nothing() {
 #[test]
 fn removed_name_may_come_back_until_its_directory_is_synced() {
     for is_synced in [false, true] {
-        let seen = outcomes(|bed| {
-            drop(bed.durable_file("/file", 1, 1));
-            let disk = bed.disk();
-            bed.runtime.block_on(async {
+        let seen = outcomes(|fixture| {
+            drop(fixture.durable_file("/file", 1, 1));
+            let disk = fixture.disk();
+            fixture.runtime.block_on(async {
                 disk.remove(Path::new("/file")).await.unwrap();
                 if is_synced {
                     disk.sync_directory(Path::new("/")).await.unwrap();
                 }
             });
-            bed.storage.lose_power(PowerLoss::Random);
-            bed.storage.read_file(Path::new("/file")).is_ok()
+            fixture.storage.lose_power(PowerLoss::Random);
+            fixture.storage.read_file(Path::new("/file")).is_ok()
         });
 
         let expected: &[bool] = if is_synced { &[false] } else { &[false, true] };
@@ -264,15 +264,15 @@ fn removed_name_may_come_back_until_its_directory_is_synced() {
 
 #[test]
 fn names_are_lost_in_any_order() {
-    let seen = outcomes(|bed| {
-        let disk = bed.disk();
-        bed.runtime.block_on(async {
+    let seen = outcomes(|fixture| {
+        let disk = fixture.disk();
+        fixture.runtime.block_on(async {
             for name in ["/first", "/second"] {
                 disk.open(Path::new(name), OpenMode::CreateNew).await.unwrap();
             }
         });
-        bed.storage.lose_power(PowerLoss::Random);
-        ["/first", "/second"].map(|name| bed.storage.read_file(Path::new(name)).is_ok())
+        fixture.storage.lose_power(PowerLoss::Random);
+        ["/first", "/second"].map(|name| fixture.storage.read_file(Path::new(name)).is_ok())
     });
 
     assert_eq!(seen.len(), 4, "{seen:?}");
@@ -280,16 +280,16 @@ fn names_are_lost_in_any_order() {
 
 #[test]
 fn failed_sync_loses_blocks_that_no_later_sync_brings_back() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 1);
-        bed.write(&disk, &file, 2, 0);
-        bed.storage.fail_sync_once(Path::new("/file"));
-        let failed = bed.runtime.block_on(file.sync()).unwrap_err();
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
+        fixture.write(&disk, &file, 2, 0);
+        fixture.storage.fail_sync_once(Path::new("/file"));
+        let failed = fixture.runtime.block_on(file.sync()).unwrap_err();
         assert_eq!(failed.operation, DiskOperation::Sync);
-        bed.runtime.block_on(file.sync()).unwrap();
-        let read = bed.first_bytes("/file");
-        bed.storage.lose_power(PowerLoss::KeepUnsynced);
-        (read, bed.first_bytes("/file"))
+        fixture.runtime.block_on(file.sync()).unwrap();
+        let read = fixture.first_bytes("/file");
+        fixture.storage.lose_power(PowerLoss::KeepUnsynced);
+        (read, fixture.first_bytes("/file"))
     });
 
     let expected = [(1, 1), (2, 1), (2, 2)].map(|(read, kept)| (vec![read], vec![kept]));
@@ -298,19 +298,19 @@ fn failed_sync_loses_blocks_that_no_later_sync_brings_back() {
 
 #[test]
 fn killed_process_leaves_writes_that_land_in_time_late_or_never() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 1);
-        bed.start_write(&disk, &file, 2, 0);
-        bed.storage.kill_process();
-        let disk = bed.disk();
-        let first = bed.runtime.block_on(async {
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
+        fixture.start_write(&disk, &file, 2, 0);
+        fixture.storage.kill_process();
+        let disk = fixture.disk();
+        let first = fixture.runtime.block_on(async {
             let file = disk.open(Path::new("/file"), OpenMode::Read).await.unwrap();
             file.sync().await.unwrap();
-            bed.first_bytes("/file")
+            fixture.first_bytes("/file")
         });
-        bed.runtime.run_for(LATER);
-        assert_eq!(bed.storage.in_flight(), 0);
-        (first, bed.first_bytes("/file"))
+        fixture.runtime.run_for(LATER);
+        assert_eq!(fixture.storage.in_flight(), 0);
+        (first, fixture.first_bytes("/file"))
     });
 
     let expected = [(1, 1), (1, 2), (2, 2)].map(|(first, last)| (vec![first], vec![last]));
@@ -319,11 +319,11 @@ fn killed_process_leaves_writes_that_land_in_time_late_or_never() {
 
 #[test]
 fn killed_process_loses_nothing_it_had_written() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 1);
-        bed.write(&disk, &file, 2, 0);
-        bed.storage.kill_process();
-        bed.first_bytes("/file")
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
+        fixture.write(&disk, &file, 2, 0);
+        fixture.storage.kill_process();
+        fixture.first_bytes("/file")
     });
 
     assert_eq!(seen, BTreeSet::from([vec![2]]));
@@ -331,35 +331,35 @@ fn killed_process_loses_nothing_it_had_written() {
 
 #[test]
 fn operations_of_a_dead_process_never_resolve() {
-    let bed = Bed::new(1);
-    let (disk, file) = bed.durable_file("/file", 1, 1);
-    bed.storage.kill_process();
+    let fixture = Fixture::new(1);
+    let (disk, file) = fixture.durable_file("/file", 1, 1);
+    fixture.storage.kill_process();
 
     let ended = Rc::new(Cell::new(false));
     let seen = ended.clone();
-    bed.runtime.spawn(Box::pin(async move {
+    fixture.runtime.spawn(Box::pin(async move {
         let _ = join(file.sync(), disk.list(Path::new("/"))).await;
         seen.set(true);
     }));
-    bed.runtime.run_for(LATER);
+    fixture.runtime.run_for(LATER);
 
     assert!(!ended.get());
-    assert_eq!(bed.storage.open_files(), 0);
+    assert_eq!(fixture.storage.open_files(), 0);
 }
 
 #[test]
 fn writes_complete_out_of_order() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 4);
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 4);
         let order = Rc::new(RefCell::new(Vec::new()));
         for block in 0..4 {
             let (file, order, bytes) = (file.clone(), order.clone(), blocks_of(&disk, 2, 1));
-            bed.runtime.spawn(Box::pin(async move {
+            fixture.runtime.spawn(Box::pin(async move {
                 file.write(bytes, Position(block * BLOCK), WriteMode::Durable).await.unwrap();
                 order.borrow_mut().push(block);
             }));
         }
-        bed.runtime.run_for(LATER);
+        fixture.runtime.run_for(LATER);
         order.take()
     });
 
@@ -369,26 +369,26 @@ fn writes_complete_out_of_order() {
 #[test]
 fn crash_point_freezes_the_device_at_that_operation() {
     let count = {
-        let bed = Bed::new(3);
-        let disk = bed.disk();
-        bed.runtime.block_on(three_operations(&disk)).unwrap();
-        bed.storage.operations()
+        let fixture = Fixture::new(3);
+        let disk = fixture.disk();
+        fixture.runtime.block_on(three_operations(&disk)).unwrap();
+        fixture.storage.operations()
     };
     assert_eq!(count, 3);
 
     for crash_at in 1..=count {
-        let bed = Bed::new(3);
-        let disk = bed.disk();
-        bed.storage.crash_at(crash_at);
+        let fixture = Fixture::new(3);
+        let disk = fixture.disk();
+        fixture.storage.crash_at(crash_at);
         let run = Box::pin(three_operations(&disk));
-        match bed.runtime.block_on(select(run, bed.storage.crashed())) {
+        match fixture.runtime.block_on(select(run, fixture.storage.crashed())) {
             Either::Left(_) => panic!("crash point {crash_at} was not reached"),
-            Either::Right(_) => assert!(bed.storage.has_crashed()),
+            Either::Right(_) => assert!(fixture.storage.has_crashed()),
         }
-        bed.storage.lose_power(PowerLoss::KeepUnsynced);
+        fixture.storage.lose_power(PowerLoss::KeepUnsynced);
 
-        assert_eq!(bed.storage.operations(), crash_at);
-        let file = bed.storage.read_file(Path::new("/file"));
+        assert_eq!(fixture.storage.operations(), crash_at);
+        let file = fixture.storage.read_file(Path::new("/file"));
         assert_eq!(file.unwrap().len(), if crash_at == 1 { 0 } else { BLOCK_BYTES });
     }
 }
@@ -401,14 +401,14 @@ async fn three_operations(disk: &SimulatedDisk) -> Result<(), DiskError> {
 
 #[test]
 fn frozen_operations_may_land_after_a_kill() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 1);
-        bed.storage.crash_at(bed.storage.operations() + 1);
-        bed.start_write(&disk, &file, 2, 0);
-        bed.runtime.block_on(bed.storage.crashed());
-        bed.storage.kill_process();
-        bed.runtime.run_for(LATER);
-        bed.first_bytes("/file")
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
+        fixture.storage.crash_at(fixture.storage.operations() + 1);
+        fixture.start_write(&disk, &file, 2, 0);
+        fixture.runtime.block_on(fixture.storage.crashed());
+        fixture.storage.kill_process();
+        fixture.runtime.run_for(LATER);
+        fixture.first_bytes("/file")
     });
 
     assert_eq!(seen, BTreeSet::from([vec![1], vec![2]]));
@@ -418,29 +418,29 @@ fn frozen_operations_may_land_after_a_kill() {
 /// lands.
 #[test]
 fn hung_write_leaves_a_hole_behind_later_ones() {
-    let bed = Bed::new(5);
-    let (disk, file) = bed.durable_file("/file", 0, 4);
-    bed.storage.inject(Fault::new(DiskOperation::Write, FaultKind::Hang).after(2));
+    let fixture = Fixture::new(5);
+    let (disk, file) = fixture.durable_file("/file", 0, 4);
+    fixture.storage.inject(Fault::new(DiskOperation::Write, FaultKind::Hang).after(2));
     for block in 0..4 {
-        bed.start_write(&disk, &file, 10 + u8::try_from(block).unwrap(), block);
+        fixture.start_write(&disk, &file, 10 + u8::try_from(block).unwrap(), block);
     }
-    bed.runtime.run_for(LATER);
+    fixture.runtime.run_for(LATER);
 
-    bed.storage.lose_power(PowerLoss::LoseUnsynced);
+    fixture.storage.lose_power(PowerLoss::LoseUnsynced);
 
-    assert_eq!(bed.first_bytes("/file"), [10, 11, 0, 13]);
+    assert_eq!(fixture.first_bytes("/file"), [10, 11, 0, 13]);
 }
 
 #[test]
-fn fault_strikes_the_nth_operation_of_its_kind_and_place() {
-    let bed = Bed::new(6);
-    let (disk, file) = bed.durable_file("/a.segment", 1, 1);
-    let (_, other) = bed.durable_file("/a.other", 1, 1);
+fn fault_hits_the_nth_matching_operation() {
+    let fixture = Fixture::new(6);
+    let (disk, file) = fixture.durable_file("/a.segment", 1, 1);
+    let (_, other) = fixture.durable_file("/a.other", 1, 1);
     let fault = Fault::new(DiskOperation::Write, FaultKind::Io);
-    bed.storage.inject(fault.with_extension("segment").after(1));
+    fixture.storage.inject(fault.with_extension("segment").after(1));
     let write = |file: &SimulatedFile| {
         let bytes = blocks_of(&disk, 2, 1);
-        bed.runtime.block_on(file.write(bytes, Position::ZERO, WriteMode::Durable))
+        fixture.runtime.block_on(file.write(bytes, Position::ZERO, WriteMode::Durable))
     };
 
     write(&other).unwrap();
@@ -455,27 +455,29 @@ fn fault_strikes_the_nth_operation_of_its_kind_and_place() {
 
 #[test]
 fn fault_may_last_until_cleared() {
-    let bed = Bed::new(6);
-    let (_, file) = bed.durable_file("/dir-file", 1, 1);
-    bed.storage.inject(Fault::new(DiskOperation::Sync, FaultKind::NoSpace).under("/").for_ever());
+    let fixture = Fixture::new(6);
+    let (_, file) = fixture.durable_file("/dir-file", 1, 1);
+    fixture
+        .storage
+        .inject(Fault::new(DiskOperation::Sync, FaultKind::NoSpace).under("/").for_ever());
 
     for _ in 0..3 {
-        assert!(bed.runtime.block_on(file.sync()).unwrap_err().is_full());
+        assert!(fixture.runtime.block_on(file.sync()).unwrap_err().is_full());
     }
-    bed.storage.clear_faults();
+    fixture.storage.clear_faults();
 
-    bed.runtime.block_on(file.sync()).unwrap();
+    fixture.runtime.block_on(file.sync()).unwrap();
 }
 
 #[test]
 fn failed_write_leaves_old_new_or_torn_blocks() {
-    let seen = outcomes(|bed| {
-        let (disk, file) = bed.durable_file("/file", 1, 1);
-        bed.storage.inject(Fault::new(DiskOperation::Write, FaultKind::Io));
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
+        fixture.storage.inject(Fault::new(DiskOperation::Write, FaultKind::Io));
         let bytes = blocks_of(&disk, 2, 1);
         let write = file.write(bytes, Position::ZERO, WriteMode::Durable);
-        assert!(bed.runtime.block_on(write).is_err());
-        let bytes = bed.storage.read_file(Path::new("/file")).unwrap();
+        assert!(fixture.runtime.block_on(write).is_err());
+        let bytes = fixture.storage.read_file(Path::new("/file")).unwrap();
         match bytes.iter().filter(|byte| **byte == 2).count() {
             0 => "old",
             BLOCK_BYTES => "new",
@@ -488,22 +490,22 @@ fn failed_write_leaves_old_new_or_torn_blocks() {
 
 #[test]
 fn full_file_system_refuses_new_blocks_and_takes_overwrites() {
-    let bed = Bed::new(7);
-    bed.storage.set_capacity_bytes(4 * BLOCK);
-    let (disk, file) = bed.durable_file("/file", 1, 3);
+    let fixture = Fixture::new(7);
+    fixture.storage.set_capacity_bytes(4 * BLOCK);
+    let (disk, file) = fixture.durable_file("/file", 1, 3);
     let write = |block: u64, blocks: usize| {
         let bytes = blocks_of(&disk, 2, blocks);
-        bed.runtime.block_on(file.write(bytes, Position(block * BLOCK), WriteMode::Durable))
+        fixture.runtime.block_on(file.write(bytes, Position(block * BLOCK), WriteMode::Durable))
     };
 
     let refused = write(3, 2).unwrap_err();
     write(0, 3).unwrap();
     write(3, 1).unwrap();
     assert!(refused.is_full());
-    assert_eq!(bed.storage.space().available_bytes, 0);
+    assert_eq!(fixture.storage.space().available_bytes, 0);
 
     drop(file);
-    bed.runtime.block_on(async {
+    fixture.runtime.block_on(async {
         disk.remove(Path::new("/file")).await.unwrap();
         disk.sync_directory(Path::new("/")).await.unwrap();
         let space = disk.space(Path::new("/")).await.unwrap();
@@ -513,78 +515,80 @@ fn full_file_system_refuses_new_blocks_and_takes_overwrites() {
 
 #[test]
 fn corruption_reaches_the_medium_and_the_cache() {
-    let bed = Bed::new(8);
-    let (_, file) = bed.durable_file("/file", 4, 2);
+    let fixture = Fixture::new(8);
+    let (_, file) = fixture.durable_file("/file", 4, 2);
 
-    bed.storage.flip_bit(Path::new("/file"), Position(BLOCK)).unwrap();
-    let flipped = bed.first_bytes("/file");
-    bed.storage.lose_power(PowerLoss::Random);
-    let after_power_cut = bed.first_bytes("/file");
-    bed.storage.cut(Path::new("/file"), BLOCK + 9).unwrap();
+    fixture.storage.flip_bit(Path::new("/file"), Position(BLOCK)).unwrap();
+    let flipped = fixture.first_bytes("/file");
+    fixture.storage.lose_power(PowerLoss::Random);
+    let after_power_cut = fixture.first_bytes("/file");
+    fixture.storage.cut(Path::new("/file"), BLOCK + 9).unwrap();
 
     assert_eq!((flipped, after_power_cut), (vec![4, 5], vec![4, 5]));
-    assert_eq!(bed.storage.read_file(Path::new("/file")).unwrap().len(), BLOCK_BYTES + 9);
-    assert!(bed.storage.flip_bit(Path::new("/file"), Position(BLOCK + 9)).is_err());
+    assert_eq!(fixture.storage.read_file(Path::new("/file")).unwrap().len(), BLOCK_BYTES + 9);
+    assert!(fixture.storage.flip_bit(Path::new("/file"), Position(BLOCK + 9)).is_err());
     drop(file);
 }
 
 #[test]
 fn misuse_panics() {
-    let panics = |misuse: &dyn Fn(&Bed, &SimulatedDisk, &SimulatedFile)| {
-        let bed = Bed::new(9);
-        let (disk, file) = bed.durable_file("/file", 1, 4);
-        catch_unwind(AssertUnwindSafe(|| misuse(&bed, &disk, &file))).is_err()
+    let panics = |misuse: &dyn Fn(&Fixture, &SimulatedDisk, &SimulatedFile)| {
+        let fixture = Fixture::new(9);
+        let (disk, file) = fixture.durable_file("/file", 1, 4);
+        catch_unwind(AssertUnwindSafe(|| misuse(&fixture, &disk, &file))).is_err()
     };
 
-    assert!(panics(&|bed, disk, file| {
+    assert!(panics(&|fixture, disk, file| {
         let bytes = blocks_of(disk, 1, 1);
-        let _ = bed.runtime.block_on(file.write(bytes, Position(512), WriteMode::Written));
+        let _ = fixture.runtime.block_on(file.write(bytes, Position(512), WriteMode::Written));
     }));
-    assert!(panics(&|bed, disk, file| {
+    assert!(panics(&|fixture, disk, file| {
         let mut extent = disk.arena().allocate(BLOCK_BYTES).unwrap();
         extent.truncate(512);
         let write = file.write(extent.freeze(), Position::ZERO, WriteMode::Written);
-        let _ = bed.runtime.block_on(write);
+        let _ = fixture.runtime.block_on(write);
     }));
-    assert!(panics(&|bed, disk, file| {
+    assert!(panics(&|fixture, disk, file| {
         let buffer = disk.arena().allocate(BLOCK_BYTES).unwrap();
-        let _ = bed.runtime.block_on(file.read(buffer, Position(1)));
+        let _ = fixture.runtime.block_on(file.read(buffer, Position(1)));
     }));
-    assert!(panics(&|bed, disk, file| {
-        bed.start_write(disk, file, 2, 1);
-        bed.start_write(disk, file, 3, 1);
+    assert!(panics(&|fixture, disk, file| {
+        fixture.start_write(disk, file, 2, 1);
+        fixture.start_write(disk, file, 3, 1);
     }));
-    assert!(!panics(&|bed, disk, file| {
-        bed.start_write(disk, file, 2, 1);
-        bed.start_write(disk, file, 3, 2);
+    assert!(!panics(&|fixture, disk, file| {
+        fixture.start_write(disk, file, 2, 1);
+        fixture.start_write(disk, file, 3, 2);
     }));
 }
 
 #[test]
 fn file_opened_to_read_is_not_written() {
-    let bed = Bed::new(9);
-    let (disk, _) = bed.durable_file("/file", 1, 1);
+    let fixture = Fixture::new(9);
+    let (disk, _) = fixture.durable_file("/file", 1, 1);
 
-    let file = bed.runtime.block_on(disk.open(Path::new("/file"), OpenMode::Read)).unwrap();
+    let file = fixture.runtime.block_on(disk.open(Path::new("/file"), OpenMode::Read)).unwrap();
     let bytes = blocks_of(&disk, 2, 1);
-    let error =
-        bed.runtime.block_on(file.write(bytes, Position::ZERO, WriteMode::Written)).unwrap_err();
+    let error = fixture
+        .runtime
+        .block_on(file.write(bytes, Position::ZERO, WriteMode::Written))
+        .unwrap_err();
 
     assert_eq!(error.source.raw_os_error(), Some(rustix::io::Errno::BADF.raw_os_error()));
-    assert_eq!(bed.first_bytes("/file"), [1]);
+    assert_eq!(fixture.first_bytes("/file"), [1]);
 }
 
 #[test]
 fn same_seed_gives_the_same_disk() {
     let run = |seed| {
-        let bed = Bed::new(seed);
-        let (disk, file) = bed.durable_file("/file", 1, 8);
+        let fixture = Fixture::new(seed);
+        let (disk, file) = fixture.durable_file("/file", 1, 8);
         for block in 0..8 {
-            bed.start_write(&disk, &file, 2, block);
+            fixture.start_write(&disk, &file, 2, block);
         }
-        bed.runtime.run_for(Duration::from_micros(200));
-        bed.storage.lose_power(PowerLoss::Random);
-        (bed.runtime.fingerprint(), bed.storage.read_file(Path::new("/file")).unwrap())
+        fixture.runtime.run_for(Duration::from_micros(200));
+        fixture.storage.lose_power(PowerLoss::Random);
+        (fixture.runtime.fingerprint(), fixture.storage.read_file(Path::new("/file")).unwrap())
     };
 
     for seed in 0..20 {

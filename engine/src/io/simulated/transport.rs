@@ -227,9 +227,9 @@ impl ConnectionEnd {
             EndState::Gone => return Poll::Pending,
         }
         let unread = link.end(self.side.other()).unread_bytes;
-        let has_room = unread == 0 || unread + frame_bytes <= WINDOW_BYTES;
+        let has_window = unread == 0 || unread + frame_bytes <= WINDOW_BYTES;
         let end = link.end(self.side);
-        if end.sends.front() == Some(&number) && has_room {
+        if end.sends.front() == Some(&number) && has_window {
             link.end(self.side.other()).unread_bytes += frame_bytes;
             return Poll::Ready(Ok(()));
         }
@@ -245,23 +245,23 @@ impl Drop for ConnectionEnd {
 }
 
 /// A send's slot in the queue, which is released when the send finishes or is dropped.
-struct Place<'a> {
+struct SendSlot<'a> {
     end: &'a ConnectionEnd,
     number: u64,
 }
 
-impl<'a> Place<'a> {
-    fn take(end: &'a ConnectionEnd) -> Place<'a> {
+impl<'a> SendSlot<'a> {
+    fn take(end: &'a ConnectionEnd) -> SendSlot<'a> {
         let mut state = end.network.state();
         let number = state.next_id();
         if let Some(link) = state.links.get_mut(&end.link) {
             link.end(end.side).sends.push_back(number);
         }
-        Place { end, number }
+        SendSlot { end, number }
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for SendSlot<'_> {
     fn drop(&mut self) {
         let mut state = self.end.network.state();
         if let Some(link) = state.links.get_mut(&self.end.link) {
@@ -287,9 +287,9 @@ impl Connection for SimulatedConnection {
                 bytes_max: FRAME_BYTES_MAX as u64,
             });
         }
-        let place = Place::take(end);
+        let slot = SendSlot::take(end);
         let sent =
-            poll_fn(|context| end.poll_send(place.number, frame_bytes, context.waker())).await;
+            poll_fn(|context| end.poll_send(slot.number, frame_bytes, context.waker())).await;
         sent.map_err(|kind| failed("send", end.peer, kind))?;
         let mut frame = BytesMut::with_capacity(frame_bytes);
         parts.iter().for_each(|part| frame.extend_from_slice(part));
