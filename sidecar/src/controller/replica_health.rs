@@ -122,7 +122,7 @@ mod tests {
         let [lame, well] = [0, 1].map(|index| PartitionId { stream, index });
         let deleted = PartitionId { stream: Uuid::from_u128(3), index: 0 };
         let (node, run) = (NodeId(1), Run { node: 1, incarnation: 1 });
-        assert!(!view.serves(node, well), "its copies are not open yet");
+        assert!(!view.serves(node, well), "its replicas are not open yet");
         let mut news = CopyNews::default();
 
         let stopped = CopyFault::Stopped;
@@ -140,7 +140,7 @@ mod tests {
         assert!(view.serves(node, lame));
 
         apply(&mut view, register(2));
-        assert!(!view.serves(node, well), "the next run has to say so itself");
+        assert!(!view.serves(node, well), "a new incarnation must report again");
         news.tell(Run { incarnation: 2, ..run }, BTreeMap::new());
         let told = news.look(&view);
         apply(&mut view, Command::NoteCopies(told));

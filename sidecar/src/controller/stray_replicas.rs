@@ -82,7 +82,7 @@ mod tests {
             evidence,
             index: 9,
         });
-        assert!(!is_left(&later, NodeId(1), all), "it may have what was given up");
+        assert!(!is_left(&later, NodeId(1), all), "it may hold the lost records");
         let electing = Partition { epoch: Epoch::promise_of(2), ..moved() };
         assert!(!is_left(&electing, NodeId(1), all));
         let joining = Some((vec![(NodeId(1), StorageId(Uuid::nil()))], 1));

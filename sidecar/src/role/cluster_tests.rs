@@ -79,7 +79,7 @@ impl Group {
         let leads = |place: &usize| {
             self.running[*place].as_ref().is_some_and(|role| role.voter.leading_term().is_some())
         };
-        until("somebody leads", || (0..3).any(|place| leads(&place))).await;
+        until("a voter leads", || (0..3).any(|place| leads(&place))).await;
         (0..3).find(leads).unwrap()
     }
 
@@ -137,8 +137,8 @@ async fn a_snapshot_replaces_an_uncommitted_membership_on_a_lagging_voter() {
     let removal = ChangeMembers::RemoveVoters(BTreeSet::from([removed]));
     let asked =
         timeout(Duration::from_millis(300), voter.node.raft().change_membership(removal, false));
-    assert!(asked.await.is_err(), "nobody is there to admit it");
-    assert!(voter.members().is_changing(), "it stands in its own log");
+    assert!(asked.await.is_err(), "no majority can commit it");
+    assert!(voter.members().is_changing(), "the change is in its own log");
     group.stop_one(lagging).await;
 
     group.start_one(others[0]).await;
@@ -161,7 +161,7 @@ async fn a_snapshot_replaces_an_uncommitted_membership_on_a_lagging_voter() {
     group.admit(lagging, 1).await;
     group.stop_one(others[0]).await;
     let alone = group.role(lagging);
-    until("alone it is no majority", || !alone.quorum_status().majority.held).await;
+    until("one voter is not a majority", || !alone.quorum_status().majority.held).await;
 }
 
 // The voter that has waited longest for a leader would stand first, and of two candidates in one
@@ -189,7 +189,7 @@ async fn a_voter_with_the_shorter_log_leaves_the_election_to_the_other() {
     group.start_one(ahead).await;
 
     assert_eq!(group.leader().await, ahead);
-    assert_eq!(group.role(ahead).voter.leading_term(), Some(term + 1), "nobody else stood");
+    assert_eq!(group.role(ahead).voter.leading_term(), Some(term + 1), "no other voter stood");
 }
 
 // Both followers stall for longer than a leader check may take, as they would on a slow disk.
@@ -224,7 +224,7 @@ async fn a_leader_that_nobody_confirms_for_a_moment_keeps_its_sessions() {
             let _timed_out = tokio::task::block_in_place(|| go_on.recv_timeout(stall));
         });
     }
-    until("a renewal was put off", || servers[leader].status().renewals_refused > 0).await;
+    until("a renewal was deferred", || servers[leader].status().renewals_refused > 0).await;
     let renewals = servers[leader].status().renewals;
     until("it renews again", || servers[leader].status().renewals > renewals + 1).await;
 
@@ -348,7 +348,7 @@ async fn a_voter_whose_log_fails_ends_and_says_why() {
     assert!(why.as_ref().is_some_and(|why| why.contains("log store")), "{why:?}");
     group.admit((leader + 1) % 3, 1).await;
     group.role((leader + 1) % 3).stop().await;
-    assert_eq!(group.role((leader + 1) % 3).ended().await, None, "it was asked to");
+    assert_eq!(group.role((leader + 1) % 3).ended().await, None, "the stop was requested");
 }
 
 // With a hung disk the Raft core publishes no metrics, not even the loss of its leadership.

@@ -145,7 +145,7 @@ pub enum StartError {
         expected: String,
     },
     /// The directory was written by a newer version.
-    #[error("{path} has version {found}; this program knows up to {supported}")]
+    #[error("{path} has version {found}; this program supports versions up to {supported}")]
     NewerVersion {
         /// The file.
         path: PathBuf,
@@ -167,8 +167,8 @@ pub enum StartError {
     },
     /// The cluster was recovered without this directory, which is now refused permanently.
     #[error(
-        "{path} belongs to a history that ended: the cluster was recovered without it and is in lineage {lineage}; \
-         move the directory away and add the voter again on an empty one"
+        "{path} belongs to a history that ended: the cluster was recovered without it and is in \
+         lineage {lineage}; move the directory away and add the voter again on an empty one"
     )]
     Superseded {
         /// The identity file.
@@ -205,7 +205,7 @@ pub enum StartError {
         source: std::io::Error,
     },
     /// The Raft store could not be opened.
-    #[error("the log store {path} does not open: {source}")]
+    #[error("cannot open the log store {path}: {source}")]
     Store {
         /// The file.
         path: PathBuf,
@@ -213,7 +213,7 @@ pub enum StartError {
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The Raft core did not start.
-    #[error("raft does not start: {source}")]
+    #[error("cannot start raft: {source}")]
     Raft {
         /// The cause.
         source: Box<dyn std::error::Error + Send + Sync>,

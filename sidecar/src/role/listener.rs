@@ -47,7 +47,7 @@ pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener
             Ok(accepted) => accepted,
             Err(error) => {
                 if not_accepted.is_due() {
-                    tracing::warn!(%error, "a connection was not accepted");
+                    tracing::warn!(%error, "cannot accept a connection");
                 }
                 sleep(ACCEPT_AGAIN).await;
                 continue;

@@ -296,7 +296,7 @@ async fn commit(voter: &VoterContext, proposals: Vec<AnyProposal>, replies: Vec<
                 let _ = reply.send((written.log_id.index, outcome));
             }
         }
-        Err(error) => tracing::debug!(%error, "an entry was not seen to be committed"),
+        Err(error) => tracing::debug!(%error, "the outcome of an entry is unknown"),
     }
 }
 

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpListener;
@@ -56,7 +57,20 @@ const APPEND_ENTRIES_MAX: u64 = 256;
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) async fn start(
+/// Starts a voter on a bound listener.
+///
+/// The body of an `async fn` is compiled in the crate that polls it. Boxing the future here keeps
+/// openraft and the voter's tasks from being compiled again in every crate that starts a voter.
+#[inline(never)]
+pub(super) fn start(
+    config: VoterConfig,
+    options: VoterOptions,
+    listener: TcpListener,
+) -> BoxFuture<'static, Result<Arc<VoterContext>, StartError>> {
+    Box::pin(open_and_spawn(config, options, listener))
+}
+
+async fn open_and_spawn(
     config: VoterConfig,
     options: VoterOptions,
     listener: TcpListener,
@@ -157,7 +171,7 @@ fn spawn_tasks(
     if let Some(reason) = voter.directory.halt_reason() {
         tracing::error!(
             reason,
-            "this voter has stopped voting for good; replace it: `palisade voter replace`"
+            "this voter has stopped voting permanently; replace it: `palisade voter replace`"
         );
     }
     if forms {

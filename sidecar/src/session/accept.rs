@@ -125,7 +125,8 @@ async fn serve(
         if shared.places.full.is_due() {
             tracing::warn!(
                 name = ?hello.name, lane = ?hello.lane,
-                "refused a session: too many; a higher limit on open files may allow more"
+                "refused a session: too many connections; a higher limit on open files may \
+                 allow more"
             );
         }
         let refusal = HelloRefusal::TooMany { connections: shared.places.count(hello.lane) };

@@ -49,7 +49,7 @@ pub(super) async fn serve(
         _ => return Err(WireError::Unexpected { expected: "a registration" }),
     };
     if registration.name != hello.name || registration.incarnation != hello.incarnation {
-        return Err(WireError::Unexpected { expected: "the registration of who said hello" });
+        return Err(WireError::Unexpected { expected: "a registration that matches the hello" });
     }
     let applicant = Applicant { registration, known_as: hello.node.map(NodeId), history };
     let (run, registered) = match registration::register(&shared, &applicant).await {
@@ -171,14 +171,14 @@ fn note(shared: &Shared, run: Run, since: MetadataPoint, message: FromNode) {
             shared.stirred.notify_one();
         }
         FromNode::Register(_) => {
-            tracing::debug!(node = run.node, "a second registration on one lane is ignored");
+            tracing::debug!(node = run.node, "ignoring a second registration on one connection");
         }
     }
 }
 
 fn note_reports(shared: &Shared, run: Run, reports: &[GrantReport]) {
     for report in reports {
-        tracing::debug!(node = run.node, ?report, "a grant was taken up or ended");
+        tracing::debug!(node = run.node, ?report, "a node reported on a grant");
         shared.note_health(run, |health| match report.outcome {
             GrantReportOutcome::Ready | GrantReportOutcome::ReadyWith { .. } => health.ready += 1,
             GrantReportOutcome::Released => health.ready = health.ready.saturating_sub(1),
@@ -214,7 +214,7 @@ fn note_promises(shared: &Shared, run: Run, answers: Vec<PromiseReport>) {
             PromiseOutcome::Refused { promised } => Promise::Refused { promised: Epoch(promised) },
             PromiseOutcome::Unable { reason } => {
                 let (node, partition) = (shared.name_of(run), answer.partition);
-                tracing::warn!(node, ?partition, reason, "no promise");
+                tracing::warn!(node, ?partition, reason, "a replica cannot promise");
                 Promise::Unable
             }
         };

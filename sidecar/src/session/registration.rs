@@ -136,7 +136,7 @@ async fn propose(
     match answer {
         Answer::Admitted { index, response: Done::NodeRegistered { .. }, .. } => Ok(index),
         Answer::Admitted { .. } => {
-            Err(refuse_later("an answer of another kind", timings.retry_after))
+            Err(refuse_later("the registration got an unexpected answer", timings.retry_after))
         }
         Answer::Refused { reason: reason @ Refusal::NodeRunning { .. }, .. } => {
             Err(refuse_later(&reason.to_string(), timings.renew))

@@ -345,7 +345,10 @@ impl Shared {
         let control = lock(&self.control);
         let told = control.get(&node).map(|control| control.questions.try_send(question));
         if !matches!(told, Some(Ok(()))) {
-            tracing::debug!(node, "a question found no way to its node");
+            tracing::debug!(
+                node,
+                "dropped a request: the node has no session or its queue is full"
+            );
         }
     }
 
@@ -479,7 +482,9 @@ async fn watch_leases(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
         shared.role.set_data_load(shared.data_load());
         let was_doubting = shared.is_doubting.swap(decision.is_doubting, Ordering::Relaxed);
         if decision.is_doubting && !was_doubting {
-            tracing::error!("many leases lapsed at once: holding back, the fault may be here");
+            tracing::error!(
+                "many leases expired at once; waiting, because the fault may lie with this voter"
+            );
         }
         for run in &decision.suspected {
             let node = shared.name_of(*run);

@@ -48,7 +48,10 @@ pub(super) async fn commit(shared: Arc<Shared>, mut stopped: watch::Receiver<boo
                     let deadline = shared.timings.lease / 4;
                     let answer = shared.role.propose_directory_in(term, command, deadline).await;
                     if !matches!(answer, Answer::Admitted { .. }) {
-                        tracing::debug!(?answer, "stamps were not admitted; the next ones may be");
+                        tracing::debug!(
+                            ?answer,
+                            "directory stamps were not admitted; later ones replace them"
+                        );
                     }
                 }
             }

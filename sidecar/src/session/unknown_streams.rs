@@ -31,7 +31,8 @@ impl Unclaimed {
             tracing::error!(
                 node = view.node_name(node),
                 streams = unclaimed.len(),
-                "ALARM: a node has copies of streams that the metadata does not know; they are kept"
+                "ALARM: a node has replicas of streams that the metadata does not know; they \
+                 are kept"
             );
         }
         known.insert(node, unclaimed);

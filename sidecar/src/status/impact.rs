@@ -152,7 +152,8 @@ pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String
             0 => {}
             all if all == owned => continues.push("owners that fail are replaced".into()),
             some => continues.push(format!(
-                "owners that fail are replaced for {some} of {owned} partitions; the others have too few live replicas"
+                "owners that fail are replaced for {some} of {owned} partitions; the others \
+                 have too few live replicas"
             )),
         }
     } else {
@@ -161,7 +162,8 @@ pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String
             false => "enough voters are live, but no change is admitted".into(),
         };
         stops.push(format!(
-            "create, alter, grow and delete streams; admit, drain and retire nodes; move partitions ({why})"
+            "create, alter, grow and delete streams; admit, drain and retire nodes; move \
+             partitions ({why})"
         ));
     }
     for shape in policies {
@@ -176,7 +178,7 @@ pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String
             let until = match shape.policy {
                 _ if seen.held => "until one is elected or back",
                 Policy::SelfElect => {
-                    "unless a successor has elected itself, which only it can tell"
+                    "unless a successor has elected itself, which only its own node reports"
                 }
                 Policy::FailClosed | Policy::ServeSettled => {
                     "and none can be elected without the majority"
@@ -206,7 +208,8 @@ fn serving(seen: &Seen, shape: &PolicyShape, continues: &mut Vec<String>, stops:
             Some(left) if !left.is_zero() => {
                 let left = left.as_secs_f64();
                 continues.push(format!(
-                    "appends and reads: {partitions}, for {left:.1} s more at most: then their leases have ended"
+                    "appends and reads: {partitions}, for {left:.1} s more at most: then their \
+                     leases have ended"
                 ));
             }
             _ => stops.push(format!("appends and reads: {partitions}: their leases have ended")),
@@ -216,7 +219,8 @@ fn serving(seen: &Seen, shape: &PolicyShape, continues: &mut Vec<String>, stops:
             stops.push(format!("replacing an owner that fails now: {partitions}"));
         }
         Policy::SelfElect => continues.push(format!(
-            "appends and committed reads: {partitions}{doubt}; a successor takes over where an owner fails"
+            "appends and committed reads: {partitions}{doubt}; a successor takes over where an \
+             owner fails"
         )),
     }
 }

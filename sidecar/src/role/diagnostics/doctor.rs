@@ -57,10 +57,10 @@ pub(crate) fn check_streams<'s>(
         more => format!(" and {more} more"),
     };
     let what = format!(
-        "acknowledged by one copy: {name}{more}; without its owner all {replicas} must answer before there is another"
+        "acknowledged by one replica: {name}{more}; if the owner fails, all {replicas} replicas \
+         must answer before a new owner can be elected"
     );
-    let advice =
-        "create such streams anew with a larger `--ack-quorum`, a majority of the replicas";
+    let advice = "recreate such streams with a larger `--ack-quorum`, a majority of the replicas";
     Some(Finding::new("single_acknowledgement", what, advice))
 }
 
@@ -77,9 +77,11 @@ pub(crate) fn check_copies_kept<'s>(
         more => format!(" and {more} more"),
     };
     let what = format!(
-        "partitions with one copy: {name}{more}; without its node nobody can append to one or read it"
+        "partitions with one replica: {name}{more}; while its node is down, such a partition \
+         cannot be written or read"
     );
-    let advice = "`palisade partition replicas` gives a partition more copies, `stream create --replicas 3` a new stream";
+    let advice = "`palisade partition replicas` adds replicas to a partition; create new streams with \
+         `stream create --replicas 3`";
     Some(Finding::new("single_copy", what, advice))
 }
 
@@ -90,16 +92,17 @@ pub(crate) fn check_copies(failed: &FailedCopies) -> Option<Finding> {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    let what = format!("a copy takes no part: {first}{more}");
+    let what = format!("a replica is offline: {first}{more}");
     let advice = match failed.first.iter().find(|copy| copy.fault == CopyFault::Halted) {
         Some(halted) => format!(
-            "the halted copy of {0} on {1} may be the only one with some acknowledged records: \
-             stop {1} and read them with `palisade log read DIR {0}` before you replace the copy \
-             with `palisade partition replicas` or go on from it with `palisade partition recover`",
+            "the halted replica of {0} on {1} may be the only one with some acknowledged \
+             records: stop {1} and read them with `palisade log read DIR {0}` before you replace \
+             the replica with `palisade partition replicas` or continue from it with `palisade \
+             partition recover`",
             halted.partition, halted.node
         ),
-        None => "see the log of its node; a restart looks at the copy anew, `palisade partition \
-                 replicas` puts another in its place"
+        None => "see the log of its node; a restart checks the replica again, and `palisade \
+             partition replicas` replaces it"
             .to_owned(),
     };
     Some(Finding::new("copy_failed", what, &advice))
@@ -111,10 +114,11 @@ pub(crate) fn check_served(policies: &[PolicyShape]) -> Option<Finding> {
     let without_quorum: u64 = policies.iter().map(|shape| shape.without_quorum).sum();
     (without_owner + without_quorum > 0).then(|| {
         let what = format!(
-            "partitions without a live owner: {without_owner}; with one, and too few live replicas to acknowledge: {without_quorum}"
+            "partitions without a live owner: {without_owner}; with one, and too few live \
+             replicas to acknowledge: {without_quorum}"
         );
         let advice = "bring back the replicas that `palisade partition list` shows as not in \
-                      sync; an owner that has restarted needs the majority to own again";
+                      sync; a restarted owner needs a majority of voters to be elected again";
         Finding::new("partitions_not_served", what, advice)
     })
 }
@@ -139,7 +143,7 @@ fn check_live(voters: &[Checkup]) -> Vec<Finding> {
     let away = voters.iter().filter(|voter| !voter.live && !voter.in_maintenance);
     away.map(|voter| match &voter.refused {
         Some(why) => {
-            let what = format!("voter {} is kept out: {why}", voter.name);
+            let what = format!("voter {} is rejected: {why}", voter.name);
             let advice =
                 "remove it, then add it again on an empty directory: `palisade voter replace`";
             Finding::new("voter_kept_out", what, advice)
@@ -166,7 +170,8 @@ fn check_maintenance(voters: &[Checkup]) -> Option<Finding> {
             voters.len() - away.len(),
             voters.len()
         );
-        let advice = "end it soon: `palisade voter maintenance NAME --end`; five voters would survive one more";
+        let advice = "end it soon: `palisade voter maintenance NAME --end`; five voters would survive \
+             one more";
         Finding::new("no_margin_in_maintenance", what, advice)
     })
 }
@@ -181,7 +186,7 @@ fn check_domains(voters: &[Checkup]) -> Vec<Finding> {
     if let Some(names) = by_domain.remove("")
         && voters.len() > 1
     {
-        let what = format!("it is not known what {} fail together with", names.join(", "));
+        let what = format!("no failure domain is set for {}", names.join(", "));
         let advice = "start each voter with `--failure-domain`, the name of its rack, zone or host";
         findings.push(Finding::new("failure_domain_unknown", what, advice));
     }
@@ -231,7 +236,8 @@ fn check_clocks(voters: &[Checkup]) -> Option<Finding> {
         Finding::new(
             "clocks_apart",
             what,
-            "let both follow the same time servers; retention goes by the majority of clocks",
+            "synchronize both with the same time servers; retention uses the majority of the \
+             clocks",
         )
     })
 }
@@ -240,23 +246,20 @@ fn check_disk(voter: &Checkup) -> Vec<Finding> {
     let mut findings = Vec::new();
     let name = &voter.name;
     if ["tmpfs", "ramfs"].contains(&&*voter.file_system) {
-        let what = format!("the directory of {name} is in memory: a power cut forgets its votes");
+        let what = format!("the directory of {name} is in memory: a power cut erases its votes");
         let advice = "move it to a disk: replace the voter with one whose --data-dir is on a disk";
         findings.push(Finding::new("directory_in_memory", what, advice));
     }
     if ["nfs", "smb", "fuse"].contains(&&*voter.file_system) {
-        let what = format!(
-            "the directory of {name} is on {}, not on a disk of its own",
-            voter.file_system
-        );
+        let what =
+            format!("the directory of {name} is on {}, not on a local disk", voter.file_system);
         let advice = "replace the voter with one whose --data-dir is on a local disk";
         findings.push(Finding::new("directory_on_network", what, advice));
     }
     let sync = Duration::from_micros(voter.sync_us);
     if sync > SYNC_TIME_MAX {
-        let what = format!("a synced write of {name} takes {sync:?} on average");
-        let advice =
-            "give it a faster disk, or one that others use less; a slow leader slows every change";
+        let what = format!("an fsync on {name} takes {sync:?} on average");
+        let advice = "give it a faster disk, or a less busy one; a slow leader slows every change";
         findings.push(Finding::new("slow_disk", what, advice));
     }
     findings
@@ -340,7 +343,7 @@ mod tests {
 
         let found = check_streams(streams.into_iter()).unwrap();
 
-        assert!(found.what.starts_with("acknowledged by one copy: c;"), "{found:?}");
+        assert!(found.what.starts_with("acknowledged by one replica: c;"), "{found:?}");
         assert_eq!(check_streams([("a", 1, 1), ("b", 3, 2)].into_iter()), None);
     }
 

@@ -42,7 +42,7 @@ pub(crate) fn file_system(path: &Path) -> String {
             _ => "other",
         },
         Err(error) => {
-            tracing::debug!(%error, "the file system of the data directory is not known");
+            tracing::debug!(%error, "cannot identify the data directory's file system");
             "unknown"
         }
     };

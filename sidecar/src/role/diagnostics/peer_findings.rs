@@ -35,8 +35,8 @@ impl VoterContext {
         let is_led = self.quorum().is_held() && self.leader().is_some();
         if is_led && !self.drill.is_active() && !self.has_admitted_lately() {
             let what =
-                "a majority is live and has a leader, but no change has been admitted lately";
-            let advice = "look at the voters' disks, and at the round trip between them";
+                "a majority is live and has a leader, but no change has been admitted recently";
+            let advice = "check the voters' disks and the round-trip time between them";
             findings.push(finding("nothing_admitted", what.to_owned(), advice));
         }
         findings
@@ -65,7 +65,11 @@ fn finding(code: &str, what: String, advice: &str) -> Finding {
 fn halted(name: &str, reason: &str) -> Finding {
     let advice =
         "stop it, move its directory away, start it with `--join` and run `palisade voter replace`";
-    finding("voter_halted", format!("voter {name} has stopped voting for good: {reason}"), advice)
+    finding(
+        "voter_halted",
+        format!("voter {name} has stopped voting permanently: {reason}"),
+        advice,
+    )
 }
 
 fn differing(own: &str, other: &str, index: u64) -> Finding {
@@ -73,13 +77,15 @@ fn differing(own: &str, other: &str, index: u64) -> Finding {
         "voters {own} and {other} have different metadata at index {index} and do not work together"
     );
     let advice = "start the missing voters: the one that a majority outvotes stops by itself. If \
-                  they are lost for good, choose one with `palisade recover`";
+                  they are permanently lost, choose one with `palisade recover`";
     finding("voters_differ", what, advice)
 }
 
 fn rolled_back(name: &str, index: u64) -> Finding {
-    let what =
-        format!("voter {name} lacks entry {index}, which it had acknowledged, and gets no more");
+    let what = format!(
+        "voter {name} lacks entry {index}, which it had acknowledged, and receives no \
+             further entries"
+    );
     finding("voter_rolled_back", what, "replace it: `palisade voter replace`")
 }
 

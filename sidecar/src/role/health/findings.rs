@@ -29,7 +29,8 @@ pub(super) fn examine(health: &ClusterHealth) -> Vec<Finding> {
 pub(super) fn check_voter_clock(name: &str, ahead_ms: Option<i64>) -> Option<Finding> {
     let ahead_ms = ahead_ms.filter(|ms| ms.unsigned_abs() > millis(CLOCKS_AGREE_WITHIN))?;
     let what = format!("the clock of voter {name} is {}", Finding::clock_offset(ahead_ms));
-    let advice = "set that clock and let it follow a time server; the other clocks outvote it";
+    let advice =
+        "set that clock and synchronize it with a time server; the other clocks outvote it";
     Some(Finding::new("voter_clock_off", what, advice))
 }
 
@@ -39,13 +40,15 @@ fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
         let replicas = health.view().replica_count(node.id);
         let what = format!("node {name} is gone; replicas on it: {replicas}");
         let advice = format!(
-            "start it again; if it is lost for good, run `palisade node drain {name} --replicas`, \
-             which needs a node to take the replicas, and then `palisade node retire {name}`"
+            "start it again; if it is permanently lost, run `palisade node drain {name} \
+             --replicas`, which needs a node to take the replicas, and then `palisade node \
+             retire {name}`"
         );
         return Some(Finding::new("node_gone", what, &advice));
     }
     if health.is_silent(node.id) && node.duty != Duty::Waiting {
-        let what = format!("node {name} is not heard, and no leader is known to declare it gone");
+        let what =
+            format!("node {name} is silent, and there is no known leader to declare it gone");
         return Some(Finding::new(
             "node_silent",
             what,
@@ -110,14 +113,14 @@ fn check_losses(view: &View) -> Option<Finding> {
     });
     let (id, stream, _) = lost.next()?;
     let what = format!(
-        "partitions that went on without records that may have been acknowledged: {}; the first \
+        "partitions that continued without records that may have been acknowledged: {}; the first \
          is {}/{}",
         1 + lost.count(),
         stream.name,
         id.index,
     );
-    let advice = "`palisade partition history` tells where the log went on; tell its producers and \
-                  consumers, then restore its replicas with `palisade partition replicas`";
+    let advice = "`palisade partition history` shows where the log continued; notify its producers and \
+         consumers, then restore its replicas with `palisade partition replicas`";
     Some(Finding::new("loss_accepted", what, advice))
 }
 

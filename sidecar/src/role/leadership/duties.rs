@@ -51,7 +51,7 @@ pub(crate) async fn run_formation(voter: Arc<VoterContext>) {
         Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {
             tracing::debug!("already a member");
         }
-        Err(error) => tracing::error!(%error, "the cluster was not formed"),
+        Err(error) => tracing::error!(%error, "cannot form the cluster"),
     }
 }
 
@@ -81,7 +81,7 @@ pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
                 let is_committed = voter.commits_barrier(timings.lease).await;
                 // If the term is unchanged, this process committed the barrier in that term.
                 if is_committed && voter.leading_term() == Some(term) {
-                    tracing::info!(term, "leads the metadata role");
+                    tracing::info!(term, "this voter leads the metadata role");
                     voter.leadership.record_barrier(term);
                 } else {
                     sleep(timings.heartbeat).await;
@@ -180,7 +180,7 @@ pub(crate) async fn run_fence(voter: Arc<VoterContext>) {
             is_off = is_stale;
             match is_off {
                 true => tracing::warn!("a leader without a majority stops its heartbeats"),
-                false => tracing::info!("heartbeats are no longer held back"),
+                false => tracing::info!("this voter resumes its heartbeats"),
             }
             voter.node.raft().runtime_config().heartbeat(!is_off);
         }

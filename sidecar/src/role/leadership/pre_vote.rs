@@ -138,7 +138,7 @@ impl VoterContext {
         if self.held().await.is_none_or(|now| now.vote != held.vote) {
             return false;
         }
-        tracing::info!(after = held.vote.leader_id().term, "stands for election");
+        tracing::info!(after = held.vote.leader_id().term, "this voter stands for election");
         self.node.raft().trigger().elect().await.is_ok()
     }
 

@@ -40,7 +40,7 @@ impl VoterContext {
     pub(crate) async fn hand_over(&self, target: &Member) -> bool {
         let timings = self.config.timings;
         let Some(_silence) = Silence::begin(self) else { return false };
-        tracing::info!(to = %target.name, "hands the leadership over");
+        tracing::info!(to = %target.name, "transferring the leadership");
         match self.peers.call(target, Request::TakeOver, timings.voter_silent).await {
             Ok(Response::Understood) => {
                 let mut metrics = self.node.metrics();
@@ -54,7 +54,7 @@ impl VoterContext {
             }
             Ok(_) => false,
             Err(error) => {
-                tracing::warn!(%error, "the leadership was not handed over");
+                tracing::warn!(%error, "cannot transfer the leadership");
                 false
             }
         }

@@ -182,7 +182,7 @@ impl VoterContext {
                     .get(name)
                     .is_some_and(|contact| contact.is_live(self.config.timings.voter_silent));
                 if !is_live {
-                    let why = "it did not answer lately".to_owned();
+                    let why = "it has not answered recently".to_owned();
                     return Err(Refusal::VoterUnreachable { name: name.clone(), why });
                 }
                 Ok(Step::HandOver { to: name.clone() })
@@ -286,7 +286,7 @@ impl VoterContext {
             Step::RemoveLearner(id) => (ChangeMembers::RemoveNodes(BTreeSet::from([id])), true),
             Step::HandOver { to } => {
                 let target = self.other(&to).ok_or(NotDone::NotLeading)?;
-                let why = "it did not take the leadership over".to_owned();
+                let why = "it did not take over the leadership".to_owned();
                 return match self.hand_over(&target).await {
                     true => Ok(()),
                     false => Err(NotDone::Refused(Refusal::VoterUnreachable { name: to, why })),
@@ -329,7 +329,7 @@ impl VoterContext {
     pub(crate) fn successor(&self) -> Result<String, Refusal> {
         let seats = self.seats();
         let successor = seats.successor_of(self.name()).map(str::to_owned);
-        successor.ok_or(Refusal::CannotKnow { what: "who could lead instead".into() })
+        successor.ok_or(Refusal::CannotKnow { what: "which voter could lead instead".into() })
     }
 
     /// Returns the voters in maintenance, and the version of that list.
@@ -386,9 +386,9 @@ pub(crate) async fn run_promotion(voter: Arc<VoterContext>) {
                 tracing::info!(voters = names.join(","), "the voters have changed");
             }
             Ok(Err(error)) => {
-                tracing::warn!(%error, "a change of voters failed; it is tried again")
+                tracing::warn!(%error, "a change of voters failed; retrying")
             }
-            Err(_) => tracing::warn!("a change of voters takes long; it is tried again"),
+            Err(_) => tracing::warn!("a change of voters timed out; retrying"),
         }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) async fn run_digests(voter: Arc<VoterContext>) {
             let digest;
             (digest, digester) = match digested.await {
                 Ok(digested) => digested,
-                Err(error) => return tracing::error!(%error, "the metadata is compared no more"),
+                Err(error) => return tracing::error!(%error, "metadata comparison has stopped"),
             };
             voter.digests.record(index, digest);
         }

@@ -137,7 +137,11 @@ mod tests {
         assert_eq!(seats("++++").may_remove("v4", false), Ok(()));
         assert_eq!(seats("+++").may_remove("v3", false).unwrap_err().code(), "leaves_no_margin");
         assert_eq!(seats("+++").may_remove("v3", true), Ok(()));
-        assert_eq!(seats("++-").may_remove("v3", false), Ok(()), "a lost one gives nothing");
+        assert_eq!(
+            seats("++-").may_remove("v3", false),
+            Ok(()),
+            "removing a lost voter costs no margin"
+        );
         let lost = seats("++-").may_remove("v1", true).unwrap_err();
         assert!(matches!(lost, Refusal::EndangersMajority { left: 1, needed: 2, .. }), "{lost}");
         assert!(seats("+").may_remove("v1", true).is_err());

@@ -20,7 +20,7 @@ fn a_node_that_stops_in_order_is_replaced_at_once_and_does_not_win_again() {
 
     let new = cluster.owner(0);
     assert!(new.is_some_and(|new| new != old), "no lease is waited for: {new:?} after {old}");
-    assert!(cluster.look().elect.is_empty(), "what was released is over");
+    assert!(cluster.look().elect.is_empty(), "the released epoch has ended");
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn a_drained_node_hands_over_once_it_has_released() {
     cluster.apply(Command::SetDuty { node: NodeId(old), duty, expected_version: None });
 
     assert_eq!(cluster.look().elect.len(), 1);
-    assert!(cluster.look().ask.is_empty(), "a promise would cut off what is in flight");
+    assert!(cluster.look().ask.is_empty(), "a promise would abort the appends in flight");
     let run = Run { node: old, incarnation: 1 };
     cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(old)), News::Released);
     assert_eq!(cluster.look().ask.len(), 3);
@@ -40,7 +40,7 @@ fn a_drained_node_hands_over_once_it_has_released() {
 
     assert!(cluster.owner(0).is_some_and(|owner| owner != old));
     cluster.pass(60_000);
-    assert_eq!(cluster.look(), Decisions::default(), "and there it stays");
+    assert_eq!(cluster.look(), Decisions::default(), "the new owner stays");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_drained_node_keeps_what_nobody_else_would_win() {
     assert_eq!(cluster.look(), Decisions::default());
 
     cluster.register(away, 2);
-    assert_eq!(cluster.look().elect.len(), 1, "now there is somebody");
+    assert_eq!(cluster.look().elect.len(), 1, "another replica is eligible now");
 }
 
 #[test]

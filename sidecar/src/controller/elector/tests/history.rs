@@ -18,7 +18,7 @@ fn after_ballots(last: usize) -> Cluster {
     let (id, run) = (cluster.id(0), Run { node: 2, incarnation: 1 });
     cluster.elector.tell_self_elected(id, (1..=last).map(ballot));
     cluster.elector.tell(run, id, ballot(last), News::Ready);
-    assert!(cluster.look().unseen.is_empty(), "who serves is recorded first");
+    assert!(cluster.look().unseen.is_empty(), "the serving owner is recorded first");
     cluster
 }
 
@@ -52,7 +52,7 @@ fn successors_older_than_what_is_kept_are_not_proposed() {
     let mut with_loss = cluster.partition(0).clone();
     with_loss.history[0].epoch = Epoch::promise_of(1);
     with_loss.history[0].reason = Reason::LossAccepted;
-    assert!(!with_loss.history_lacks(ballot(4)), "an accepted loss makes no room");
+    assert!(!with_loss.history_lacks(ballot(4)), "an accepted loss is never evicted");
 }
 
 #[test]

@@ -211,7 +211,7 @@ fn a_closed_connection_leads_to_the_owner_with_the_highest_log() {
     let asked = cluster.look().ask;
     assert!(asked.keys().map(|node| node.0).eq(others.iter().copied()), "{asked:?}");
     cluster.promise(others[0], 0, (1, 7));
-    assert!(cluster.look().record.is_empty(), "one of three seals nothing");
+    assert!(cluster.look().record.is_empty(), "one promise of three does not seal");
     cluster.promise(others[1], 0, (1, 9));
     cluster.look();
 
@@ -339,7 +339,7 @@ fn a_higher_promise_or_a_failed_owner_costs_another_term() {
     (1..=3).for_each(|node| cluster.promise(node, 0, (1, 3)));
     cluster.look();
 
-    assert!(cluster.owner(0).is_some_and(|owner| owner != old), "a failed copy wins nothing");
+    assert!(cluster.owner(0).is_some_and(|owner| owner != old), "a failed replica does not win");
 }
 
 #[test]
@@ -361,9 +361,9 @@ fn an_owner_that_never_comes_to_serve_is_replaced_and_each_next_one_gets_longer(
         cluster.pass(patience - 100);
         assert_eq!(cluster.look(), Decisions::default());
         cluster.pass(101);
-        assert_eq!(cluster.look().elect.len(), 1, "it had {patience} ms");
+        assert_eq!(cluster.look().elect.len(), 1, "the timeout is {patience} ms");
     }
-    assert_ne!(owners[0], owners[1], "who did not come to serve is last");
+    assert_ne!(owners[0], owners[1], "an owner that never served ranks last");
 
     cluster.owners_begin = true;
     (1..=3).for_each(|node| cluster.promise(node, 0, (1, 3)));
@@ -407,7 +407,11 @@ fn what_is_told_of_an_older_epoch_or_of_another_nodes_changes_nothing() {
     let follower = 1 + old % 3;
 
     cluster.elector.tell(run(follower), id, Epoch::named(1, NodeId(old)), News::Failed);
-    assert_eq!(cluster.look(), Decisions::default(), "a follower's disk is not its owner's");
+    assert_eq!(
+        cluster.look(),
+        Decisions::default(),
+        "a follower's failure does not depose the owner"
+    );
 
     cluster.lose(old);
     cluster.look();
@@ -519,7 +523,7 @@ fn after_an_accepted_loss_the_lease_of_the_old_owner_is_waited_for() {
 
     let replica = NodeId(survivor);
     cluster.apply(Command::AcceptLoss { partition, expected_epoch, replica });
-    assert_eq!(cluster.owner(0), None, "the old one answers reads until its lease is over");
+    assert_eq!(cluster.owner(0), None, "the old owner may serve reads until its lease expires");
     cluster.look();
     cluster.promise(survivor, 0, (1, 3));
     cluster.pass(3990);

@@ -143,7 +143,7 @@ fn partitions_return_to_their_preferred_owners_sixteen_at_a_time() {
     let lost = hold(&mut cluster).len();
     assert!(lost > 16 && cluster.view.away().count() == lost);
     cluster.register(1, 2);
-    assert!(cluster.look().elect.is_empty(), "it is told of its copies first");
+    assert!(cluster.look().elect.is_empty(), "it is told about its replicas first");
     cluster.pass(30_001);
     assert_eq!(cluster.look(), Decisions::default(), "never");
 
@@ -158,7 +158,7 @@ fn partitions_return_to_their_preferred_owners_sixteen_at_a_time() {
     cluster.apply(Command::HandOver { partition: moved, expected_epoch: None, to: NodeId(2) });
     (0..4).for_each(|_| drop(hold(&mut cluster)));
     assert_eq!(cluster.view.electing().count() + cluster.view.away().count(), 0);
-    assert_eq!(cluster.owner(moved.index), Some(2), "where an operator has put it");
+    assert_eq!(cluster.owner(moved.index), Some(2), "the operator's choice stays");
 }
 
 /// Builds two nodes and one partition with a single replica. Returns the cluster, the owner and the
@@ -207,7 +207,7 @@ fn a_lone_copy_serves_until_another_one_has_everything() {
         cluster.pass(501);
 
         decide(&mut cluster, [(old, 5), (new, 0)]);
-        assert_eq!(cluster.owner(0), Some(old), "the new copy of a {duty:?} node is empty");
+        assert_eq!(cluster.owner(0), Some(old), "the new replica of a {duty:?} node is empty");
         let epoch = cluster.partition(0).epoch;
         cluster.elector.follow(id, epoch, BTreeSet::new());
         cluster.pass(60_000);
@@ -258,7 +258,7 @@ fn a_node_that_failed_once_as_owner_gets_its_partition_back() {
         cluster.look();
         cluster.owner(0)
     };
-    assert_ne!(elect(&mut cluster), Some(first), "another copy can do it");
+    assert_ne!(elect(&mut cluster), Some(first), "another replica is eligible");
 
     cluster.pass(60_001);
 
