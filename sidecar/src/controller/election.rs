@@ -7,8 +7,8 @@ use palisade_engine::format;
 use palisade_engine::replica::seal::{self, Answer};
 
 use super::clock_reading::Reading;
-use super::input::{Seat, Sight};
-use super::retry_table::Questions;
+use super::input::{ElectorInput, NodeSession};
+use super::retry_table::RetryTable;
 use crate::state::{
     Duty, Epoch, LogPoint, NodeId, Partition, PartitionId, Reason, ReplicaSet, StorageId, View,
     Won, name,
@@ -16,14 +16,14 @@ use crate::state::{
 
 /// The state of the election for one term.
 #[derive(Clone, Debug)]
-pub(crate) struct Gathering {
+pub(crate) struct Election {
     pub(crate) term: u32,
     pub(crate) since: Reading,
     /// The epoch of the last owner.
     pub(crate) last_owned: Option<Epoch>,
     /// The time from which the last owner's lease no longer covers the partition.
     pub(crate) revoked: Reading,
-    pub(crate) asked: Questions,
+    pub(crate) asked: RetryTable,
     pub(crate) answers: Vec<Answer>,
     /// The nodes that cannot promise at present. They are asked again.
     pub(crate) unable: BTreeSet<NodeId>,
@@ -34,14 +34,14 @@ pub(crate) struct Gathering {
     pub(crate) is_stranded: bool,
 }
 
-impl Gathering {
-    pub(crate) fn new(term: u32, last_owned: Option<Epoch>, now: Reading) -> Gathering {
-        Gathering {
+impl Election {
+    pub(crate) fn new(term: u32, last_owned: Option<Epoch>, now: Reading) -> Election {
+        Election {
             term,
             since: now,
             last_owned,
             revoked: now,
-            asked: Questions::default(),
+            asked: RetryTable::default(),
             answers: Vec::new(),
             unable: BTreeSet::new(),
             refused: None,
@@ -54,17 +54,18 @@ impl Gathering {
     pub(crate) fn waits_for_release(
         &self,
         partition: &Partition,
-        seats: &BTreeMap<NodeId, Seat>,
-        sight: Sight,
+        sessions: &BTreeMap<NodeId, NodeSession>,
+        input: ElectorInput,
     ) -> bool {
         let reason = partition.history.back().map(|last| &last.reason);
         let is_planned = matches!(
             reason,
             Some(Reason::Requested | Reason::Drained | Reason::ReplicasChanged | Reason::Returned)
         );
-        let is_there = partition.deposed.is_some_and(|before| sight.is_live(seats, before.node));
-        let is_in_time = sight.now.since(self.since) <= sight.rules.drain;
-        is_planned && is_there && is_in_time
+        let is_online =
+            partition.deposed.is_some_and(|before| input.is_live(sessions, before.node));
+        let is_in_time = input.now.since(self.since) <= input.rules.drain;
+        is_planned && is_online && is_in_time
     }
 
     /// Returns whether a first term should wait briefly for its preferred owner, which may have
@@ -73,14 +74,16 @@ impl Gathering {
     pub(crate) fn waits_for_first_owner(
         &self,
         partition: &Partition,
-        seats: &BTreeMap<NodeId, Seat>,
-        sight: Sight,
+        sessions: &BTreeMap<NodeId, NodeSession>,
+        input: ElectorInput,
     ) -> bool {
         let is_awaited = |node: NodeId| {
-            !self.has_promised(node) && !self.unable.contains(&node) && !sight.is_lost(seats, node)
+            !self.has_promised(node)
+                && !self.unable.contains(&node)
+                && !input.is_lost(sessions, node)
         };
         partition.descriptor.seal_sets.is_empty()
-            && sight.now.since(self.since) <= sight.rules.drain
+            && input.now.since(self.since) <= input.rules.drain
             && partition.preferred_owner().is_some_and(is_awaited)
     }
 
@@ -101,28 +104,28 @@ impl Gathering {
     /// Returns the nodes whose promises are missing and that can be asked now. `cut_off` is an
     /// owner that the others cannot reach. No replica could fetch records that only it has, so it
     /// is left out as long as the others suffice.
-    pub(crate) fn whom_to_ask(
+    pub(crate) fn nodes_to_ask(
         &self,
         partition: &Partition,
         cut_off: Option<NodeId>,
-        seats: &BTreeMap<NodeId, Seat>,
-        sight: Sight,
+        sessions: &BTreeMap<NodeId, NodeSession>,
+        input: ElectorInput,
     ) -> Vec<NodeId> {
         let can_promise = |node: NodeId| {
-            Some(node) != cut_off && sight.is_live(seats, node) && !self.unable.contains(&node)
+            Some(node) != cut_off && input.is_live(sessions, node) && !self.unable.contains(&node)
         };
-        let is_early = sight.now.since(self.since) <= sight.rules.drain;
+        let is_early = input.now.since(self.since) <= input.rules.drain;
         let can_do_without = cut_off.is_some()
             && (self.decide(partition).is_some()
                 || is_early && partition.can_go_on(can_promise, true));
         let is_to_ask = |node: &NodeId| {
             !(can_do_without && Some(*node) == cut_off)
-                && sight.is_live(seats, *node)
+                && input.is_live(sessions, *node)
                 && !self.has_promised(*node)
-                && self.asked.is_due(*node, sight)
+                && self.asked.is_due(*node, input)
         };
         // A node with a new directory cannot answer for the storage that the replica set names.
-        let present = storages(partition).filter(|member| sight.view.is_present(*member));
+        let present = storages(partition).filter(|member| input.view.is_present(*member));
         let present: BTreeSet<NodeId> = present.map(|(node, _)| node).collect();
         present.into_iter().filter(is_to_ask).collect()
     }
@@ -133,10 +136,10 @@ impl Gathering {
 
     /// Returns whether the last owner can no longer serve under a lease: it never relied on one,
     /// its incarnation has ended, or the lease has expired.
-    pub(crate) fn is_lease_over(&self, partition: &Partition, sight: Sight) -> bool {
+    pub(crate) fn is_lease_over(&self, partition: &Partition, input: ElectorInput) -> bool {
         let Some(before) = partition.awaited_lease() else { return true };
-        sight.view.node(before.node).is_none_or(|node| node.is_over(before.incarnation))
-            || sight.now.since(self.revoked) > sight.rules.lease_over
+        input.view.node(before.node).is_none_or(|node| node.is_over(before.incarnation))
+            || input.now.since(self.revoked) > input.rules.lease_over
     }
 }
 
@@ -166,7 +169,7 @@ fn storages(partition: &Partition) -> impl Iterator<Item = (NodeId, StorageId)> 
 pub(crate) fn choose(
     partition: &Partition,
     start: LogPoint,
-    election: &Gathering,
+    election: &Election,
     able: impl Fn(NodeId) -> Option<bool>,
     wins: &BTreeMap<NodeId, usize>,
     view: &View,
@@ -194,7 +197,7 @@ pub(crate) fn choose(
 pub(crate) fn won(
     id: PartitionId,
     partition: &Partition,
-    election: &Gathering,
+    election: &Election,
     winner: NodeId,
     start: LogPoint,
     view: &View,

@@ -74,18 +74,18 @@ const GRANT_BYTES: usize = 128;
 const MEMBER_BYTES: usize = 32;
 
 /// Splits grants into chunks that fit into one message each.
-pub(crate) fn parts_of(grants: Vec<GrantFrame>) -> Vec<Vec<GrantFrame>> {
+pub(crate) fn chunk_grants(grants: Vec<GrantFrame>) -> Vec<Vec<GrantFrame>> {
     let bytes_of = |grant: &GrantFrame| {
         let sealed: usize = grant.seal_sets.iter().map(|set| set.replicas.len()).sum();
         let members = grant.replicas.len() + grant.successors.len() + grant.joining.len() + sealed;
         GRANT_BYTES + grant.stream_name.len() + MEMBER_BYTES * members
     };
-    cut(grants, GRANTS_PER_PUSH_MAX, GRANT_BYTES_MAX, bytes_of)
+    split_chunks(grants, GRANTS_PER_PUSH_MAX, GRANT_BYTES_MAX, bytes_of)
 }
 
 /// Splits a list into chunks of at most `count_max` items and `bytes_max` bytes. A single item may
 /// exceed `bytes_max`.
-pub(crate) fn cut<T>(
+pub(crate) fn split_chunks<T>(
     items: Vec<T>,
     count_max: usize,
     bytes_max: usize,
@@ -112,7 +112,7 @@ fn full(at: MetadataPoint, grants: &BTreeMap<PartitionKey, GrantFrame>) -> Vec<P
     if all.is_empty() {
         return vec![Push { at, change: GrantChange::Full(all), more: false }];
     }
-    numbered(at, parts_of(all).into_iter().map(GrantChange::Full).collect())
+    numbered(at, chunk_grants(all).into_iter().map(GrantChange::Full).collect())
 }
 
 fn delta(
@@ -134,7 +134,7 @@ fn delta(
     for part in revoked.chunks(GRANTS_PER_PUSH_MAX) {
         parts.push(GrantChange::Delta { granted: Vec::new(), revoked: part.to_vec() });
     }
-    for part in parts_of(granted) {
+    for part in chunk_grants(granted) {
         parts.push(GrantChange::Delta { granted: part, revoked: Vec::new() });
     }
     if parts.is_empty() {

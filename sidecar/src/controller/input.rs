@@ -24,7 +24,7 @@ pub struct ElectorRules {
 
 /// The state of a node's session.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seat {
+pub(crate) struct NodeSession {
     pub(crate) incarnation: u64,
     pub(crate) is_connected: bool,
     pub(crate) since: Reading,
@@ -32,33 +32,35 @@ pub(crate) struct Seat {
 
 /// The input of one pass.
 #[derive(Clone, Copy)]
-pub(crate) struct Sight<'s> {
+pub(crate) struct ElectorInput<'s> {
     pub(crate) view: &'s View,
     pub(crate) silent: &'s BTreeSet<NodeId>,
     pub(crate) now: Reading,
     pub(crate) rules: ElectorRules,
 }
 
-impl Sight<'_> {
+impl ElectorInput<'_> {
     pub(crate) fn is_due(self, since: Reading) -> bool {
         self.now.since(since) > self.rules.retry
     }
 
     /// Returns whether a node can be sent a request now.
-    pub(crate) fn is_live(self, seats: &BTreeMap<NodeId, Seat>, id: NodeId) -> bool {
-        let seat = seats.get(&id).filter(|seat| seat.is_connected);
+    pub(crate) fn is_live(self, sessions: &BTreeMap<NodeId, NodeSession>, id: NodeId) -> bool {
+        let session = sessions.get(&id).filter(|session| session.is_connected);
         let known = self.view.node(id).filter(|node| !node.gone);
-        let is_present =
-            seat.zip(known).is_some_and(|(seat, node)| seat.incarnation == node.incarnation);
+        let is_present = session
+            .zip(known)
+            .is_some_and(|(session, node)| session.incarnation == node.incarnation);
         is_present && !self.silent.contains(&id)
     }
 
     /// Returns whether a node's partitions need other owners.
-    pub(crate) fn is_lost(self, seats: &BTreeMap<NodeId, Seat>, id: NodeId) -> bool {
-        let is_away =
-            |seat: &Seat| !seat.is_connected && self.now.since(seat.since) > self.rules.reconnect;
+    pub(crate) fn is_lost(self, sessions: &BTreeMap<NodeId, NodeSession>, id: NodeId) -> bool {
+        let is_away = |session: &NodeSession| {
+            !session.is_connected && self.now.since(session.since) > self.rules.reconnect
+        };
         self.view.node(id).is_none_or(|node| node.gone)
             || self.silent.contains(&id)
-            || seats.get(&id).is_some_and(is_away)
+            || sessions.get(&id).is_some_and(is_away)
     }
 }

@@ -85,7 +85,7 @@ pub struct LeaseTable {
     rules: LeaseRules,
     leading_term: Option<u64>,
     nodes: BTreeMap<u32, NodeLease>,
-    doubting_since: Option<Reading>,
+    mass_expiry_since: Option<Reading>,
     last_tick: Option<Reading>,
 }
 
@@ -110,7 +110,7 @@ impl LeaseTable {
             rules,
             leading_term: None,
             nodes: BTreeMap::new(),
-            doubting_since: None,
+            mass_expiry_since: None,
             last_tick: None,
         }
     }
@@ -125,7 +125,7 @@ impl LeaseTable {
             return;
         }
         self.leading_term = Some(term);
-        self.doubting_since = None;
+        self.mass_expiry_since = None;
         self.last_tick = Some(now);
         self.nodes = members.map(|run| (run.node, NodeLease::unregistered(run, now))).collect();
     }
@@ -135,7 +135,7 @@ impl LeaseTable {
     pub fn depose(&mut self) {
         self.leading_term = None;
         self.nodes.clear();
-        self.doubting_since = None;
+        self.mass_expiry_since = None;
         self.last_tick = None;
     }
 
@@ -213,20 +213,20 @@ impl LeaseTable {
         if !self.is_leading() {
             return decision;
         }
-        self.forgive_own_stall(now);
+        self.handle_own_stall(now);
         decision.suspected = self.suspect(now);
         let wait = self.rules.wait();
-        let is_lapsed =
+        let is_expired =
             |lease: &NodeLease| !lease.is_condemned && now.since(lease.counted_from) > wait;
-        if !self.nodes.values().any(is_lapsed) {
-            self.doubting_since = None;
+        if !self.nodes.values().any(is_expired) {
+            self.mass_expiry_since = None;
             return decision;
         }
-        if self.is_mass_lapse() && !self.has_doubted_enough(now, confirmed) {
+        if self.is_mass_expiry() && !self.is_mass_expiry_delay_over(now, confirmed) {
             decision.is_doubting = true;
             return decision;
         }
-        for (node, lease) in self.nodes.iter_mut().filter(|(_, lease)| is_lapsed(lease)) {
+        for (node, lease) in self.nodes.iter_mut().filter(|(_, lease)| is_expired(lease)) {
             lease.is_condemned = true;
             decision.gone.push(Run { node: *node, incarnation: lease.incarnation });
         }
@@ -293,7 +293,7 @@ impl LeaseTable {
 
     /// Detects a stall of this process, during which renewals may have arrived unread. Every node
     /// then gets at least `node_silent` to be heard again.
-    fn forgive_own_stall(&mut self, now: Reading) {
+    fn handle_own_stall(&mut self, now: Reading) {
         let gap = self.last_tick.map_or(Duration::ZERO, |last| now.since(last));
         self.last_tick = Some(now);
         if gap <= self.rules.tick_gap_max {
@@ -325,15 +325,15 @@ impl LeaseTable {
 
     /// Returns whether more than one node, and more than a fifth of all, are suspected. The fault
     /// may then lie with this voter.
-    fn is_mass_lapse(&self) -> bool {
+    fn is_mass_expiry(&self) -> bool {
         let at_risk = self.nodes.values().filter(|lease| lease.is_suspected).count();
         at_risk > 1 && at_risk * 5 > self.nodes.len()
     }
 
     /// Returns whether the delay after a mass expiry is over. A leader check must have begun and
     /// succeeded since, and every node must have had a further full lease to be heard.
-    fn has_doubted_enough(&mut self, now: Reading, confirmed: Reading) -> bool {
-        let since = *self.doubting_since.get_or_insert(now);
+    fn is_mass_expiry_delay_over(&mut self, now: Reading, confirmed: Reading) -> bool {
+        let since = *self.mass_expiry_since.get_or_insert(now);
         let is_confirmed = confirmed.since(since) > Duration::ZERO;
         is_confirmed && now.since(since) > self.rules.lease
     }

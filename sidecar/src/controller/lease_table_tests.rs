@@ -88,7 +88,7 @@ fn a_new_leader_gives_every_member_a_whole_lease() {
 }
 
 #[test]
-fn a_member_that_came_to_light_late_is_counted_from_then() {
+fn late_discovered_member_gets_a_full_lease() {
     let mut table = leader(9, 0);
     let others: Vec<u32> = (1..=9).collect();
     tick_through(&mut table, 0..2000, &others);
@@ -112,7 +112,7 @@ fn confirming_the_same_term_again_extends_nothing() {
 }
 
 #[test]
-fn one_who_does_not_lead_decides_and_renews_nothing() {
+fn deposed_leader_decides_and_renews_nothing() {
     let mut table = leader(3, 0);
     table.depose();
 
@@ -121,7 +121,7 @@ fn one_who_does_not_lead_decides_and_renews_nothing() {
 }
 
 #[test]
-fn a_run_that_is_being_declared_gone_is_never_renewed() {
+fn condemned_incarnation_is_never_renewed() {
     let mut table = leader(10, 0);
     let others: Vec<u32> = (2..=10).collect();
     tick_through(&mut table, 0..4500, &others);
@@ -147,7 +147,7 @@ fn renewals_without_a_registration_here_are_refused() {
 }
 
 #[test]
-fn when_many_lapse_at_once_the_leader_first_doubts_itself() {
+fn mass_expiry_delays_the_decision_by_a_lease() {
     let mut table = leader(10, 0);
     let others: Vec<u32> = (4..=10).collect();
 
@@ -161,7 +161,7 @@ fn when_many_lapse_at_once_the_leader_first_doubts_itself() {
 }
 
 #[test]
-fn a_doubt_without_a_fresh_majority_round_lasts() {
+fn mass_expiry_delay_lasts_until_a_new_leader_check() {
     let mut table = leader(10, 0);
     let mut gone = Vec::new();
 
@@ -173,7 +173,7 @@ fn a_doubt_without_a_fresh_majority_round_lasts() {
 }
 
 #[test]
-fn nodes_that_are_heard_during_the_doubt_are_not_lost() {
+fn nodes_that_renew_during_the_delay_are_not_declared_gone() {
     let mut table = leader(10, 0);
     let others: Vec<u32> = (4..=10).collect();
     tick_through(&mut table, 0..6000, &others);
@@ -184,7 +184,7 @@ fn nodes_that_are_heard_during_the_doubt_are_not_lost() {
 }
 
 #[test]
-fn a_leader_that_stood_still_blames_itself() {
+fn stalled_leader_declares_no_node_gone() {
     let mut table = leader(3, 0);
     tick_through(&mut table, 0..1000, &[1, 2, 3]);
 

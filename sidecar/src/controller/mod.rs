@@ -21,12 +21,12 @@ mod stray_replicas;
 mod term_recovery;
 
 pub use clock_reading::Reading;
-pub use elector::{Decisions, Elector, HANDED_OVER_MAX, News, Promise};
+pub use elector::{Decisions, Elector, EpochEvent, HANDED_OVER_MAX, Promise};
 pub use grant_set::GrantSet;
-pub(crate) use grant_set::{cut, parts_of};
+pub(crate) use grant_set::{chunk_grants, split_chunks};
 pub use input::ElectorRules;
 pub(crate) use lease_table::Presence;
 pub use lease_table::{DRIFT_PER_MILLE, Decision, LeaseRules, LeaseTable, NotRenewed, Run};
-pub(crate) use replica_health::CopyNews;
-pub(crate) use stray_replicas::is_left;
-pub use term_recovery::{Told, ToldTerm};
+pub(crate) use replica_health::ReplicaHealth;
+pub(crate) use stray_replicas::is_stray;
+pub use term_recovery::{ReportedTerm, ReportedTerms};

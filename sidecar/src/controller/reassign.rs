@@ -27,35 +27,35 @@ pub(crate) fn next_moves(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<M
         // Compare storage ids too, because a member that rejoins with a new directory is also a
         // learner.
         let members = &partition.descriptor.replica_set;
-        let newcomers = joining.iter().filter(|it| !members.contains(it)).map(|(node, _)| node);
+        let learners = joining.iter().filter(|it| !members.contains(it)).map(|(node, _)| node);
         let joining: Vec<NodeId> = joining.iter().map(|(node, _)| *node).collect();
         let leaving = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
         let leaving = leaving.filter(|node| !joining.contains(node)).find(is_emptied);
         // A learner whose node is gone and is being emptied will never catch up, even if an
         // operator requested it.
-        let given_up = newcomers.clone().copied().find(|node| is_gone(node) && is_emptied(node));
-        if let Some(from) = leaving.filter(|_| newcomers.clone().any(is_gone)).or(given_up) {
+        let given_up = learners.clone().copied().find(|node| is_gone(node) && is_emptied(node));
+        if let Some(from) = leaving.filter(|_| learners.clone().any(is_gone)).or(given_up) {
             // A move with `to == from` cancels the reassignment. A later pass picks another node.
             moves.push(Moved { partition: id, expected_epoch: partition.epoch, from, to: from });
             continue;
         }
         moving += 1;
-        newcomers.for_each(|node| *coming.entry(*node).or_default() += 1);
+        learners.for_each(|node| *coming.entry(*node).or_default() += 1);
     }
     for (id, _, partition) in view.partitions() {
-        let room = MOVING_MAX.saturating_sub(moving + moves.len());
+        let capacity = MOVING_MAX.saturating_sub(moving + moves.len());
         let set = &partition.descriptor.replica_set;
         let from = set.iter().map(|(node, _)| *node).find(is_emptied);
         let is_busy = partition.joining.is_some()
             || partition.owner().is_none()
             || partition.open_sets().len() > 1;
-        let Some(from) = from.filter(|_| room > 0 && !is_busy) else { continue };
-        let has_room = |node: NodeId| {
+        let Some(from) = from.filter(|_| capacity > 0 && !is_busy) else { continue };
+        let has_capacity = |node: NodeId| {
             is_live(node) && coming.get(&node).is_none_or(|count| *count < MOVING_TO_ONE_MAX)
         };
         let staying: Vec<NodeId> =
             set.iter().map(|(node, _)| *node).filter(|node| *node != from).collect();
-        let Some(to) = replacement(view, &staying, from, has_room) else { continue };
+        let Some(to) = replacement(view, &staying, from, has_capacity) else { continue };
         *coming.entry(to).or_default() += 1;
         moves.push(Moved { partition: id, expected_epoch: partition.epoch, from, to });
     }
@@ -73,13 +73,13 @@ pub(crate) fn next_rejoins(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec
         answering.count() + usize::from(*ack_quorum) > set.len()
     };
     let stays = |node: NodeId| view.node(node).is_some_and(|node| node.duty != Duty::Emptying);
-    let (mut under_way, mut moves) = (0, Vec::new());
+    let (mut in_progress, mut moves) = (0, Vec::new());
     for (id, _, partition) in view.partitions() {
         let mut members = partition.descriptor.replica_set.iter();
         let replaced = members.find(|it| !view.is_present(**it) && is_live(it.0) && stays(it.0));
         let Some(&(node, _)) = replaced else { continue };
         if partition.joining.is_some() {
-            under_way += 1;
+            in_progress += 1;
         } else if partition.owner().is_some()
             && matches!(&partition.open_sets()[..], [set] if can_seal(set))
         {
@@ -87,6 +87,6 @@ pub(crate) fn next_rejoins(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec
             moves.push(Moved { partition: id, expected_epoch, from: node, to: node });
         }
     }
-    moves.truncate(MOVING_MAX.saturating_sub(under_way));
+    moves.truncate(MOVING_MAX.saturating_sub(in_progress));
     moves
 }

@@ -6,45 +6,46 @@ use super::lease_table::Run;
 use crate::state::{CopiesTold, CopyFault, NodeId, PartitionId, View};
 
 /// The number of replicas plus nodes in one command, which is limited to 256 KiB.
-const TOLD_MAX: usize = 4096;
+const REPORTED_MAX: usize = 4096;
 
 /// The latest report of each node.
 #[derive(Debug, Default)]
-pub(crate) struct CopyNews {
-    told: BTreeMap<NodeId, Told>,
+pub(crate) struct ReplicaHealth {
+    reports: BTreeMap<NodeId, NodeReport>,
 }
 
 #[derive(Debug)]
-struct Told {
+struct NodeReport {
     incarnation: u64,
     failed: BTreeMap<PartitionId, CopyFault>,
     /// Whether the metadata may still differ from this report.
-    is_news: bool,
+    is_pending: bool,
 }
 
-impl CopyNews {
+impl ReplicaHealth {
     /// Records the complete list of failed replicas of one node incarnation.
-    pub(crate) fn tell(&mut self, run: Run, failed: BTreeMap<PartitionId, CopyFault>) {
-        let told = Told { incarnation: run.incarnation, failed, is_news: true };
-        self.told.insert(NodeId(run.node), told);
+    pub(crate) fn record(&mut self, run: Run, failed: BTreeMap<PartitionId, CopyFault>) {
+        let report = NodeReport { incarnation: run.incarnation, failed, is_pending: true };
+        self.reports.insert(NodeId(run.node), report);
     }
 
     /// Returns the changes to propose now. A change that is not committed is returned again.
-    pub(crate) fn look(&mut self, view: &View) -> Vec<CopiesTold> {
+    pub(crate) fn pending_changes(&mut self, view: &View) -> Vec<CopiesTold> {
         let (mut changes, mut count) = (Vec::new(), 0);
-        for (node, told) in self.told.iter_mut().filter(|(_, told)| told.is_news) {
-            let room = TOLD_MAX.saturating_sub(count);
-            if room == 0 {
+        for (node, report) in self.reports.iter_mut().filter(|(_, report)| report.is_pending) {
+            let capacity = REPORTED_MAX.saturating_sub(count);
+            if capacity == 0 {
                 break;
             }
             let known = view.node(*node).map_or(0, |known| known.incarnation);
-            if known < told.incarnation {
+            if known < report.incarnation {
                 // The node's registration will be applied shortly.
                 continue;
             }
-            let change = change_of(view, *node, told, room).filter(|_| known == told.incarnation);
+            let change =
+                change_of(view, *node, report, capacity).filter(|_| known == report.incarnation);
             let Some(change) = change else {
-                told.is_news = false;
+                report.is_pending = false;
                 continue;
             };
             count += 1 + change.failed.len() + change.well.len();
@@ -54,8 +55,13 @@ impl CopyNews {
     }
 }
 
-/// Returns the difference between a node's report and the metadata, limited to `room` replicas.
-fn change_of(view: &View, node: NodeId, told: &Told, room: usize) -> Option<CopiesTold> {
+/// Returns the difference between a node's report and the metadata, limited to `capacity` replicas.
+fn change_of(
+    view: &View,
+    node: NodeId,
+    report: &NodeReport,
+    capacity: usize,
+) -> Option<CopiesTold> {
     let known = view.node(node)?;
     // Ignore the replicas of deleted streams.
     let counts = |id: &PartitionId| view.partition(*id).is_some();
@@ -65,12 +71,12 @@ fn change_of(view: &View, node: NodeId, told: &Told, room: usize) -> Option<Copi
         .map(|(_, partition, fault)| (partition, fault))
         .collect();
     let failed =
-        told.failed.iter().filter(|(id, fault)| counts(id) && noted.get(id) != Some(fault));
-    let failed: Vec<_> = failed.map(|(id, fault)| (*id, *fault)).take(room).collect();
-    let well = noted.keys().filter(|id| !counts(id) || !told.failed.contains_key(id));
-    let well: Vec<_> = well.copied().take(room - failed.len()).collect();
-    let is_same = failed.is_empty() && well.is_empty() && known.opened == told.incarnation;
-    let incarnation = told.incarnation;
+        report.failed.iter().filter(|(id, fault)| counts(id) && noted.get(id) != Some(fault));
+    let failed: Vec<_> = failed.map(|(id, fault)| (*id, *fault)).take(capacity).collect();
+    let well = noted.keys().filter(|id| !counts(id) || !report.failed.contains_key(id));
+    let well: Vec<_> = well.copied().take(capacity - failed.len()).collect();
+    let is_same = failed.is_empty() && well.is_empty() && known.opened == report.incarnation;
+    let incarnation = report.incarnation;
     (!is_same).then_some(CopiesTold { node, incarnation, failed, well })
 }
 
@@ -105,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_told_is_noted_until_it_tells_something_else_or_begins_anew() {
+    fn failure_report_holds_until_the_node_changes_it_or_restarts() {
         let mut view = View::default();
         apply(&mut view, Command::FormCluster { cluster: Uuid::from_u128(7), voters: vec![] });
         apply(&mut view, register(1));
@@ -119,31 +125,31 @@ mod tests {
             settings: StreamSettings::default(),
         });
         let Done::StreamCreated { stream } = apply(&mut view, create) else { panic!() };
-        let [lame, well] = [0, 1].map(|index| PartitionId { stream, index });
+        let [faulty, well] = [0, 1].map(|index| PartitionId { stream, index });
         let deleted = PartitionId { stream: Uuid::from_u128(3), index: 0 };
         let (node, run) = (NodeId(1), Run { node: 1, incarnation: 1 });
         assert!(!view.serves(node, well), "its replicas are not open yet");
-        let mut news = CopyNews::default();
+        let mut health = ReplicaHealth::default();
 
         let stopped = CopyFault::Stopped;
-        news.tell(run, BTreeMap::from([(lame, stopped), (deleted, stopped)]));
-        let told = news.look(&view);
-        assert_eq!(told[0].failed, [(lame, stopped)]);
-        assert_eq!(news.look(&view), told, "it was not admitted yet");
-        apply(&mut view, Command::NoteCopies(told));
-        assert!(news.look(&view).is_empty());
-        assert!(view.serves(node, well) && !view.serves(node, lame));
+        health.record(run, BTreeMap::from([(faulty, stopped), (deleted, stopped)]));
+        let report = health.pending_changes(&view);
+        assert_eq!(report[0].failed, [(faulty, stopped)]);
+        assert_eq!(health.pending_changes(&view), report, "it was not admitted yet");
+        apply(&mut view, Command::NoteCopies(report));
+        assert!(health.pending_changes(&view).is_empty());
+        assert!(view.serves(node, well) && !view.serves(node, faulty));
 
-        news.tell(run, BTreeMap::new());
-        let told = news.look(&view);
-        apply(&mut view, Command::NoteCopies(told));
-        assert!(view.serves(node, lame));
+        health.record(run, BTreeMap::new());
+        let report = health.pending_changes(&view);
+        apply(&mut view, Command::NoteCopies(report));
+        assert!(view.serves(node, faulty));
 
         apply(&mut view, register(2));
         assert!(!view.serves(node, well), "a new incarnation must report again");
-        news.tell(Run { incarnation: 2, ..run }, BTreeMap::new());
-        let told = news.look(&view);
-        apply(&mut view, Command::NoteCopies(told));
+        health.record(Run { incarnation: 2, ..run }, BTreeMap::new());
+        let report = health.pending_changes(&view);
+        apply(&mut view, Command::NoteCopies(report));
         assert!(view.serves(node, well));
     }
 }

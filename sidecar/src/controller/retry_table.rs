@@ -7,41 +7,41 @@
 use std::collections::BTreeMap;
 
 use super::clock_reading::Reading;
-use super::input::Sight;
+use super::input::ElectorInput;
 use crate::state::NodeId;
 
 /// The longest wait, as a multiple of the first.
-const PATIENCE_MAX: u32 = 16;
+const BACKOFF_MAX: u32 = 16;
 
 /// The retry state of one request that is sent to several nodes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Questions(BTreeMap<NodeId, Asked>);
+pub(crate) struct RetryTable(BTreeMap<NodeId, LastRequest>);
 
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct LastRequest {
     at: Reading,
     /// The next wait, as a multiple of the first.
-    patience: u32,
+    backoff: u32,
 }
 
-impl Questions {
+impl RetryTable {
     /// Returns whether it is time to send the request to a node, for the first time or again.
-    pub(crate) fn is_due(&self, node: NodeId, sight: Sight) -> bool {
-        let is_over = |asked: &Asked| {
-            sight.now.since(asked.at) > sight.rules.retry * asked.patience.clamp(1, PATIENCE_MAX)
+    pub(crate) fn is_due(&self, node: NodeId, input: ElectorInput) -> bool {
+        let is_over = |asked: &LastRequest| {
+            input.now.since(asked.at) > input.rules.retry * asked.backoff.clamp(1, BACKOFF_MAX)
         };
         self.0.get(&node).is_none_or(is_over)
     }
 
     pub(crate) fn put(&mut self, node: NodeId, now: Reading) {
-        let patience = self.0.get(&node).map_or(1, |asked| (2 * asked.patience).min(PATIENCE_MAX));
-        self.0.insert(node, Asked { at: now, patience: patience.max(1) });
+        let backoff = self.0.get(&node).map_or(1, |asked| (2 * asked.backoff).min(BACKOFF_MAX));
+        self.0.insert(node, LastRequest { at: now, backoff: backoff.max(1) });
     }
 
     /// Resets the backoff of a node that answered but could not comply yet.
     pub(crate) fn note_answer(&mut self, node: NodeId) {
         if let Some(asked) = self.0.get_mut(&node) {
-            asked.patience = 0;
+            asked.backoff = 0;
         }
     }
 

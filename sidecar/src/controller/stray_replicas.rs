@@ -7,10 +7,10 @@ use crate::state::{NodeId, Partition, Reason};
 /// lacks.
 ///
 /// After an unclean election the old replicas are kept, because they may hold the lost records.
-pub(crate) fn is_left(
+pub(crate) fn is_stray(
     partition: &Partition,
     node: NodeId,
-    is_there: impl Fn(NodeId) -> bool,
+    is_online: impl Fn(NodeId) -> bool,
 ) -> bool {
     let is_steady = partition.owner().is_some()
         && partition.open_sets().len() == 1
@@ -21,7 +21,7 @@ pub(crate) fn is_left(
         sets.into_iter().find(|it| matches!(it, Reason::ReplicasChanged | Reason::LossAccepted));
     let is_steady = is_steady && made_by != Some(&Reason::LossAccepted);
     let mut members = partition.descriptor.replica_set.iter().map(|(member, _)| *member);
-    is_steady && members.all(|member| member != node && is_there(member))
+    is_steady && members.all(|member| member != node && is_online(member))
 }
 
 #[cfg(test)]
@@ -64,17 +64,17 @@ mod tests {
     }
 
     #[test]
-    fn copy_goes_once_the_set_without_it_is_settled_and_whole() {
+    fn replica_is_stray_once_the_new_set_is_settled_and_online() {
         let all = |_| true;
-        assert!(is_left(&moved(), NodeId(1), all));
-        assert!(!is_left(&moved(), NodeId(3), all), "it is a member");
+        assert!(is_stray(&moved(), NodeId(1), all));
+        assert!(!is_stray(&moved(), NodeId(3), all), "it is a member");
 
-        assert!(!is_left(&moved(), NodeId(1), |node| node != NodeId(4)));
+        assert!(!is_stray(&moved(), NodeId(1), |node| node != NodeId(4)));
         let mut later = Partition { is_settled: false, ..moved() };
-        assert!(!is_left(&later, NodeId(1), all));
+        assert!(!is_stray(&later, NodeId(1), all));
         // A term with the same replica set as the previous one is never marked as settled.
         later.descriptor.seal_sets = vec![(later.descriptor.replica_set.clone(), 2)];
-        assert!(is_left(&later, NodeId(1), all));
+        assert!(is_stray(&later, NodeId(1), all));
         let (epoch, evidence) = (later.epoch, String::new());
         later.history.push_back(Election {
             epoch,
@@ -82,10 +82,10 @@ mod tests {
             evidence,
             index: 9,
         });
-        assert!(!is_left(&later, NodeId(1), all), "it may hold the lost records");
+        assert!(!is_stray(&later, NodeId(1), all), "it may hold the lost records");
         let electing = Partition { epoch: Epoch::promise_of(2), ..moved() };
-        assert!(!is_left(&electing, NodeId(1), all));
+        assert!(!is_stray(&electing, NodeId(1), all));
         let joining = Some((vec![(NodeId(1), StorageId(Uuid::nil()))], 1));
-        assert!(!is_left(&Partition { joining, ..moved() }, NodeId(1), all));
+        assert!(!is_stray(&Partition { joining, ..moved() }, NodeId(1), all));
     }
 }

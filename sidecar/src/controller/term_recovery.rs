@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::clock_reading::Reading;
-use super::retry_table::Questions;
+use super::retry_table::RetryTable;
 use crate::state::{Adopted, NodeId, Partition, PartitionId, ReplicaSet, StorageId};
 
 /// The number of replica sets that a term can seal, which is the limit of the engine's descriptors.
@@ -16,18 +16,18 @@ const SEAL_SETS_MAX: usize = 64;
 
 /// A replica's report of the terms that it has promised.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct ReportedTerms {
     /// The storage that sent the report.
     pub storage: StorageId,
     /// The highest term that it has promised, or 0 if none.
     pub promised: u32,
     /// The descriptor of that term.
-    pub newest: Option<ToldTerm>,
+    pub newest: Option<ReportedTerm>,
 }
 
 /// A term as a replica stored it with its promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ToldTerm {
+pub struct ReportedTerm {
     /// The term's number.
     pub term: u32,
     /// The term's replica set.
@@ -42,40 +42,40 @@ pub struct ToldTerm {
 #[derive(Clone, Debug)]
 pub(crate) struct Inquiry {
     pub(crate) since: Reading,
-    pub(crate) asked: Questions,
-    told: BTreeMap<NodeId, Told>,
+    pub(crate) asked: RetryTable,
+    reports: BTreeMap<NodeId, ReportedTerms>,
 }
 
 impl Inquiry {
     pub(crate) fn new(now: Reading) -> Inquiry {
-        Inquiry { since: now, asked: Questions::default(), told: BTreeMap::new() }
+        Inquiry { since: now, asked: RetryTable::default(), reports: BTreeMap::new() }
     }
 
-    pub(crate) fn tell(&mut self, node: NodeId, told: Told) {
-        self.told.insert(node, told);
+    pub(crate) fn record(&mut self, node: NodeId, report: ReportedTerms) {
+        self.reports.insert(node, report);
     }
 
     /// Returns the members of all known replica sets that have not answered yet.
     pub(crate) fn silent(&self, partition: &Partition) -> BTreeSet<NodeId> {
         let sets = self.sets(partition);
         let members = sets.iter().flat_map(|(set, _)| set).map(|(node, _)| *node);
-        members.filter(|node| !self.told.contains_key(node)).collect()
+        members.filter(|node| !self.reports.contains_key(node)).collect()
     }
 
     /// Returns the basis of the next term, once `ack_quorum` members of every set have answered.
     pub(crate) fn decide(&self, id: PartitionId, partition: &Partition) -> Option<Adopted> {
         let seal_sets = self.sets(partition);
         let is_heard = |(set, ack_quorum): &ReplicaSet| {
-            let told = |(node, storage): &&(NodeId, StorageId)| {
-                self.told.get(node).is_some_and(|told| told.storage == *storage)
+            let report = |(node, storage): &&(NodeId, StorageId)| {
+                self.reports.get(node).is_some_and(|report| report.storage == *storage)
             };
-            set.iter().filter(told).count() >= usize::from(*ack_quorum)
+            set.iter().filter(report).count() >= usize::from(*ack_quorum)
         };
         if seal_sets.len() > SEAL_SETS_MAX || !seal_sets.iter().all(is_heard) {
             return None;
         }
         let known = &partition.descriptor;
-        let newest = self.newer(partition).max_by_key(|told| told.term);
+        let newest = self.newer(partition).max_by_key(|report| report.term);
         let own = || (known.replica_set.clone(), known.ack_quorum);
         Some(Adopted {
             partition: id,
@@ -85,23 +85,23 @@ impl Inquiry {
                 .map_or(0, |newest| newest.loss_generation)
                 .max(known.loss_generation),
             seal_sets,
-            promised: self.told.values().map(|told| told.promised).max().unwrap_or(0),
+            promised: self.reports.values().map(|report| report.promised).max().unwrap_or(0),
         })
     }
 
     /// Returns the reported terms that are at least as new as the one in the metadata.
-    fn newer(&self, partition: &Partition) -> impl Iterator<Item = &ToldTerm> {
+    fn newer(&self, partition: &Partition) -> impl Iterator<Item = &ReportedTerm> {
         let known = partition.must_ask.unwrap_or(0);
-        let told = self.told.values().filter_map(|told| told.newest.as_ref());
-        told.filter(move |told| told.term >= known)
+        let report = self.reports.values().filter_map(|report| report.newest.as_ref());
+        report.filter(move |report| report.term >= known)
     }
 
     /// Returns every replica set that could have committed records: the known ones and those of the
     /// reported terms.
     fn sets(&self, partition: &Partition) -> Vec<ReplicaSet> {
         let mut sets = partition.descriptor.seal_sets.clone();
-        for told in self.newer(partition) {
-            for set in told.seal_sets.iter().chain([&told.replica_set]) {
+        for report in self.newer(partition) {
+            for set in report.seal_sets.iter().chain([&report.replica_set]) {
                 if !sets.contains(set) {
                     sets.push(set.clone());
                 }

@@ -21,7 +21,7 @@ use crate::raft::{Hello, HelloAnswer, decode_snapshot, encode_snapshot, read_fra
 use crate::session::SessionServer;
 use crate::state::{Command, OperationId, Refusal};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Three voters on a dedicated loopback address, where no outgoing connection can take their ports.
 struct Group {
@@ -56,41 +56,41 @@ impl Group {
         let configs: Vec<_> = peers.iter().map(config).collect();
         let running = configs.iter().map(|_| None).collect();
         let mut group = Group { _directory: directory, configs, running };
-        for place in 0..3 {
-            group.start_one(place).await;
+        for position in 0..3 {
+            group.start_one(position).await;
         }
         group
     }
 
-    async fn start_one(&mut self, place: usize) {
-        let started = MetadataRole::start(self.configs[place].clone()).await;
-        self.running[place] = Some(started.unwrap());
+    async fn start_one(&mut self, position: usize) {
+        let started = MetadataRole::start(self.configs[position].clone()).await;
+        self.running[position] = Some(started.unwrap());
     }
 
-    async fn stop_one(&mut self, place: usize) {
-        self.running[place].take().unwrap().stop().await;
+    async fn stop_one(&mut self, position: usize) {
+        self.running[position].take().unwrap().stop().await;
     }
 
-    fn role(&self, place: usize) -> &MetadataRole {
-        self.running[place].as_ref().unwrap()
+    fn role(&self, position: usize) -> &MetadataRole {
+        self.running[position].as_ref().unwrap()
     }
 
     async fn leader(&self) -> usize {
-        let leads = |place: &usize| {
-            self.running[*place].as_ref().is_some_and(|role| role.voter.leading_term().is_some())
+        let leads = |position: &usize| {
+            self.running[*position].as_ref().is_some_and(|role| role.voter.leading_term().is_some())
         };
-        until("a voter leads", || (0..3).any(|place| leads(&place))).await;
+        until("a voter leads", || (0..3).any(|position| leads(&position))).await;
         (0..3).find(leads).unwrap()
     }
 
     /// Commits `count` distinct changes and returns the index of the last one.
-    async fn admit(&self, place: usize, count: u32) -> u64 {
+    async fn admit(&self, position: usize, count: u32) -> u64 {
         let mut last = 0;
         for number in 0..count {
             let value = format!("{}ms", 1000 + number);
             let command =
                 Command::SetConfig { key: "canary.interval".into(), value, expected_version: None };
-            match self.role(place).propose(command, PATIENCE).await {
+            match self.role(position).propose(command, TIMEOUT).await {
                 Answer::Admitted { index, .. } => last = index,
                 other => panic!("{other:?}"),
             }
@@ -99,8 +99,8 @@ impl Group {
     }
 
     /// Takes a snapshot on a voter and purges its log.
-    async fn compact(&self, place: usize, index: u64) {
-        let raft = self.role(place).voter.node.raft();
+    async fn compact(&self, position: usize, index: u64) {
+        let raft = self.role(position).voter.node.raft();
         raft.trigger().snapshot().await.unwrap();
         let metrics = || raft.metrics().borrow().clone();
         until("the snapshot is written", || {
@@ -116,7 +116,7 @@ impl Group {
 async fn until(what: &str, condition: impl Fn() -> bool) {
     let began = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
+        assert!(began.elapsed() < TIMEOUT, "not within {TIMEOUT:?}: {what}");
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -129,11 +129,11 @@ async fn a_snapshot_replaces_an_uncommitted_membership_on_a_lagging_voter() {
     let mut group = Group::start().await;
     let lagging = group.leader().await;
     group.admit(lagging, 3).await;
-    let others: Vec<usize> = (0..3).filter(|place| *place != lagging).collect();
+    let others: Vec<usize> = (0..3).filter(|position| *position != lagging).collect();
     group.stop_one(others[0]).await;
     group.stop_one(others[1]).await;
     let voter = &group.role(lagging).voter;
-    let removed = voter.other(&group.configs[others[0]].name).unwrap().id;
+    let removed = voter.other_member(&group.configs[others[0]].name).unwrap().id;
     let removal = ChangeMembers::RemoveVoters(BTreeSet::from([removed]));
     let asked =
         timeout(Duration::from_millis(300), voter.node.raft().change_membership(removal, false));
@@ -145,9 +145,9 @@ async fn a_snapshot_replaces_an_uncommitted_membership_on_a_lagging_voter() {
     group.start_one(others[1]).await;
     group.leader().await;
     let index = group.admit(others[0], 20).await;
-    for place in &others {
-        until("it is applied", || group.role(*place).view().index >= index).await;
-        group.compact(*place, index).await;
+    for position in &others {
+        until("it is applied", || group.role(*position).view().index >= index).await;
+        group.compact(*position, index).await;
     }
     group.start_one(lagging).await;
 
@@ -172,7 +172,7 @@ async fn a_voter_with_the_shorter_log_leaves_the_election_to_the_other() {
     let timings = Timings::default();
     let mut group = Group::start_with(timings).await;
     let leader = group.leader().await;
-    let mut others = (0..3).filter(|place| *place != leader);
+    let mut others = (0..3).filter(|position| *position != leader);
     let (ahead, lagging) = (others.next().unwrap(), others.next().unwrap());
     group.admit(leader, 1).await;
     group.stop_one(lagging).await;
@@ -194,7 +194,7 @@ async fn a_voter_with_the_shorter_log_leaves_the_election_to_the_other() {
 
 // Both followers stall for longer than a leader check may take, as they would on a slow disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_nobody_confirms_for_a_moment_keeps_its_sessions() {
+async fn leader_keeps_its_sessions_through_a_failed_leader_check() {
     let timings = Timings {
         election_min: Duration::from_secs(1),
         election_max: Duration::from_millis(1100),
@@ -204,7 +204,7 @@ async fn a_leader_that_nobody_confirms_for_a_moment_keeps_its_sessions() {
     let group = Group::start_with(timings).await;
     let leader = group.leader().await;
     let servers: Vec<_> =
-        (0..3).map(|place| SessionServer::start(group.role(place).clone())).collect();
+        (0..3).map(|position| SessionServer::start(group.role(position).clone())).collect();
     until("the cluster is formed", || group.role(leader).view().cluster.is_some()).await;
     let (stop, stopping) = watch::channel(false);
     let node = SimulatedNode {
@@ -216,10 +216,10 @@ async fn a_leader_that_nobody_confirms_for_a_moment_keeps_its_sessions() {
     let node = tokio::spawn(node.run(stopping));
     until("it renews", || servers[leader].status().renewals > 1).await;
 
-    let followers: Vec<usize> = (0..3).filter(|place| *place != leader).collect();
+    let followers: Vec<usize> = (0..3).filter(|position| *position != leader).collect();
     let stall = timings.lease * 3 / 10;
-    for place in &followers {
-        group.role(*place).voter.node.raft().external_request(move |_| {
+    for position in &followers {
+        group.role(*position).voter.node.raft().external_request(move |_| {
             let (_held, go_on) = std::sync::mpsc::channel::<()>();
             let _timed_out = tokio::task::block_in_place(|| go_on.recv_timeout(stall));
         });
@@ -234,8 +234,8 @@ async fn a_leader_that_nobody_confirms_for_a_moment_keeps_its_sessions() {
     assert_eq!((account.sessions, account.lapses, account.declared_gone), (1, 0, 0));
     // A proposal that is bound to a term is refused by a follower, and for any other term.
     let term = group.role(leader).voter.leading_term().unwrap();
-    for (place, term) in [(followers[0], term), (leader, term - 1)] {
-        let answer = group.role(place).propose_in(term, Command::Noop, PATIENCE).await;
+    for (position, term) in [(followers[0], term), (leader, term - 1)] {
+        let answer = group.role(position).propose_in(term, Command::Noop, TIMEOUT).await;
         let is_refused = matches!(answer, Answer::Refused { reason: Refusal::NoLeader, .. });
         assert!(is_refused, "{answer:?}");
     }
@@ -251,12 +251,12 @@ async fn a_removal_that_was_made_and_not_recorded_is_admitted_when_it_is_repeate
     let change = VoterChange::Remove { name: name.clone(), force: true };
     let remove = |operation| {
         let request = VoterRequest { operation, change: change.clone(), dry_run: false };
-        role.change_voters(request, PATIENCE)
+        role.change_voters(request, TIMEOUT)
     };
     let operation = OperationId::random();
     let begins = Command::RecordVoterChange { change: format!("begin to {change}") };
-    role.propose_as(operation.begun(), begins, PATIENCE).await;
-    let id = role.voter.other(&name).unwrap().id;
+    role.propose_as(operation.begun(), begins, TIMEOUT).await;
+    let id = role.voter.other_member(&name).unwrap().id;
     let removal = ChangeMembers::RemoveVoters(BTreeSet::from([id]));
     role.voter.node.raft().change_membership(removal, false).await.unwrap();
 
@@ -271,7 +271,7 @@ async fn a_removal_that_was_made_and_not_recorded_is_admitted_when_it_is_repeate
 
 // M3: one bit of the snapshot flips while the voter is down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_with_a_damaged_snapshot_does_not_take_part() {
+async fn voter_with_a_damaged_snapshot_does_not_start() {
     let mut group = Group::start().await;
     let leader = group.leader().await;
     let index = group.admit(leader, 5).await;
@@ -301,12 +301,12 @@ async fn a_voter_with_a_damaged_snapshot_does_not_take_part() {
 // A leader is isolated with the maximum number of entries in flight. A snapshot then replaces its
 // log, and openraft never completes those writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn entries_that_a_snapshot_replaced_keep_no_place_at_the_next_leader() {
+async fn entries_replaced_by_a_snapshot_release_their_in_flight_permits() {
     let mut group = Group::start().await;
     let cut_off = group.leader().await;
     let index = group.admit(cut_off, 1).await;
-    let others: Vec<usize> = (0..3).filter(|place| *place != cut_off).collect();
-    let next = group.role(cut_off).voter.other(&group.configs[others[0]].name).unwrap().id;
+    let others: Vec<usize> = (0..3).filter(|position| *position != cut_off).collect();
+    let next = group.role(cut_off).voter.other_member(&group.configs[others[0]].name).unwrap().id;
     group.stop_one(others[0]).await;
     group.stop_one(others[1]).await;
     let voter = &group.role(cut_off).voter;
@@ -331,7 +331,7 @@ async fn entries_that_a_snapshot_replaced_keep_no_place_at_the_next_leader() {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    let leads = timeout(PATIENCE, leads).await;
+    let leads = timeout(TIMEOUT, leads).await;
     assert!(leads.is_ok(), "{:?}", group.role(cut_off).voter.node.metrics().borrow());
     assert!(group.admit(cut_off, 1).await > last.index);
 }
@@ -343,7 +343,7 @@ async fn a_voter_whose_log_fails_ends_and_says_why() {
     let leader = group.leader().await;
     group.role(leader).voter.node.log().close();
 
-    let why = timeout(PATIENCE, group.role(leader).ended()).await.unwrap();
+    let why = timeout(TIMEOUT, group.role(leader).ended()).await.unwrap();
 
     assert!(why.as_ref().is_some_and(|why| why.contains("log store")), "{why:?}");
     group.admit((leader + 1) % 3, 1).await;
@@ -353,7 +353,7 @@ async fn a_voter_whose_log_fails_ends_and_says_why() {
 
 // With a hung disk the Raft core publishes no metrics, not even the loss of its leadership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_leader_whose_core_stands_still_does_not_go_on_claiming_to_lead() {
+async fn leader_with_a_stalled_core_stops_claiming_to_lead() {
     let group = Group::start().await;
     let leader = group.leader().await;
     group.admit(leader, 1).await;
@@ -376,7 +376,7 @@ async fn a_leader_whose_core_stands_still_does_not_go_on_claiming_to_lead() {
 // A superseded directory behaves like this: it accepts the handshake and closes the connection at
 // the first request.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_only_greets_is_not_called_without_a_pause() {
+async fn reconnects_pause_for_a_voter_that_closes_after_the_handshake() {
     let mut group = Group::start().await;
     let gone = (group.leader().await + 1) % 3;
     let greeting = group.role(gone).voter.peers.greeting();

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use super::config::{Timings, VoterConfig};
 use super::diagnostics::host_info;
-use super::diagnostics::last_seen::Sightings;
-use super::diagnostics::stats::Figures;
+use super::diagnostics::last_seen::LastSeen;
+use super::diagnostics::stats::Stats;
 use super::directory::LocalDirectory;
 use super::drill::Drill;
 use super::health::HealthBoard;
@@ -53,9 +53,9 @@ pub(crate) struct VoterContext {
 
     // The nodes and the status.
     pub(super) sessions: SessionQueue,
-    pub(super) last_seen: Sightings,
+    pub(super) last_seen: LastSeen,
     pub(super) health_reports: HealthBoard,
-    pub(super) stats: Figures,
+    pub(super) stats: Stats,
 }
 
 /// Where a proposal is sent now, or why it cannot be sent.
@@ -101,7 +101,7 @@ impl VoterContext {
 
     /// Counts the live voters regardless of a drill, and returns why they reject this voter, if
     /// they do.
-    pub(crate) fn seen(&self) -> (Quorum, Option<HelloRefusal>) {
+    pub(crate) fn observed_quorum(&self) -> (Quorum, Option<HelloRefusal>) {
         let members = self.members();
         let liveness = Liveness {
             own_name: self.name(),
@@ -121,11 +121,11 @@ impl VoterContext {
             let is_alone = members.voters().len() == 1;
             return members.quorum(|name| name == self.name() && !is_alone);
         }
-        self.seen().0
+        self.observed_quorum().0
     }
 
     /// Returns whether this voter shows another member as live.
-    pub(crate) fn counts(&self, contact: &Contact) -> bool {
+    pub(crate) fn counts_as_live(&self, contact: &Contact) -> bool {
         contact.counts_as_live(self.config.timings.voter_silent, self.directory.is_halted())
     }
 
@@ -171,8 +171,10 @@ impl VoterContext {
             return Some(self.name().to_owned());
         }
         let contacts = self.contacts.all();
-        let mut leading =
-            contacts.into_iter().filter(|(_, c)| self.counts(c) && c.report.leads).peekable();
+        let mut leading = contacts
+            .into_iter()
+            .filter(|(_, c)| self.counts_as_live(c) && c.report.leads)
+            .peekable();
         // If two voters claim to lead, prefer the one that this voter follows.
         let followed = self.followed();
         let first = leading.peek().map(|(name, _)| name.clone());
@@ -200,7 +202,7 @@ impl VoterContext {
         if self.drill.is_active() {
             return Route::NoMajority;
         }
-        match self.seen() {
+        match self.observed_quorum() {
             (quorum, _) if !quorum.is_held() => return Route::NoMajority,
             (_, Some(refusal)) => return Route::KeptOut(refusal),
             _ => {}
@@ -245,7 +247,7 @@ impl VoterContext {
 
     /// Returns the nodes that have contacted this voter recently, with their incarnations. Returns
     /// `None` if the metadata is the better source, because a leader has maintained it recently.
-    pub(crate) fn nodes_heard(&self) -> Option<BTreeMap<NodeId, u64>> {
+    pub(crate) fn live_nodes(&self) -> Option<BTreeMap<NodeId, u64>> {
         // Within this time a node tries every voter, even if some do not answer.
         let round = self.config.timings.lease * 2;
         let led = self.leadership.last_led();
@@ -265,13 +267,13 @@ impl VoterContext {
             last_admitted_age_ms: admitted.map(|admitted| millis(admitted.elapsed())),
             admin_address: self.admin_address.clone(),
             load: leads.then(|| self.stats.load()),
-            facts: self.facts(),
+            facts: self.host_info(),
             drill_ms_left: self.drill.remaining().map(millis),
         }
     }
 
     /// Describes this voter's process and machine.
-    pub(crate) fn facts(&self) -> VoterFacts {
+    pub(crate) fn host_info(&self) -> VoterFacts {
         VoterFacts {
             version: concat!(env!("CARGO_PKG_VERSION"), "+", env!("PALISADE_BUILD")).to_owned(),
             failure_domain: self.config.failure_domain.clone(),
@@ -291,7 +293,7 @@ impl VoterContext {
     }
 
     /// Returns the member with this name, unless it is this voter.
-    pub(crate) fn other(&self, name: &str) -> Option<Member> {
+    pub(crate) fn other_member(&self, name: &str) -> Option<Member> {
         self.members().by_name(name).filter(|member| member.id != self.node.id()).cloned()
     }
 
@@ -302,7 +304,7 @@ impl VoterContext {
             return;
         }
         if let Some(load) = &report.load {
-            self.stats.take_load(load.clone());
+            self.stats.set_load(load.clone());
         }
         let now = Instant::now();
         // A halted voter applies nothing, so its metadata keeps ageing.

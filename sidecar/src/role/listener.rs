@@ -28,18 +28,19 @@ use crate::wire::{WIRE_VERSION, data, frame, hello};
 /// The number of connections from voters that are served at once.
 const CONNECTIONS_MAX: usize = 512;
 /// The number of connections that may be waiting for their handshake.
-const STRANGERS_MAX: usize = 512;
+const PENDING_HANDSHAKES_MAX: usize = 512;
 /// The maximum size of a hello message.
 const HELLO_BYTES_MAX: u32 = 4096;
 /// The time that a caller has for each step of its handshake.
-const HELLO_WITHIN: Duration = Duration::from_secs(2);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay after a failed `accept`, which usually means that no file descriptor is free.
-const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Accepts connections until the task is aborted.
 pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let mut strangers = Strangers::new(Descriptors::of_process().for_strangers(STRANGERS_MAX));
+    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let mut strangers =
+        Strangers::new(Descriptors::of_process().for_strangers(PENDING_HANDSHAKES_MAX));
     let (mut connections, not_accepted) = (JoinSet::new(), RareWarning::default());
     loop {
         while connections.try_join_next().is_some() {}
@@ -49,13 +50,13 @@ pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener
                 if not_accepted.is_due() {
                     tracing::warn!(%error, "cannot accept a connection");
                 }
-                sleep(ACCEPT_AGAIN).await;
+                sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
-        let (voter, places) = (Arc::clone(&voter), Arc::clone(&places));
+        let (voter, slots) = (Arc::clone(&voter), Arc::clone(&slots));
         strangers.serve(&mut connections, |unknown| async move {
-            if let Err(error) = serve(&voter, stream, from, unknown, &places).await {
+            if let Err(error) = serve(&voter, stream, from, unknown, &slots).await {
                 tracing::debug!(%from, %error, "a connection ended");
             }
         });
@@ -70,11 +71,11 @@ async fn serve(
     mut stream: TcpStream,
     from: SocketAddr,
     unknown: Unknown,
-    places: &Semaphore,
+    slots: &Semaphore,
 ) -> Result<(), FrameError> {
     stream.set_nodelay(true)?;
     let mut magic = [0; 8];
-    let Ok(read) = timeout(HELLO_WITHIN, stream.read_exact(&mut magic)).await else {
+    let Ok(read) = timeout(HELLO_TIMEOUT, stream.read_exact(&mut magic)).await else {
         return Ok(());
     };
     read?;
@@ -85,13 +86,13 @@ async fn serve(
             voter.sessions.push(SessionConnection { stream, from });
             Ok(())
         }
-        VOTER_MAGIC => serve_voter(voter, stream, unknown, places).await,
-        _ => turn_away(voter, stream, magic).await,
+        VOTER_MAGIC => serve_voter(voter, stream, unknown, slots).await,
+        _ => reject_wrong_port(voter, stream, magic).await,
     }
 }
 
 /// Tells a client that meant to reach another port which port it has reached.
-async fn turn_away(
+async fn reject_wrong_port(
     voter: &VoterContext,
     stream: TcpStream,
     first: [u8; 8],
@@ -120,9 +121,9 @@ async fn serve_voter(
     voter: &Arc<VoterContext>,
     mut stream: TcpStream,
     unknown: Unknown,
-    places: &Semaphore,
+    slots: &Semaphore,
 ) -> Result<(), FrameError> {
-    let Ok(hello) = timeout(HELLO_WITHIN, read_hello(&mut stream)).await else { return Ok(()) };
+    let Ok(hello) = timeout(HELLO_TIMEOUT, read_hello(&mut stream)).await else { return Ok(()) };
     let caller = match hello? {
         Ok((hello, introduction)) => Caller { hello, introduction },
         Err(refusal) => {
@@ -136,7 +137,7 @@ async fn serve_voter(
         return Ok(());
     }
     drop(unknown);
-    let Ok(_place) = places.try_acquire() else { return Ok(()) };
+    let Ok(_slot) = slots.try_acquire() else { return Ok(()) };
     loop {
         let request = read_frame(&mut stream, FRAME_BYTES_MAX).await?;
         if !is_served(voter, &caller, &request) {

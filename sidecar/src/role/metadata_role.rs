@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::config::{StartError, Timings, VoterConfig, VoterOptions};
 use super::context::VoterContext;
-use super::proposer::Asked;
+use super::proposer::LeaderRequest;
 use super::session_queue::SessionConnection;
 use super::start;
 use crate::state::{
@@ -117,7 +117,7 @@ impl MetadataRole {
     ///
     /// The answers mean the same as for [`propose_as`](MetadataRole::propose_as).
     pub async fn change_voters(&self, request: VoterRequest, deadline: Duration) -> Answer {
-        self.voter.ask(Asked::Voters(request), deadline).await
+        self.voter.submit(LeaderRequest::Voters(request), deadline).await
     }
 
     /// Transfers the leadership, if this voter has it, to a live and up-to-date voter. Call it
@@ -126,7 +126,7 @@ impl MetadataRole {
         if self.voter.leading_term().is_none() {
             return true;
         }
-        let successor = self.voter.successor().ok().and_then(|name| self.voter.other(&name));
+        let successor = self.voter.successor().ok().and_then(|name| self.voter.other_member(&name));
         match successor {
             Some(successor) => self.voter.hand_over(&successor).await,
             None => false,
@@ -224,7 +224,7 @@ impl MetadataRole {
     }
 
     /// Records that a node has contacted this voter.
-    pub(crate) fn hear_node(&self, node: NodeId, incarnation: u64) {
+    pub(crate) fn record_node_contact(&self, node: NodeId, incarnation: u64) {
         self.voter.last_seen.note(node, incarnation);
     }
 
@@ -232,7 +232,7 @@ impl MetadataRole {
     /// recently. The list is empty while a leader monitors the nodes.
     #[must_use]
     pub fn silent_nodes(&self) -> Vec<NodeId> {
-        let Some(heard) = self.voter.nodes_heard() else { return Vec::new() };
+        let Some(heard) = self.voter.live_nodes() else { return Vec::new() };
         let view = self.view();
         let live = view.nodes().filter(|node| !node.gone).map(|node| node.id);
         live.filter(|node| !heard.contains_key(node)).collect()

@@ -21,10 +21,10 @@ pub(crate) const ENTRIES_IN_FLIGHT_MAX: usize = 4;
 /// A caller's deadline is capped at this value.
 pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(60);
 /// The polling interval for changes that send no notification.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The result of one attempt to have the leader commit a request.
-pub(crate) enum Local {
+pub(crate) enum Attempt {
     Answered(Answer),
     NotLeading,
     /// The outcome is unknown: the change may be in the log.
@@ -33,44 +33,46 @@ pub(crate) enum Local {
 
 /// A request that only the leader can carry out.
 #[derive(Debug)]
-pub(crate) enum Asked {
+pub(crate) enum LeaderRequest {
     Proposal { proposal: Proposal, bytes: usize },
     Voters(VoterRequest),
 }
 
-impl Asked {
+impl LeaderRequest {
     fn operation(&self) -> OperationId {
         match self {
-            Asked::Proposal { proposal, .. } => proposal.operation,
-            Asked::Voters(request) => request.operation,
+            LeaderRequest::Proposal { proposal, .. } => proposal.operation,
+            LeaderRequest::Voters(request) => request.operation,
         }
     }
 
     /// Returns whether a retry with the same operation id is idempotent.
     fn repeats_safely(&self) -> bool {
         match self {
-            Asked::Proposal { proposal, .. } => proposal.repeats_safely(),
+            LeaderRequest::Proposal { proposal, .. } => proposal.repeats_safely(),
             // A membership change that is already in effect is not applied again.
-            Asked::Voters(_) => true,
+            LeaderRequest::Voters(_) => true,
         }
     }
 
     /// Returns whether the answer to a retry also covers an earlier attempt that may be in the log.
     /// A refusal does not if it came from before the log, or from the current membership.
-    fn settles(&self, answer: &Answer) -> bool {
+    fn is_conclusive(&self, answer: &Answer) -> bool {
         match (self, answer) {
-            (Asked::Proposal { .. }, Answer::Refused { retry_after, .. }) => retry_after.is_zero(),
-            (Asked::Voters(_), Answer::Refused { .. }) => false,
+            (LeaderRequest::Proposal { .. }, Answer::Refused { retry_after, .. }) => {
+                retry_after.is_zero()
+            }
+            (LeaderRequest::Voters(_), Answer::Refused { .. }) => false,
             _ => true,
         }
     }
 
     fn forwarded(&self, deadline_ms: u64) -> Request {
         match self {
-            Asked::Proposal { proposal, .. } => {
+            LeaderRequest::Proposal { proposal, .. } => {
                 Request::Propose { proposal: proposal.clone(), deadline_ms }
             }
-            Asked::Voters(request) => {
+            LeaderRequest::Voters(request) => {
                 Request::ChangeVoters { request: request.clone(), deadline_ms }
             }
         }
@@ -80,14 +82,14 @@ impl Asked {
 impl VoterContext {
     /// Proposes from any voter. See [`propose_as`](super::MetadataRole::propose_as).
     pub(crate) async fn propose(&self, proposal: Proposal, deadline: Duration) -> Answer {
-        match self.sized(&proposal) {
-            Ok(bytes) => self.ask(Asked::Proposal { proposal, bytes }, deadline).await,
+        match self.checked_size(&proposal) {
+            Ok(bytes) => self.submit(LeaderRequest::Proposal { proposal, bytes }, deadline).await,
             Err(refused) => refused,
         }
     }
 
     /// Sends a request to the leader, and retries across leader changes until the deadline.
-    pub(crate) async fn ask(&self, asked: Asked, deadline: Duration) -> Answer {
+    pub(crate) async fn submit(&self, asked: LeaderRequest, deadline: Duration) -> Answer {
         let until = Instant::now() + deadline.min(DEADLINE_MAX);
         let unknown = Answer::Unknown { operation_id: asked.operation() };
         let (mut contacts, mut metrics) = (self.contacts.changed(), self.node.metrics());
@@ -96,14 +98,16 @@ impl VoterContext {
             let route = self.route();
             let refusal = match &route {
                 Route::Here | Route::To { .. } => {
-                    match self.ask_leader(&route, &asked, until).await {
-                        Local::Answered(answer) if may_be_in_log && !asked.settles(&answer) => {
+                    match self.submit_once(&route, &asked, until).await {
+                        Attempt::Answered(answer)
+                            if may_be_in_log && !asked.is_conclusive(&answer) =>
+                        {
                             return unknown;
                         }
-                        Local::Answered(answer) => return answer,
-                        Local::NotLeading => {}
-                        Local::Lost if !asked.repeats_safely() => return unknown,
-                        Local::Lost => may_be_in_log = true,
+                        Attempt::Answered(answer) => return answer,
+                        Attempt::NotLeading => {}
+                        Attempt::Lost if !asked.repeats_safely() => return unknown,
+                        Attempt::Lost => may_be_in_log = true,
                     }
                     Refusal::NoLeader
                 }
@@ -124,18 +128,18 @@ impl VoterContext {
             tokio::select! {
                 _ = contacts.changed() => {}
                 _ = metrics.changed() => {}
-                () = sleep_until(until.min(Instant::now() + LOOK_AGAIN)) => {}
+                () = sleep_until(until.min(Instant::now() + POLL_INTERVAL)) => {}
             }
         }
     }
 
-    async fn ask_leader(&self, route: &Route, asked: &Asked, until: Instant) -> Local {
+    async fn submit_once(&self, route: &Route, asked: &LeaderRequest, until: Instant) -> Attempt {
         match (route, asked) {
             (Route::To { name }, _) => self.forward(name, asked, until).await,
-            (_, Asked::Proposal { proposal, bytes }) => {
+            (_, LeaderRequest::Proposal { proposal, bytes }) => {
                 self.propose_here(proposal.clone(), *bytes, until).await
             }
-            (_, Asked::Voters(request)) => self.change_voters(request, until).await,
+            (_, LeaderRequest::Voters(request)) => self.change_voters(request, until).await,
         }
     }
 
@@ -152,17 +156,17 @@ impl VoterContext {
             return ProposeAnswer::NotLeading;
         }
         match self.propose_here(proposal, bytes, until).await {
-            Local::Answered(answer) => ProposeAnswer::Answered(answer),
-            Local::NotLeading => ProposeAnswer::NotLeading,
-            Local::Lost => ProposeAnswer::Answered(Answer::Unknown { operation_id }),
+            Attempt::Answered(answer) => ProposeAnswer::Answered(answer),
+            Attempt::NotLeading => ProposeAnswer::NotLeading,
+            Attempt::Lost => ProposeAnswer::Answered(Answer::Unknown { operation_id }),
         }
     }
 
     /// Waits until a voter is no longer live.
-    async fn lost(&self, name: &str) {
+    async fn wait_until_lost(&self, name: &str) {
         let silent = self.config.timings.voter_silent;
         while self.contacts.get(name).is_some_and(|contact| contact.is_live(silent)) {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -171,7 +175,7 @@ impl VoterContext {
         let proposal = Proposal { operation: OperationId::random(), command: Command::Noop };
         let bytes = encode(&proposal).len();
         let local = self.propose_here(proposal, bytes, Instant::now() + deadline).await;
-        matches!(local, Local::Answered(Answer::Admitted { .. }))
+        matches!(local, Attempt::Answered(Answer::Admitted { .. }))
     }
 
     /// Proposes a decision that only the leader of `term` may make, such as the expiry of a lease.
@@ -183,7 +187,7 @@ impl VoterContext {
         deadline: Duration,
     ) -> Answer {
         let operation_id = operation_of(&proposal);
-        let bytes = match self.sized(&proposal) {
+        let bytes = match self.checked_size(&proposal) {
             Ok(bytes) => bytes,
             Err(refused) => return refused,
         };
@@ -191,14 +195,14 @@ impl VoterContext {
             return self.refuse(Refusal::NoLeader);
         }
         match self.propose_here(proposal, bytes, Instant::now() + deadline).await {
-            Local::Answered(answer) => answer,
-            Local::NotLeading => self.refuse(Refusal::NoLeader),
-            Local::Lost => Answer::Unknown { operation_id },
+            Attempt::Answered(answer) => answer,
+            Attempt::NotLeading => self.refuse(Refusal::NoLeader),
+            Attempt::Lost => Answer::Unknown { operation_id },
         }
     }
 
     /// Returns the encoded size of a proposal, or a refusal if it is too large.
-    fn sized(&self, proposal: &impl serde::Serialize) -> Result<usize, Answer> {
+    fn checked_size(&self, proposal: &impl serde::Serialize) -> Result<usize, Answer> {
         let bytes = encode(proposal).len();
         if bytes <= COMMAND_BYTES_MAX {
             return Ok(bytes);
@@ -213,41 +217,41 @@ impl VoterContext {
         proposal: impl Into<AnyProposal>,
         bytes: usize,
         until: Instant,
-    ) -> Local {
+    ) -> Attempt {
         let proposal = proposal.into();
         let operation_id = operation_of(&proposal);
         let answered = match self.proposals.push(proposal, bytes) {
             Ok(answered) => answered,
-            Err(PushError::Full) => return Local::Answered(self.refuse(Refusal::Busy)),
-            Err(PushError::Closed) => return Local::NotLeading,
+            Err(PushError::Full) => return Attempt::Answered(self.refuse(Refusal::Busy)),
+            Err(PushError::Closed) => return Attempt::NotLeading,
         };
         match timeout_at(until, answered).await {
             Ok(Ok((index, Outcome::Done(response)))) => {
-                Local::Answered(Answer::Admitted { index, operation_id, response })
+                Attempt::Answered(Answer::Admitted { index, operation_id, response })
             }
-            Ok(Ok((_, Outcome::Refused(reason)))) => Local::Answered(self.refuse(reason)),
-            Ok(Err(_dropped)) => Local::Lost,
-            Err(_elapsed) => Local::Answered(Answer::Unknown { operation_id }),
+            Ok(Ok((_, Outcome::Refused(reason)))) => Attempt::Answered(self.refuse(reason)),
+            Ok(Err(_dropped)) => Attempt::Lost,
+            Err(_elapsed) => Attempt::Answered(Answer::Unknown { operation_id }),
         }
     }
 
-    async fn forward(&self, name: &str, asked: &Asked, until: Instant) -> Local {
-        let Some(leader) = self.other(name) else { return Local::NotLeading };
+    async fn forward(&self, name: &str, asked: &LeaderRequest, until: Instant) -> Attempt {
+        let Some(leader) = self.other_member(name) else { return Attempt::NotLeading };
         let remaining = until.saturating_duration_since(Instant::now());
         let request = asked.forwarded(millis(remaining));
         let called = tokio::select! {
             called = self.peers.call(&leader, request, remaining) => called,
             // A silent leader will not answer, but its successor may.
-            () = self.lost(name) => return Local::Lost,
+            () = self.wait_until_lost(name) => return Attempt::Lost,
         };
         match called {
             // A failing or deposed leader does not know the outcome, but its successor may.
-            Ok(Response::Propose(ProposeAnswer::Answered(Answer::Unknown { .. }))) => Local::Lost,
-            Ok(Response::Propose(ProposeAnswer::Answered(answer))) => Local::Answered(answer),
-            Ok(Response::Propose(ProposeAnswer::NotLeading)) => Local::NotLeading,
-            Ok(_) => Local::Lost,
-            Err(error) if error.may_have_arrived() => Local::Lost,
-            Err(_) => Local::NotLeading,
+            Ok(Response::Propose(ProposeAnswer::Answered(Answer::Unknown { .. }))) => Attempt::Lost,
+            Ok(Response::Propose(ProposeAnswer::Answered(answer))) => Attempt::Answered(answer),
+            Ok(Response::Propose(ProposeAnswer::NotLeading)) => Attempt::NotLeading,
+            Ok(_) => Attempt::Lost,
+            Err(error) if error.may_have_arrived() => Attempt::Lost,
+            Err(_) => Attempt::NotLeading,
         }
     }
 }
@@ -318,12 +322,12 @@ mod tests {
     use crate::role::VoterChange;
 
     #[test]
-    fn only_the_state_machine_refuses_what_may_be_in_the_log() {
+    fn only_a_state_machine_refusal_is_conclusive_after_an_unknown_outcome() {
         let operation = OperationId::random();
         let proposal = Proposal { operation, command: Command::Noop };
-        let proposal = Asked::Proposal { proposal, bytes: 0 };
+        let proposal = LeaderRequest::Proposal { proposal, bytes: 0 };
         let change = VoterChange::Remove { name: "v3".into(), force: false };
-        let voters = Asked::Voters(VoterRequest { operation, change, dry_run: false });
+        let voters = LeaderRequest::Voters(VoterRequest { operation, change, dry_run: false });
         let refused = |reason, retry_ms| Answer::Refused {
             reason,
             live: 3,
@@ -332,14 +336,14 @@ mod tests {
             retry_after: Duration::from_millis(retry_ms),
         };
 
-        assert!(!proposal.settles(&refused(Refusal::Busy, 1000)));
-        assert!(proposal.settles(&refused(Refusal::StreamExists { name: "s".into() }, 0)));
-        assert!(!voters.settles(&refused(Refusal::VoterNotFound { name: "v3".into() }, 0)));
+        assert!(!proposal.is_conclusive(&refused(Refusal::Busy, 1000)));
+        assert!(proposal.is_conclusive(&refused(Refusal::StreamExists { name: "s".into() }, 0)));
+        assert!(!voters.is_conclusive(&refused(Refusal::VoterNotFound { name: "v3".into() }, 0)));
         let admitted = Answer::Admitted {
             index: 1,
             operation_id: operation,
             response: crate::state::Done::Nothing,
         };
-        assert!(proposal.settles(&admitted) && voters.settles(&admitted));
+        assert!(proposal.is_conclusive(&admitted) && voters.is_conclusive(&admitted));
     }
 }

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use super::config::{StartError, VoterConfig, VoterOptions};
 use super::context::{VoterContext, millis};
 use super::diagnostics::host_info;
-use super::diagnostics::last_seen::Sightings;
-use super::diagnostics::stats::Figures;
+use super::diagnostics::last_seen::LastSeen;
+use super::diagnostics::stats::Stats;
 use super::directory::LocalDirectory;
 use super::drill::Drill;
 use super::health::HealthBoard;
@@ -49,7 +49,7 @@ const LAG_ENTRIES: u64 = 20_000;
 /// The number of snapshot bytes in one frame.
 const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
 /// The time that a voter has to store a chunk or a whole snapshot, in milliseconds.
-const SNAPSHOT_WITHIN_MS: u64 = 10_000;
+const SNAPSHOT_TIMEOUT_MS: u64 = 10_000;
 /// The number of entries in one append. The log store limits the bytes.
 const APPEND_ENTRIES_MAX: u64 = 256;
 
@@ -76,7 +76,7 @@ async fn open_and_spawn(
     listener: TcpListener,
 ) -> Result<Arc<VoterContext>, StartError> {
     let founder = check(&config, &options)?;
-    let bound = notice_the_vanished(&listener).and_then(|()| listener.local_addr());
+    let bound = enable_keepalive(&listener).and_then(|()| listener.local_addr());
     let bound = bound.map_err(|source| StartError::Listen { address: config.listen, source })?;
     let (path, name) = (config.data_directory.clone(), config.name.clone());
     let opened = tokio::task::spawn_blocking(move || open(&path, &name, founder)).await;
@@ -115,9 +115,9 @@ async fn open_and_spawn(
         leader_checks,
         drill: Drill::default(),
         sessions: SessionQueue::new(),
-        last_seen: Sightings::default(),
+        last_seen: LastSeen::default(),
         health_reports: HealthBoard::default(),
-        stats: Figures::default(),
+        stats: Stats::default(),
         config,
     });
     // The voter with the lowest name forms the cluster, unless its directory has been in one
@@ -142,7 +142,7 @@ fn own_address(
 
 /// Enables TCP keepalive. This side never writes first, so a connection from a machine that lost
 /// power would otherwise hold its slot forever.
-fn notice_the_vanished(listener: &TcpListener) -> std::io::Result<()> {
+fn enable_keepalive(listener: &TcpListener) -> std::io::Result<()> {
     // Accepted sockets inherit the option. Source: tcp(7).
     let keepalive =
         TcpKeepalive::new().with_time(KEEPALIVE_AFTER).with_interval(KEEPALIVE_INTERVAL);
@@ -160,12 +160,12 @@ fn spawn_tasks(
     tasks.spawn(listener::run_listener(Arc::clone(voter), listener));
     tasks.spawn(proposer::run_proposer(Arc::clone(voter), batches));
     tasks.spawn(leader_check::run_leader_checks(Arc::clone(voter), rounds));
-    tasks.spawn(pre_vote::run_candidacy(Arc::clone(voter)));
-    tasks.spawn(duties::run_leading(Arc::clone(voter)));
-    tasks.spawn(duties::run_fence(Arc::clone(voter)));
+    tasks.spawn(pre_vote::run_elections(Arc::clone(voter)));
+    tasks.spawn(duties::run_leader_duties(Arc::clone(voter)));
+    tasks.spawn(duties::run_stale_leader_guard(Arc::clone(voter)));
     tasks.spawn(duties::run_joining(Arc::clone(voter)));
     tasks.spawn(duties::run_rate_sampler(Arc::clone(voter)));
-    tasks.spawn(pings::run_contacts(Arc::clone(voter)));
+    tasks.spawn(pings::run_pings(Arc::clone(voter)));
     tasks.spawn(change::run_promotion(Arc::clone(voter)));
     tasks.spawn(divergence::run_digests(Arc::clone(voter)));
     if let Some(reason) = voter.directory.halt_reason() {
@@ -269,7 +269,7 @@ fn raft_config(config: &VoterConfig) -> Config {
         election_timeout_min: millis(timings.election_min),
         // Followers reject other candidates for this long after the leader's last message.
         election_timeout_max: millis(timings.election_max),
-        install_snapshot_timeout: SNAPSHOT_WITHIN_MS,
+        install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
         max_payload_entries: APPEND_ENTRIES_MAX,
         replication_lag_threshold: LAG_ENTRIES,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(SNAPSHOT_ENTRIES),

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::server::Shared;
+use super::server::SessionContext;
 use super::{control, lease, lookup};
 use crate::descriptors::Descriptors;
 use crate::rare_warning::RareWarning;
@@ -26,13 +26,13 @@ use crate::wire::version::NEWEST_VERSION;
 /// the number.
 pub const LANES_MAX: usize = 2_048;
 /// The number of connections that may be waiting for their hello.
-const STRANGERS_MAX: usize = 1_024;
+const PENDING_HANDSHAKES_MAX: usize = 1_024;
 /// The time that a new connection has to send its hello.
-const HELLO_WAIT: Duration = Duration::from_secs(5);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The connection slots for each kind of connection.
 #[derive(Debug)]
-pub(super) struct Places {
+pub(super) struct ConnectionSlots {
     lease: Semaphore,
     control: Semaphore,
     lookup: Semaphore,
@@ -41,18 +41,18 @@ pub(super) struct Places {
     full: RareWarning,
 }
 
-impl Default for Places {
-    fn default() -> Places {
+impl Default for ConnectionSlots {
+    fn default() -> ConnectionSlots {
         let descriptors = Descriptors::of_process();
         let per_lane = descriptors.for_lane(LANES_MAX);
         // Each node has an extra look-up connection to every voter for its health reports.
         let lookups = descriptors.for_lane(2 * LANES_MAX);
         let [lease, control, lookup] = [per_lane, per_lane, lookups].map(Semaphore::new);
-        Places { lease, control, lookup, per_lane, lookups, full: RareWarning::default() }
+        ConnectionSlots { lease, control, lookup, per_lane, lookups, full: RareWarning::default() }
     }
 }
 
-impl Places {
+impl ConnectionSlots {
     /// Returns the connection limit for one kind.
     fn count(&self, lane: Lane) -> usize {
         if lane == Lane::Lookup { self.lookups } else { self.per_lane }
@@ -69,11 +69,12 @@ impl Places {
 
 /// Serves connections until the server stops.
 pub(super) async fn run(
-    shared: Arc<Shared>,
+    context: Arc<SessionContext>,
     mut connections: mpsc::Receiver<SessionConnection>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let mut strangers = Strangers::new(Descriptors::of_process().for_strangers(STRANGERS_MAX));
+    let mut strangers =
+        Strangers::new(Descriptors::of_process().for_strangers(PENDING_HANDSHAKES_MAX));
     let mut lanes = JoinSet::new();
     loop {
         let connection = tokio::select! {
@@ -82,10 +83,10 @@ pub(super) async fn run(
             Some(_ended) = lanes.join_next() => continue,
         };
         let Some(connection) = connection else { break };
-        let shared = shared.clone();
+        let context = context.clone();
         strangers.serve(&mut lanes, |unknown| async move {
             let from = connection.from;
-            if let Err(error) = serve(&shared, connection.stream, unknown).await {
+            if let Err(error) = serve(&context, connection.stream, unknown).await {
                 tracing::debug!(%from, %error, "a session connection ended");
             }
         });
@@ -96,12 +97,12 @@ pub(super) async fn run(
 }
 
 async fn serve(
-    shared: &Arc<Shared>,
+    context: &Arc<SessionContext>,
     mut stream: TcpStream,
     unknown: Unknown,
 ) -> Result<(), WireError> {
     stream.set_nodelay(true)?;
-    let hello: Hello = match within(HELLO_WAIT, receive(&mut stream, HELLO_BYTES_MAX)).await {
+    let hello: Hello = match within(HELLO_TIMEOUT, receive(&mut stream, HELLO_BYTES_MAX)).await {
         // The node runs another release. The first byte of the answer tells it this voter's
         // version.
         Err(WireError::Version { found, supported }) => {
@@ -110,7 +111,7 @@ async fn serve(
         }
         hello => hello?,
     };
-    let view = shared.role.view();
+    let view = context.role.view();
     let Some(cluster) = view.cluster.map(|cluster| cluster.as_u128()) else {
         return send(&mut stream, &HelloAnswer::Refused(HelloRefusal::NotReady)).await;
     };
@@ -121,36 +122,40 @@ async fn serve(
     // Any client may open a look-up connection and leave it idle, so it stays evictable unless it
     // belongs to a node.
     let _unknown = (hello.lane == Lane::Lookup && hello.node.is_none()).then_some(unknown);
-    let Ok(_place) = shared.places.of(hello.lane).try_acquire() else {
-        if shared.places.full.is_due() {
+    let Ok(_slot) = context.slots.of(hello.lane).try_acquire() else {
+        if context.slots.full.is_due() {
             tracing::warn!(
                 name = ?hello.name, lane = ?hello.lane,
                 "refused a session: too many connections; a higher limit on open files may \
                  allow more"
             );
         }
-        let refusal = HelloRefusal::TooMany { connections: shared.places.count(hello.lane) };
+        let refusal = HelloRefusal::TooMany { connections: context.slots.count(hello.lane) };
         return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
     };
     let welcome =
-        Welcome { version: NEWEST_VERSION, ..Welcome::of_voter(cluster, shared.role.name()) };
+        Welcome { version: NEWEST_VERSION, ..Welcome::of_voter(cluster, context.role.name()) };
     send(&mut stream, &HelloAnswer::Welcome(welcome)).await?;
     match hello.lane {
-        Lane::Control => apart(shared, control::serve(shared.clone(), stream, hello)).await,
-        Lane::Lease => lease::serve(shared, stream, &hello).await,
-        Lane::Lookup => apart(shared, lookup::serve(shared.clone(), stream, hello)).await,
+        Lane::Control => {
+            on_side_runtime(context, control::serve(context.clone(), stream, hello)).await
+        }
+        Lane::Lease => lease::serve(context, stream, &hello).await,
+        Lane::Lookup => {
+            on_side_runtime(context, lookup::serve(context.clone(), stream, hello)).await
+        }
         Lane::Data => Ok(()),
     }
 }
 
 /// Serves a connection on the side runtime, where it cannot delay a lease. Dropping the future
 /// aborts it.
-async fn apart(
-    shared: &Shared,
+async fn on_side_runtime(
+    context: &SessionContext,
     lane: impl Future<Output = Result<(), WireError>> + Send + 'static,
 ) -> Result<(), WireError> {
     let mut task = JoinSet::new();
-    task.spawn_on(lane, &shared.side);
+    task.spawn_on(lane, &context.side);
     match task.join_next().await {
         Some(Err(error)) => Err(WireError::Io(std::io::Error::other(error))),
         Some(Ok(outcome)) => outcome,

@@ -10,10 +10,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
-use super::convert::{frame_of, id_of, told_of};
+use super::convert::{frame_of, id_of, reported_terms_of};
 use super::registration::{self, Applicant};
-use super::server::Shared;
-use crate::controller::{GrantSet, News, Promise, Reading, Run, parts_of};
+use super::server::SessionContext;
+use crate::controller::{EpochEvent, GrantSet, Promise, Reading, Run, chunk_grants};
 use crate::state::{Duty, Epoch, LogPoint, Node, NodeId, StorageId, View};
 use crate::wire::WireError;
 use crate::wire::directory::{DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage};
@@ -30,17 +30,17 @@ const MESSAGES_MAX: usize = 64;
 
 /// Serves one control connection until it ends.
 pub(super) async fn serve(
-    shared: Arc<Shared>,
+    context: Arc<SessionContext>,
     mut stream: TcpStream,
     hello: Hello,
 ) -> Result<(), WireError> {
     let first = NodeMessage::receive(&mut stream, RENEWAL_BYTES_MAX);
-    let (registration, history) = match within(shared.timings.lease, first).await? {
+    let (registration, history) = match within(context.timings.lease, first).await? {
         V9(FromNode::Register(registration)) => (registration, None),
         V10(DirectoryRequest::Register(registration, history)) => (registration, Some(history)),
         V10(DirectoryRequest::Check(history)) => {
             let answer =
-                match shared.role.view().is_behind(&hello.name, hello.incarnation, &history) {
+                match context.role.view().is_behind(&hello.name, hello.incarnation, &history) {
                     true => DirectoryAnswer::Behind,
                     false => DirectoryAnswer::NotBehind,
                 };
@@ -52,7 +52,7 @@ pub(super) async fn serve(
         return Err(WireError::Unexpected { expected: "a registration that matches the hello" });
     }
     let applicant = Applicant { registration, known_as: hello.node.map(NodeId), history };
-    let (run, registered) = match registration::register(&shared, &applicant).await {
+    let (run, registered) = match registration::register(&context, &applicant).await {
         Ok(admitted) => admitted,
         Err(refusal) => return refusal.send(&mut stream).await,
     };
@@ -62,30 +62,30 @@ pub(super) async fn serve(
         None => V9(FromVoter::Registered(registered)),
     };
     if let Err(error) = answer.send(&mut stream).await {
-        shared.leases().disconnect(run);
+        context.leases().disconnect(run);
         return Err(error);
     }
-    let (told, questions) = shared.take_control(run.node);
-    shared.elector().connect(run, Reading::now());
-    shared.stirred.notify_one();
+    let (changes, requests) = context.take_control(run.node);
+    context.elector().connect(run, Reading::now());
+    context.elector_wakeup.notify_one();
     tracing::info!(node = hello.name, incarnation = run.incarnation, "session");
-    let outcome = converse(&shared, stream, run, since, told.clone(), questions).await;
+    let outcome = run_session(&context, stream, run, since, changes.clone(), requests).await;
     // If a newer connection has replaced this one, its end says nothing about the node.
-    if shared.drop_control(run.node, &told) {
-        shared.leases().disconnect(run);
-        shared.elector().disconnect(run, Reading::now());
-        shared.stirred.notify_one();
+    if context.drop_control(run.node, &changes) {
+        context.leases().disconnect(run);
+        context.elector().disconnect(run, Reading::now());
+        context.elector_wakeup.notify_one();
     }
     outcome
 }
 
-async fn converse(
-    shared: &Arc<Shared>,
+async fn run_session(
+    context: &Arc<SessionContext>,
     stream: TcpStream,
     run: Run,
     since: MetadataPoint,
-    told: watch::Receiver<()>,
-    questions: mpsc::Receiver<FromVoter>,
+    changes: watch::Receiver<()>,
+    requests: mpsc::Receiver<FromVoter>,
 ) -> Result<(), WireError> {
     let (reader, writer) = stream.into_split();
     let (sender, mut messages) = mpsc::channel(MESSAGES_MAX);
@@ -96,8 +96,8 @@ async fn converse(
     let reports = async {
         while let Some(message) = messages.recv().await {
             match message? {
-                V9(message) => note(shared, run, since, message),
-                V10(DirectoryRequest::Advanced(stamp)) => shared.stamps.report(run, stamp),
+                V9(message) => note(context, run, since, message),
+                V10(DirectoryRequest::Advanced(stamp)) => context.stamps.report(run, stamp),
                 V10(_) => return Err(WireError::Unexpected { expected: "a report" }),
             }
         }
@@ -105,14 +105,14 @@ async fn converse(
     };
     tokio::select! {
         outcome = reports => outcome,
-        outcome = push(shared, writer, run, since, told.clone(), questions) => outcome,
-        () = superseded(told) => Ok(()),
+        outcome = push(context, writer, run, since, changes.clone(), requests) => outcome,
+        () = superseded(changes) => Ok(()),
     }
 }
 
 /// Waits until a newer control connection of the node has replaced this one.
-async fn superseded(mut told: watch::Receiver<()>) {
-    while told.changed().await.is_ok() {}
+async fn superseded(mut changes: watch::Receiver<()>) {
+    while changes.changed().await.is_ok() {}
 }
 
 async fn listen<R: AsyncRead + Unpin>(
@@ -128,47 +128,47 @@ async fn listen<R: AsyncRead + Unpin>(
     }
 }
 
-fn note(shared: &Shared, run: Run, since: MetadataPoint, message: FromNode) {
+fn note(context: &SessionContext, run: Run, since: MetadataPoint, message: FromNode) {
     match message {
-        FromNode::Applied(point) => shared.note_health(run, |health| health.applied = point),
-        FromNode::Reports(reports) => note_reports(shared, run, &reports),
-        FromNode::Promised(answers) => note_promises(shared, run, answers),
+        FromNode::Applied(point) => context.note_health(run, |health| health.applied = point),
+        FromNode::Reports(reports) => note_reports(context, run, &reports),
+        FromNode::Promised(answers) => note_promises(context, run, answers),
         FromNode::Described(reports) => {
-            let mut elector = shared.elector();
+            let mut elector = context.elector();
             for report in reports {
-                elector.describe(run, id_of(report.partition), told_of(report));
+                elector.describe(run, id_of(report.partition), reported_terms_of(report));
             }
             drop(elector);
-            shared.stirred.notify_one();
+            context.elector_wakeup.notify_one();
         }
         FromNode::Copies(reports) => {
-            let mut elector = shared.elector();
+            let mut elector = context.elector();
             for report in reports {
                 let following = report.following.into_iter().map(NodeId).collect();
                 elector.follow(id_of(report.partition), Epoch(report.epoch), following);
             }
             drop(elector);
-            shared.stirred.notify_one();
+            context.elector_wakeup.notify_one();
         }
         FromNode::Holds(streams) => {
-            let view = shared.role.view();
-            let deleted = shared.unclaimed.sort(NodeId(run.node), streams, &view);
+            let view = context.role.view();
+            let deleted = context.unknown_streams.sort(NodeId(run.node), streams, &view);
             if !deleted.is_empty() {
-                shared.tell(run.node, FromVoter::Deleted(deleted));
+                context.send_request(run.node, FromVoter::Deleted(deleted));
             }
         }
         // Metadata from before the registration might not show that the node has rejoined a replica
         // set.
-        FromNode::HasCopies(copies) if point_of(&shared.role.view()) >= since => {
-            for part in parts_of(shared.left_copies(NodeId(run.node), copies)) {
-                shared.tell(run.node, FromVoter::Remove(part));
+        FromNode::HasCopies(copies) if point_of(&context.role.view()) >= since => {
+            for part in chunk_grants(context.stray_replicas(NodeId(run.node), copies)) {
+                context.send_request(run.node, FromVoter::Remove(part));
             }
         }
         FromNode::HasCopies(_) => {}
         FromNode::Failed(copies) => {
             let failed = copies.into_iter().map(|copy| (id_of(copy.partition), copy.fault));
-            shared.copy_news().tell(run, failed.collect());
-            shared.stirred.notify_one();
+            context.replica_health().record(run, failed.collect());
+            context.elector_wakeup.notify_one();
         }
         FromNode::Register(_) => {
             tracing::debug!(node = run.node, "ignoring a second registration on one connection");
@@ -176,35 +176,35 @@ fn note(shared: &Shared, run: Run, since: MetadataPoint, message: FromNode) {
     }
 }
 
-fn note_reports(shared: &Shared, run: Run, reports: &[GrantReport]) {
+fn note_reports(context: &SessionContext, run: Run, reports: &[GrantReport]) {
     for report in reports {
         tracing::debug!(node = run.node, ?report, "a node reported on a grant");
-        shared.note_health(run, |health| match report.outcome {
+        context.note_health(run, |health| match report.outcome {
             GrantReportOutcome::Ready | GrantReportOutcome::ReadyWith { .. } => health.ready += 1,
             GrantReportOutcome::Released => health.ready = health.ready.saturating_sub(1),
             _ => {}
         });
-        let news = match &report.outcome {
-            GrantReportOutcome::Ready => News::Ready,
+        let event = match &report.outcome {
+            GrantReportOutcome::Ready => EpochEvent::Ready,
             GrantReportOutcome::ReadyWith { self_elected } => {
                 let epochs = self_elected.iter().copied().map(Epoch);
-                shared.elector().tell_self_elected(id_of(report.partition), epochs);
-                News::Ready
+                context.elector().tell_self_elected(id_of(report.partition), epochs);
+                EpochEvent::Ready
             }
-            GrantReportOutcome::Released => News::Released,
-            GrantReportOutcome::Fenced { .. } => News::Fenced,
-            GrantReportOutcome::Failed { .. } | GrantReportOutcome::DiskFull => News::Failed,
-            GrantReportOutcome::CutOff => News::CutOff,
+            GrantReportOutcome::Released => EpochEvent::Released,
+            GrantReportOutcome::Fenced { .. } => EpochEvent::Fenced,
+            GrantReportOutcome::Failed { .. } | GrantReportOutcome::DiskFull => EpochEvent::Failed,
+            GrantReportOutcome::CutOff => EpochEvent::CutOff,
             GrantReportOutcome::Taken => continue,
         };
-        shared.elector().tell(run, id_of(report.partition), Epoch(report.epoch), news);
+        context.elector().tell(run, id_of(report.partition), Epoch(report.epoch), event);
     }
-    shared.stirred.notify_one();
+    context.elector_wakeup.notify_one();
 }
 
-fn note_promises(shared: &Shared, run: Run, answers: Vec<PromiseReport>) {
+fn note_promises(context: &SessionContext, run: Run, answers: Vec<PromiseReport>) {
     let now = Reading::now();
-    let mut elector = shared.elector();
+    let mut elector = context.elector();
     for answer in answers {
         let promise = match answer.outcome {
             PromiseOutcome::Given { storage_id, last } => Promise::Given {
@@ -213,7 +213,7 @@ fn note_promises(shared: &Shared, run: Run, answers: Vec<PromiseReport>) {
             },
             PromiseOutcome::Refused { promised } => Promise::Refused { promised: Epoch(promised) },
             PromiseOutcome::Unable { reason } => {
-                let (node, partition) = (shared.name_of(run), answer.partition);
+                let (node, partition) = (context.name_of(run), answer.partition);
                 tracing::warn!(node, ?partition, reason, "a replica cannot promise");
                 Promise::Unable
             }
@@ -222,50 +222,50 @@ fn note_promises(shared: &Shared, run: Run, answers: Vec<PromiseReport>) {
         elector.answer(run, id_of(answer.partition), term, promise, now);
     }
     drop(elector);
-    shared.stirred.notify_one();
+    context.elector_wakeup.notify_one();
 }
 
 /// Pushes the full set of grants and then every change, for as long as this voter leads.
 async fn push<W: AsyncWrite + Unpin>(
-    shared: &Arc<Shared>,
+    context: &Arc<SessionContext>,
     mut writer: W,
     run: Run,
     since: MetadataPoint,
-    mut told: watch::Receiver<()>,
-    mut questions: mpsc::Receiver<FromVoter>,
+    mut changes: watch::Receiver<()>,
+    mut requests: mpsc::Receiver<FromVoter>,
 ) -> Result<(), WireError> {
     // Metadata from before the registration might lack grants that the node rightly holds.
-    if shared.role.applied().wait_for(|applied| *applied >= since.index).await.is_err() {
+    if context.role.applied().wait_for(|applied| *applied >= since.index).await.is_err() {
         return Ok(());
     }
     let mut peers_index = 0;
-    let mut leading = shared.leading.subscribe();
+    let mut leading = context.leading.subscribe();
     let mut grants = GrantSet::default();
     let mut grants_index = None;
     loop {
-        told.borrow_and_update();
-        let view = shared.role.view();
+        changes.borrow_and_update();
+        let view = context.role.view();
         if let Some(peers) = next_peers(&view, run, &mut peers_index) {
             send(&mut writer, &FromVoter::Peers(peers)).await?;
         }
         for push in next_pushes(&view, run, &mut grants, &mut grants_index) {
             send(&mut writer, &FromVoter::Push(push)).await?;
-            shared.counters.pushes.fetch_add(1, Ordering::Relaxed);
+            context.counters.pushes.fetch_add(1, Ordering::Relaxed);
         }
-        tokio::time::sleep(shared.push_pause()).await;
+        tokio::time::sleep(context.push_pause()).await;
         let is_leading = loop {
-            let question = tokio::select! {
-                Some(question) = questions.recv() => question,
-                changed = told.changed() => {
+            let request = tokio::select! {
+                Some(request) = requests.recv() => request,
+                changed = changes.changed() => {
                     if changed.is_err() { return Ok(()) }
                     break true
                 }
                 // Operators see the node's applied index, so advance it periodically even if its
                 // grants have not changed.
-                () = tokio::time::sleep(shared.timings.lease) => break true,
+                () = tokio::time::sleep(context.timings.lease) => break true,
                 deposed = leading.wait_for(|leading| !leading) => { drop(deposed); break false }
             };
-            send(&mut writer, &question).await?;
+            send(&mut writer, &request).await?;
         };
         if !is_leading {
             let answer = FromVoter::NotLeading(NotLeading::default());

@@ -1,6 +1,6 @@
 //! Converts between the types of the metadata and the types on the wire.
 
-use crate::controller::{Told, ToldTerm};
+use crate::controller::{ReportedTerm, ReportedTerms};
 use crate::state::{
     Epoch, GrantView, NodeId, PartitionId, Policy as StatePolicy, ReplicaSet, StorageId,
     StreamSettings, View,
@@ -51,17 +51,17 @@ pub(super) fn terms_of(view: &View, partitions: &[PartitionId]) -> Vec<GrantFram
 }
 
 /// Converts a node's report of the terms that it has promised.
-pub(super) fn told_of(report: TermReport) -> Told {
+pub(super) fn reported_terms_of(report: TermReport) -> ReportedTerms {
     let storage_of = |id| StorageId(uuid::Uuid::from_u128(id));
     let set_of = |set: SealSet| -> ReplicaSet {
         let members = set.replicas.iter();
         let members = members.map(|member| (NodeId(member.node), storage_of(member.storage_id)));
         (members.collect(), set.ack_quorum)
     };
-    Told {
+    ReportedTerms {
         storage: storage_of(report.storage_id),
         promised: Epoch(report.promised).term(),
-        newest: report.term.map(|told| ToldTerm {
+        newest: report.term.map(|told| ReportedTerm {
             term: told.term,
             replica_set: set_of(told.set),
             seal_sets: told.seal_sets.into_iter().map(set_of).collect(),

@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::convert::{key_of, terms_of};
-use super::server::Shared;
-use crate::controller::{Decisions, Reading, cut, parts_of};
+use super::server::SessionContext;
+use crate::controller::{Decisions, Reading, chunk_grants, split_chunks};
 use crate::role::Answer;
 use crate::state::{Adopted, Command, CopiesTold, View, encode};
 use crate::stop_flag::raised;
@@ -22,42 +22,42 @@ const OWNERS_MAX: usize = 512;
 /// The bytes of recovered terms that one command adopts.
 const ADOPTED_BYTES_MAX: usize = 128 << 10;
 /// The minimum pause between two passes of the elector. Events within it are handled together.
-const LOOK_PAUSE: Duration = Duration::from_millis(2);
+const PASS_PAUSE: Duration = Duration::from_millis(2);
 
 /// Runs the elector while this voter leads: after each change of the metadata, after each report
 /// from a node, and periodically.
-pub(super) async fn run(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
-    let mut applied = shared.role.applied();
+pub(super) async fn run(context: Arc<SessionContext>, mut stopped: watch::Receiver<bool>) {
+    let mut applied = context.role.applied();
     loop {
         tokio::select! {
-            () = shared.stirred.notified() => {}
+            () = context.elector_wakeup.notified() => {}
             changed = applied.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(shared.timings.heartbeat) => {}
+            () = tokio::time::sleep(context.timings.heartbeat) => {}
             () = raised(&mut stopped) => return,
         }
-        if !*shared.leading.borrow() {
+        if !*context.leading.borrow() {
             continue;
         }
-        let view = shared.role.view();
+        let view = context.role.view();
         let now = Reading::now();
-        let silent = shared.leases().silent(now);
+        let silent = context.leases().silent(now);
         let decisions = {
-            let mut elector = shared.elector();
-            elector.expect_leases(shared.longest_wait());
+            let mut elector = context.elector();
+            elector.expect_leases(context.longest_wait());
             elector.look(&view, &silent, now)
         };
         // With ten thousand partitions a pass is slow and reports arrive constantly, so pause for
         // at least as long as the pass took.
-        let pause = LOOK_PAUSE.max(Reading::now().since(now));
-        note_stranded(&shared, decisions.stranded);
-        let told = shared.copy_news().look(&view);
-        act(&shared, &view, decisions, told).await;
+        let pause = PASS_PAUSE.max(Reading::now().since(now));
+        note_stranded(&context, decisions.stranded);
+        let replica_faults = context.replica_health().pending_changes(&view);
+        act(&context, &view, decisions, replica_faults).await;
         tokio::time::sleep(pause).await;
     }
 }
 
-fn note_stranded(shared: &Shared, stranded: usize) {
-    let before = shared.stranded.swap(stranded, Ordering::Relaxed);
+fn note_stranded(context: &SessionContext, stranded: usize) {
+    let before = context.stranded.swap(stranded, Ordering::Relaxed);
     if stranded > before {
         tracing::warn!(
             partitions = stranded,
@@ -66,16 +66,21 @@ fn note_stranded(shared: &Shared, stranded: usize) {
     }
 }
 
-async fn act(shared: &Shared, view: &View, decisions: Decisions, told: Vec<CopiesTold>) {
+async fn act(
+    context: &SessionContext,
+    view: &View,
+    decisions: Decisions,
+    replica_faults: Vec<CopiesTold>,
+) {
     for (node, partitions) in &decisions.ask {
-        for part in parts_of(terms_of(view, partitions)) {
-            shared.tell(node.0, FromVoter::Promise(part));
+        for part in chunk_grants(terms_of(view, partitions)) {
+            context.send_request(node.0, FromVoter::Promise(part));
         }
     }
     for (node, partitions) in &decisions.describe {
         for part in partitions.chunks(GRANTS_PER_PUSH_MAX) {
             let keys = part.iter().map(|id| key_of(*id)).collect();
-            shared.tell(node.0, FromVoter::Describe(keys));
+            context.send_request(node.0, FromVoter::Describe(keys));
         }
     }
     let Decisions { elect, record, unseen, settle, moved, join, adopt, .. } = decisions;
@@ -89,24 +94,24 @@ async fn act(shared: &Shared, view: &View, decisions: Decisions, told: Vec<Copie
     if !unseen.is_empty() {
         commands.push(Command::RecordUnseen(unseen));
     }
-    if !told.is_empty() {
-        commands.push(Command::NoteCopies(told));
+    if !replica_faults.is_empty() {
+        commands.push(Command::NoteCopies(replica_faults));
     }
     if !moved.is_empty() {
         commands.push(Command::MoveReplicas(moved));
     }
     commands.extend(join.chunks(TERMS_MAX).map(|part| Command::JoinReplicas(part.to_vec())));
     let bytes_of = |adopted: &Adopted| encode(adopted).len();
-    let adopt = cut(adopt, TERMS_MAX, ADOPTED_BYTES_MAX, bytes_of);
+    let adopt = split_chunks(adopt, TERMS_MAX, ADOPTED_BYTES_MAX, bytes_of);
     commands.extend(adopt.into_iter().map(Command::AdoptTerms));
     if commands.is_empty() {
         return;
     }
     // These decisions rest on reports to this leader and must not outlive its term. The next leader
     // receives its own reports.
-    let Some(term) = shared.leases().leading_term() else { return };
-    let deadline = shared.timings.lease / 4;
-    let proposed = commands.into_iter().map(|it| shared.role.propose_in(term, it, deadline));
+    let Some(term) = context.leases().leading_term() else { return };
+    let deadline = context.timings.lease / 4;
+    let proposed = commands.into_iter().map(|it| context.role.propose_in(term, it, deadline));
     for answer in futures_util::future::join_all(proposed).await {
         // The next pass repeats any decision that had no effect.
         if !matches!(answer, Answer::Admitted { .. }) {

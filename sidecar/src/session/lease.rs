@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use tokio::net::TcpStream;
 
-use super::server::Shared;
+use super::server::SessionContext;
 use crate::controller::{NotRenewed, Reading, Run};
 use crate::wire::WireError;
 use crate::wire::frame::{RENEWAL_BYTES_MAX, receive, send};
@@ -17,44 +17,45 @@ use crate::wire::session::{MetadataPoint, NotLeading, Renewal, RenewalAnswer, Re
 
 /// Answers the renewals of one node incarnation until it disconnects or falls silent.
 pub(super) async fn serve(
-    shared: &Arc<Shared>,
+    context: &Arc<SessionContext>,
     mut stream: TcpStream,
     hello: &Hello,
 ) -> Result<(), WireError> {
     let node = hello.node.ok_or(WireError::Unexpected { expected: "a registered node" })?;
     let run = Run { node, incarnation: hello.incarnation };
-    let patience = shared.timings.lease * 2;
+    let idle_timeout = context.timings.lease * 2;
     loop {
         let renewal: Renewal =
-            crate::wire::frame::within(patience, receive(&mut stream, RENEWAL_BYTES_MAX)).await?;
+            crate::wire::frame::within(idle_timeout, receive(&mut stream, RENEWAL_BYTES_MAX))
+                .await?;
         let sequence = renewal.sequence;
-        note_health(shared, run, &renewal);
-        let outcome = decide(shared, run).await;
+        note_health(context, run, &renewal);
+        let outcome = decide(context, run).await;
         let counter = match outcome {
-            RenewalOutcome::Renewed { .. } => &shared.counters.renewals,
-            _ => &shared.counters.renewals_refused,
+            RenewalOutcome::Renewed { .. } => &context.counters.renewals,
+            _ => &context.counters.renewals_refused,
         };
         counter.fetch_add(1, Ordering::Relaxed);
         send(&mut stream, &RenewalAnswer { sequence, outcome }).await?;
     }
 }
 
-async fn decide(shared: &Arc<Shared>, run: Run) -> RenewalOutcome {
-    if let Err(not_leading) = shared.confirm().await {
-        return match shared.is_elected() {
+async fn decide(context: &Arc<SessionContext>, run: Run) -> RenewalOutcome {
+    if let Err(not_leading) = context.confirm().await {
+        return match context.is_elected() {
             true => RenewalOutcome::Later,
             false => RenewalOutcome::NotLeading(not_leading),
         };
     }
-    renew(shared, run)
+    renew(context, run)
 }
 
 /// Renews the lease of a node incarnation. Call it only after a leader check that began after the
 /// request arrived.
-pub(super) fn renew(shared: &Shared, run: Run) -> RenewalOutcome {
+pub(super) fn renew(context: &SessionContext, run: Run) -> RenewalOutcome {
     // Both the lease table and the metadata must know the incarnation. The table keeps an old one
     // until its lease has expired, and another voter may have admitted a newer one.
-    let view = shared.role.view();
+    let view = context.role.view();
     let grants_index = match view.node(crate::state::NodeId(run.node)) {
         // A later incarnation has replaced this one, which must not take the next number and evict
         // it in turn. When it registers again, it learns why it is refused.
@@ -63,12 +64,12 @@ pub(super) fn renew(shared: &Shared, run: Run) -> RenewalOutcome {
         None => return RenewalOutcome::NotRegistered,
         Some(node) => node.grants_index,
     };
-    match shared.leases().renew(run, Reading::now()) {
+    match context.leases().renew(run, Reading::now()) {
         Ok(()) => RenewalOutcome::Renewed {
             // The node's grants are the same at every index from this one to the present, so
             // changes to other nodes delay no lease. See `docs/design/raft-and-leases.md`.
             at: MetadataPoint { lineage: view.lineage, index: grants_index },
-            lease_us: micros(shared.timings.lease),
+            lease_us: micros(context.timings.lease),
         },
         Err(NotRenewed::NotLeading) => RenewalOutcome::NotLeading(NotLeading::default()),
         Err(NotRenewed::NotRegistered) => RenewalOutcome::NotRegistered,
@@ -76,9 +77,9 @@ pub(super) fn renew(shared: &Shared, run: Run) -> RenewalOutcome {
     }
 }
 
-fn note_health(shared: &Shared, run: Run, renewal: &Renewal) {
+fn note_health(context: &SessionContext, run: Run, renewal: &Renewal) {
     let oldest_io_us = renewal.shards.iter().map(|shard| shard.oldest_io_us).max().unwrap_or(0);
-    shared.note_health(run, |health| {
+    context.note_health(run, |health| {
         health.applied = renewal.applied;
         health.oldest_io_us = oldest_io_us;
         health.load = renewal.load;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-use super::server::Shared;
+use super::server::SessionContext;
 use crate::state::{NodeId, View};
 use crate::wire::WireError;
 use crate::wire::frame::within;
@@ -18,17 +18,17 @@ use crate::wire::session::{Lookup, LookupAnswer, MetadataPoint, PartitionOwner, 
 use crate::wire::version::Versioned;
 
 /// An idle connection is closed after this time. The node opens another for its next request.
-const IDLE_WAIT: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Answers requests until the connection ends.
 pub(super) async fn serve(
-    shared: Arc<Shared>,
+    context: Arc<SessionContext>,
     mut stream: TcpStream,
     hello: Hello,
 ) -> Result<(), WireError> {
     let mut last_report = None;
     loop {
-        let Err(error) = answer(&shared, &mut stream, &hello, &mut last_report).await else {
+        let Err(error) = answer(&context, &mut stream, &hello, &mut last_report).await else {
             continue;
         };
         // A timeout may be the network's fault, but a closed connection is evidence about the node
@@ -36,37 +36,37 @@ pub(super) async fn serve(
         if let (Some(node), Some(report)) = (hello.node, &last_report)
             && !matches!(error, WireError::TimedOut { .. })
         {
-            shared.role.end_reports(NodeId(node), report);
+            context.role.end_reports(NodeId(node), report);
         }
         return Err(error);
     }
 }
 
 async fn answer(
-    shared: &Shared,
+    context: &SessionContext,
     stream: &mut TcpStream,
     hello: &Hello,
     last_report: &mut Option<Arc<HealthReport>>,
 ) -> Result<(), WireError> {
-    let question = Versioned::<Lookup, LookupV10>::receive(stream, REPORT_BYTES_MAX);
-    let question = within(IDLE_WAIT, question).await?;
+    let request = Versioned::<Lookup, LookupV10>::receive(stream, REPORT_BYTES_MAX);
+    let request = within(IDLE_TIMEOUT, request).await?;
     // A halted voter's metadata may differ from the cluster's.
-    if shared.role.halted().is_some() {
+    if context.role.halted().is_some() {
         return Err(WireError::Closed);
     }
     if let Some(node) = hello.node {
-        shared.role.hear_node(NodeId(node), hello.incarnation);
+        context.role.record_node_contact(NodeId(node), hello.incarnation);
     }
-    let answer = match question {
+    let answer = match request {
         Versioned::V9(Lookup::Stream { name }) => {
-            Versioned::V9(owners_of(&shared.role.view(), &name))
+            Versioned::V9(owners_of(&context.role.view(), &name))
         }
         Versioned::V9(Lookup::Quorum) => {
-            Versioned::V9(LookupAnswer::Quorum(Box::new(shared.role.quorum_status())))
+            Versioned::V9(LookupAnswer::Quorum(Box::new(context.role.quorum_status())))
         }
         Versioned::V10(LookupV10::Health { wall_ms, report }) => {
             let report = Arc::clone(last_report.insert(Arc::new(from_json(&report)?)));
-            let time_ms = shared.role.take_report(hello, wall_ms, report);
+            let time_ms = context.role.record_health_report(hello, wall_ms, report);
             Versioned::V10(LookupAnswerV10::Health(to_json(&HealthAnswer { time_ms })))
         }
     };

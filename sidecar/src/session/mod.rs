@@ -19,6 +19,10 @@ pub use accept::LANES_MAX;
 pub use server::{NodeHealth, SessionObserver, SessionServer, SessionStatus};
 
 pub use crate::controller::{
-    DRIFT_PER_MILLE, Decision, Decisions, Elector, ElectorRules, GrantSet, HANDED_OVER_MAX,
-    LeaseRules, LeaseTable, News, NotRenewed, Promise, Reading, Run, Told, ToldTerm,
+    DRIFT_PER_MILLE, Decision, Decisions, Elector, ElectorRules, EpochEvent, GrantSet,
+    HANDED_OVER_MAX, LeaseRules, LeaseTable, NotRenewed, Promise, Reading, ReportedTerm,
+    ReportedTerms, Run,
 };
+// The names that earlier releases exported.
+#[doc(hidden)]
+pub use crate::controller::{EpochEvent as News, ReportedTerm as ToldTerm, ReportedTerms as Told};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::lease::{self, micros};
-use super::server::Shared;
+use super::server::SessionContext;
 use crate::controller::{Presence, Reading, Run};
 use crate::role::{Answer, Confirmed};
 use crate::state::{
@@ -35,53 +35,56 @@ pub(super) struct Applicant {
 
 /// Admits the node's incarnation, and returns it with the parameters of its session.
 pub(super) async fn register(
-    shared: &Arc<Shared>,
+    context: &Arc<SessionContext>,
     applicant: &Applicant,
 ) -> Result<(Run, Registered), NoSession> {
-    let confirmed = confirm(shared).await;
+    let confirmed = confirm(context).await;
     let confirmed = confirmed.map_err(|hint| Versioned::V9(FromVoter::NotLeading(hint)))?;
     let mut at = MetadataPoint { lineage: confirmed.lineage, index: confirmed.index };
-    let history = applicant.history.as_ref().filter(|_| shared.role.tracks_directories());
+    let history = applicant.history.as_ref().filter(|_| context.role.tracks_directories());
     let registration = &applicant.registration;
-    let view = shared.role.view();
+    let view = context.role.view();
     let is_registered_start =
         |view: &View| history.is_none_or(|it| view.is_registered_start(&registration.name, it));
     if !is_registered_start(&view) {
-        check_name_is_free(shared, &view, registration)?;
+        check_name_is_free(context, &view, registration)?;
     }
     let is_current = MetadataPoint { lineage: view.lineage, index: view.index } >= at;
     if !(is_current && is_registered_start(&view) && is_unchanged(&view, registration)) {
-        at.index = at.index.max(propose(shared, applicant, history, confirmed.term).await?);
+        at.index = at.index.max(propose(context, applicant, history, confirmed.term).await?);
     }
-    let view = shared.role.view();
+    let view = context.role.view();
     let node = view.node_by_name(&registration.name).filter(|_| is_registered_start(&view));
     let (Some(node), Some(cluster)) = (node, view.cluster) else {
-        return Err(refuse_later("another process has registered meanwhile", shared.timings.renew));
+        return Err(refuse_later(
+            "another process has registered meanwhile",
+            context.timings.renew,
+        ));
     };
     if node.duty == Duty::Waiting {
         let reason = format!("it waits to be admitted: palisade node admit {}", registration.name);
-        return Err(refuse_later(&reason, shared.timings.retry_after));
+        return Err(refuse_later(&reason, context.timings.retry_after));
     }
     let incarnation = history.map_or(registration.incarnation, |_| node.incarnation);
     let run = Run { node: node.id.0, incarnation };
-    Ok((run, begin_session(shared, run, cluster.as_u128(), at)))
+    Ok((run, begin_session(context, run, cluster.as_u128(), at)))
 }
 
 /// Proves that this voter leads, or names the leader. During an election the request waits here, so
 /// that a thousand nodes do not retry at voters that are busy with it.
-async fn confirm(shared: &Shared) -> Result<Confirmed, NotLeading> {
-    shared.role.leader_known(shared.timings.lease / 5).await;
-    shared.confirm().await
+async fn confirm(context: &SessionContext) -> Result<Confirmed, NotLeading> {
+    context.role.leader_known(context.timings.lease / 5).await;
+    context.confirm().await
 }
 
 /// Refuses a new process while the registered one may still be running.
 fn check_name_is_free(
-    shared: &Shared,
+    context: &SessionContext,
     view: &View,
     registration: &Registration,
 ) -> Result<(), NoSession> {
     let Some(node) = view.node_by_name(&registration.name) else { return Ok(()) };
-    let is_in_use = match shared.leases().presence(node.id, Reading::now()) {
+    let is_in_use = match context.leases().presence(node.id, Reading::now()) {
         Presence::Connected => true,
         // Two processes cannot serve at one address, so a plain restart need not wait.
         Presence::Expected => node.data_address != registration.data_address,
@@ -108,7 +111,7 @@ fn is_unchanged(view: &View, registration: &Registration) -> bool {
 
 /// Commits the registration, waits until this voter has applied it, and returns its index.
 async fn propose(
-    shared: &Shared,
+    context: &SessionContext,
     applicant: &Applicant,
     history: Option<&DirectoryHistory>,
     term: u64,
@@ -123,14 +126,14 @@ async fn propose(
         admin_address: registration.admin_address.clone(),
         known_as: applicant.known_as,
     };
-    let timings = shared.timings;
+    let timings = context.timings;
     let answer = match history {
         Some(history) => {
             let command = DirectoryCommand::Register(register, history.clone());
-            shared.role.propose_directory_in(term, command, timings.lease / 2).await
+            context.role.propose_directory_in(term, command, timings.lease / 2).await
         }
         None => {
-            shared.role.propose_in(term, Command::RegisterNode(register), timings.lease / 2).await
+            context.role.propose_in(term, Command::RegisterNode(register), timings.lease / 2).await
         }
     };
     match answer {
@@ -146,11 +149,16 @@ async fn propose(
     }
 }
 
-fn begin_session(shared: &Shared, run: Run, cluster: u128, at: MetadataPoint) -> Registered {
-    shared.leases().register(run, Reading::now());
+fn begin_session(
+    context: &SessionContext,
+    run: Run,
+    cluster: u128,
+    at: MetadataPoint,
+) -> Registered {
+    context.leases().register(run, Reading::now());
     // A majority has confirmed this leader since the request arrived, which is all that a renewal
     // needs.
-    let lease_at = match lease::renew(shared, run) {
+    let lease_at = match lease::renew(context, run) {
         RenewalOutcome::Renewed { at, .. } => Some(at),
         _ => None,
     };
@@ -158,8 +166,8 @@ fn begin_session(shared: &Shared, run: Run, cluster: u128, at: MetadataPoint) ->
         node: run.node,
         cluster,
         at,
-        lease_us: micros(shared.timings.lease),
-        renew_every_us: micros(shared.timings.renew),
+        lease_us: micros(context.timings.lease),
+        renew_every_us: micros(context.timings.renew),
         lease_at,
     }
 }

@@ -14,13 +14,13 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::accept::Places;
+use super::accept::ConnectionSlots;
 use super::convert::{id_of, terms_of};
 use super::stamps::ReportedStamps;
-use super::unknown_streams::Unclaimed;
+use super::unknown_streams::UnknownStreams;
 use super::{accept, election_driver, stamps};
 use crate::controller::{
-    CopyNews, Elector, ElectorRules, LeaseRules, LeaseTable, Reading, Run, is_left,
+    Elector, ElectorRules, LeaseRules, LeaseTable, Reading, ReplicaHealth, Run, is_stray,
 };
 use crate::role::{
     Confirmed, DataLoad, MetadataRole, NodeLoad, NotLeading as RoleNotLeading, Timings,
@@ -35,15 +35,15 @@ use crate::wire::session::{
 /// Changes that commit within this time after a push are batched into the next push.
 const PUSH_PAUSE: Duration = Duration::from_millis(2);
 /// The pause grows by this much for each node with a session.
-const PUSH_PAUSE_PER_LANE: Duration = Duration::from_micros(50);
+const PUSH_PAUSE_PER_NODE: Duration = Duration::from_micros(50);
 /// The number of requests that may wait on one control connection. Further ones are dropped and
 /// retried later.
-const QUESTIONS_MAX: usize = 64;
+const REQUESTS_MAX: usize = 64;
 
 /// Serves node sessions until it is stopped. Dropping it stops it at once.
 #[derive(Debug)]
 pub struct SessionServer {
-    shared: Arc<Shared>,
+    context: Arc<SessionContext>,
     stop: watch::Sender<bool>,
     tasks: JoinSet<()>,
     side: SideRuntime,
@@ -52,7 +52,7 @@ pub struct SessionServer {
 /// A handle for reading a session server's status. It may outlive the server.
 #[derive(Clone, Debug)]
 pub struct SessionObserver {
-    shared: Arc<Shared>,
+    context: Arc<SessionContext>,
 }
 
 /// The state and the counters of a session server.
@@ -103,22 +103,22 @@ pub struct NodeHealth {
 
 /// The state that the connections and tasks of one session server share.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct SessionContext {
     pub(super) role: MetadataRole,
     pub(super) timings: Timings,
     /// The runtime for all work other than leases.
     pub(super) side: Handle,
-    pub(super) places: Places,
+    pub(super) slots: ConnectionSlots,
     leases: Mutex<LeaseTable>,
     /// The control connection of each node. A newer one closes its predecessor.
     control: Mutex<HashMap<u32, Control>>,
     elector: Mutex<Elector>,
-    copy_news: Mutex<CopyNews>,
+    replica_health: Mutex<ReplicaHealth>,
     /// Wakes the election driver when a node reports something that may decide an election.
-    pub(super) stirred: Notify,
+    pub(super) elector_wakeup: Notify,
     pub(super) stranded: AtomicUsize,
     health: Mutex<HashMap<u32, NodeHealth>>,
-    pub(super) unclaimed: Unclaimed,
+    pub(super) unknown_streams: UnknownStreams,
     pub(super) stamps: ReportedStamps,
     pub(super) leading: watch::Sender<bool>,
     pub(super) counters: Counters,
@@ -131,7 +131,7 @@ struct Control {
     /// Wakes the connection when there is something to push. It is dropped when a newer connection
     /// replaces this one.
     changed: watch::Sender<()>,
-    questions: mpsc::Sender<FromVoter>,
+    requests: mpsc::Sender<FromVoter>,
 }
 
 #[derive(Debug, Default)]
@@ -155,19 +155,19 @@ impl SessionServer {
         let timings = role.timings();
         let rules = lease_rules(&timings);
         let side = SideRuntime::start();
-        let shared = Arc::new(Shared {
+        let context = Arc::new(SessionContext {
             role,
             timings,
             side: side.handle().clone(),
-            places: Places::default(),
+            slots: ConnectionSlots::default(),
             leases: Mutex::new(LeaseTable::new(rules)),
             control: Mutex::default(),
             elector: Mutex::new(Elector::new(elector_rules(&timings, &rules))),
-            copy_news: Mutex::default(),
-            stirred: Notify::new(),
+            replica_health: Mutex::default(),
+            elector_wakeup: Notify::new(),
             stranded: AtomicUsize::new(0),
             health: Mutex::default(),
-            unclaimed: Unclaimed::default(),
+            unknown_streams: UnknownStreams::default(),
             stamps: ReportedStamps::default(),
             leading: watch::channel(false).0,
             counters: Counters::default(),
@@ -175,12 +175,12 @@ impl SessionServer {
         });
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        tasks.spawn(accept::run(shared.clone(), connections, stopped.clone()));
-        tasks.spawn(watch_leases(shared.clone(), stopped.clone()));
-        tasks.spawn_on(election_driver::run(shared.clone(), stopped.clone()), side.handle());
-        tasks.spawn_on(stamps::commit(shared.clone(), stopped.clone()), side.handle());
-        tasks.spawn_on(tell_changes(shared.clone(), stopped), side.handle());
-        SessionServer { shared, stop, tasks, side }
+        tasks.spawn(accept::run(context.clone(), connections, stopped.clone()));
+        tasks.spawn(watch_leases(context.clone(), stopped.clone()));
+        tasks.spawn_on(election_driver::run(context.clone(), stopped.clone()), side.handle());
+        tasks.spawn_on(stamps::commit(context.clone(), stopped.clone()), side.handle());
+        tasks.spawn_on(notify_changes(context.clone(), stopped), side.handle());
+        SessionServer { context, stop, tasks, side }
     }
 
     /// Returns the runtime for work that must not delay a lease.
@@ -191,7 +191,7 @@ impl SessionServer {
     /// Returns a handle for reading the status from elsewhere.
     #[must_use]
     pub fn observer(&self) -> SessionObserver {
-        SessionObserver { shared: Arc::clone(&self.shared) }
+        SessionObserver { context: Arc::clone(&self.context) }
     }
 
     /// Returns the current status.
@@ -212,30 +212,30 @@ impl SessionObserver {
     #[must_use]
     pub fn status(&self) -> SessionStatus {
         let (is_leading, sessions, suspected) = {
-            let leases = self.shared.leases();
+            let leases = self.context.leases();
             let suspected = leases.suspected().iter().map(|run| run.node).collect();
             (leases.is_leading(), leases.sessions(), suspected)
         };
-        let counters = &self.shared.counters;
-        let mut nodes: Vec<_> = lock(&self.shared.health).values().cloned().collect();
+        let counters = &self.context.counters;
+        let mut nodes: Vec<_> = lock(&self.context.health).values().cloned().collect();
         nodes.sort_by_key(|health| health.node);
         SessionStatus {
             is_leading,
             sessions,
             suspected,
-            is_doubting: self.shared.is_doubting.load(Ordering::Relaxed),
+            is_doubting: self.context.is_doubting.load(Ordering::Relaxed),
             renewals: counters.renewals.load(Ordering::Relaxed),
             renewals_refused: counters.renewals_refused.load(Ordering::Relaxed),
             pushes: counters.pushes.load(Ordering::Relaxed),
             declared_gone: counters.declared_gone.load(Ordering::Relaxed),
-            stranded: self.shared.stranded.load(Ordering::Relaxed),
-            unclaimed_streams: self.shared.unclaimed.count(&self.shared.role.view()),
+            stranded: self.context.stranded.load(Ordering::Relaxed),
+            unclaimed_streams: self.context.unknown_streams.count(&self.context.role.view()),
             nodes,
         }
     }
 }
 
-impl Shared {
+impl SessionContext {
     pub(super) fn leases(&self) -> MutexGuard<'_, LeaseTable> {
         lock(&self.leases)
     }
@@ -278,7 +278,7 @@ impl Shared {
     fn depose(&self) {
         self.leases().depose();
         self.elector().reset();
-        *self.copy_news() = CopyNews::default();
+        *self.replica_health() = ReplicaHealth::default();
         self.stranded.store(0, Ordering::Relaxed);
         self.leading.send_if_modified(|leading| std::mem::replace(leading, false));
     }
@@ -288,15 +288,15 @@ impl Shared {
     /// steps.
     pub(super) fn push_pause(&self) -> Duration {
         let lanes = u32::try_from(lock(&self.control).len()).unwrap_or(u32::MAX);
-        PUSH_PAUSE + PUSH_PAUSE_PER_LANE * lanes
+        PUSH_PAUSE + PUSH_PAUSE_PER_NODE * lanes
     }
 
     pub(super) fn elector(&self) -> MutexGuard<'_, Elector> {
         lock(&self.elector)
     }
 
-    pub(super) fn copy_news(&self) -> MutexGuard<'_, CopyNews> {
-        lock(&self.copy_news)
+    pub(super) fn replica_health(&self) -> MutexGuard<'_, ReplicaHealth> {
+        lock(&self.replica_health)
     }
 
     /// Makes a new control connection the current one of `node`. Returns a receiver that signals
@@ -306,8 +306,8 @@ impl Shared {
         node: u32,
     ) -> (watch::Receiver<()>, mpsc::Receiver<FromVoter>) {
         let (changed, told) = watch::channel(());
-        let (questions, asked) = mpsc::channel(QUESTIONS_MAX);
-        lock(&self.control).insert(node, Control { changed, questions });
+        let (requests, asked) = mpsc::channel(REQUESTS_MAX);
+        lock(&self.control).insert(node, Control { changed, requests });
         (told, asked)
     }
 
@@ -324,26 +324,30 @@ impl Shared {
 
     /// Returns which of a node's replicas are strays that it may delete, each as the term that
     /// excludes it.
-    pub(super) fn left_copies(&self, node: NodeId, copies: Vec<PartitionKey>) -> Vec<GrantFrame> {
+    pub(super) fn stray_replicas(
+        &self,
+        node: NodeId,
+        copies: Vec<PartitionKey>,
+    ) -> Vec<GrantFrame> {
         let view = self.role.view();
         let control = lock(&self.control);
         // The connection of a machine that lost power stays open for minutes, so check its lease
         // too.
         let now = Reading::now();
-        let is_there = |member: NodeId| {
+        let is_online = |member: NodeId| {
             control.contains_key(&member.0) && self.leases().is_renewing(member, now)
         };
-        let is_left = |id: &PartitionId| {
-            view.partition(*id).is_some_and(|partition| is_left(partition, node, is_there))
+        let is_stray = |id: &PartitionId| {
+            view.partition(*id).is_some_and(|partition| is_stray(partition, node, is_online))
         };
-        let left: Vec<_> = copies.into_iter().map(id_of).filter(is_left).collect();
+        let left: Vec<_> = copies.into_iter().map(id_of).filter(is_stray).collect();
         terms_of(&view, &left)
     }
 
     /// Sends a request to a node, if it has a session and its queue is not full.
-    pub(super) fn tell(&self, node: u32, question: FromVoter) {
+    pub(super) fn send_request(&self, node: u32, request: FromVoter) {
         let control = lock(&self.control);
-        let told = control.get(&node).map(|control| control.questions.try_send(question));
+        let told = control.get(&node).map(|control| control.requests.try_send(request));
         if !matches!(told, Some(Ok(()))) {
             tracing::debug!(
                 node,
@@ -423,8 +427,8 @@ fn hint_of(not_leading: RoleNotLeading) -> NotLeading {
 
 /// Wakes the control connections of the nodes whose grants have changed. If every connection
 /// examined every change itself, a voter with a thousand nodes would do nothing else.
-async fn tell_changes(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
-    let mut applied = shared.role.applied();
+async fn notify_changes(context: Arc<SessionContext>, mut stopped: watch::Receiver<bool>) {
+    let mut applied = context.role.applied();
     let mut told = MetadataPoint::default();
     let mut was_replicated = false;
     loop {
@@ -432,9 +436,9 @@ async fn tell_changes(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
             changed = applied.changed() => if changed.is_err() { return },
             () = raised(&mut stopped) => return,
         }
-        let view = shared.role.view();
+        let view = context.role.view();
         let is_other_history = view.lineage != told.lineage;
-        let control = lock(&shared.control);
+        let control = lock(&context.control);
         // Replicas need each other's addresses.
         let is_replicated = view.is_replicated();
         let is_moved = is_replicated && (!was_replicated || view.nodes_index() > told.index);
@@ -450,8 +454,8 @@ async fn tell_changes(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
 }
 
 /// At every tick, confirms the leadership, checks the leases, and proposes the nodes that are gone.
-async fn watch_leases(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
-    let mut ticks = tokio::time::interval(shared.timings.renew);
+async fn watch_leases(context: Arc<SessionContext>, mut stopped: watch::Receiver<bool>) {
+    let mut ticks = tokio::time::interval(context.timings.renew);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut confirmed = Reading::now();
     loop {
@@ -460,41 +464,41 @@ async fn watch_leases(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
             () = raised(&mut stopped) => return,
         }
         let began = Reading::now();
-        if shared.confirm().await.is_err() {
+        if context.confirm().await.is_err() {
             // A round with too few answers renews nothing, but does not show that there is another
             // leader. Keep the sessions and the lease table, because a thousand nodes registering
             // again would make the next round fail too.
-            if !shared.is_elected() || began.since(confirmed) > shared.timings.lease {
-                shared.depose();
+            if !context.is_elected() || began.since(confirmed) > context.timings.lease {
+                context.depose();
             }
             continue;
         }
         confirmed = began;
         let decision = {
-            let view = shared.role.view();
-            let mut leases = shared.leases();
+            let view = context.role.view();
+            let mut leases = context.leases();
             members(&view).for_each(|run| leases.adopt(run, Reading::now()));
             let decision = leases.tick(Reading::now(), began);
-            forget_the_gone(&mut leases, &view);
+            forget_gone_nodes(&mut leases, &view);
             decision
         };
-        shared.forget_health();
-        shared.role.set_data_load(shared.data_load());
-        let was_doubting = shared.is_doubting.swap(decision.is_doubting, Ordering::Relaxed);
+        context.forget_health();
+        context.role.set_data_load(context.data_load());
+        let was_doubting = context.is_doubting.swap(decision.is_doubting, Ordering::Relaxed);
         if decision.is_doubting && !was_doubting {
             tracing::error!(
                 "many leases expired at once; waiting, because the fault may lie with this voter"
             );
         }
         for run in &decision.suspected {
-            let node = shared.name_of(*run);
+            let node = context.name_of(*run);
             tracing::warn!(node, incarnation = run.incarnation, "a node is silent");
         }
-        declare_gone(&shared).await;
+        declare_gone(&context).await;
     }
 }
 
-fn forget_the_gone(leases: &mut LeaseTable, view: &View) {
+fn forget_gone_nodes(leases: &mut LeaseTable, view: &View) {
     for run in leases.condemned() {
         let node = view.node(NodeId(run.node));
         if node.is_none_or(|node| node.gone || node.incarnation > run.incarnation) {
@@ -508,24 +512,24 @@ fn forget_the_gone(leases: &mut LeaseTable, view: &View) {
 ///
 /// The proposal is bound to the term that condemned it, because the next leader may have renewed
 /// that same lease.
-async fn declare_gone(shared: &Arc<Shared>) {
+async fn declare_gone(context: &Arc<SessionContext>) {
     let (term, condemned) = {
-        let leases = shared.leases();
+        let leases = context.leases();
         (leases.leading_term(), leases.condemned())
     };
     let Some(term) = term else { return };
     let mut proposals = JoinSet::new();
     for run in condemned {
-        let shared = shared.clone();
+        let context = context.clone();
         proposals.spawn(async move {
             let node = NodeId(run.node);
             let command = Command::NodeGone { node, incarnation: run.incarnation };
-            let answer = shared.role.propose_in(term, command, shared.timings.renew).await;
+            let answer = context.role.propose_in(term, command, context.timings.renew).await;
             if let crate::role::Answer::Admitted { index, .. } = answer {
-                let (node, incarnation) = (shared.name_of(run), run.incarnation);
+                let (node, incarnation) = (context.name_of(run), run.incarnation);
                 tracing::warn!(node, incarnation, index, "a node is gone");
-                shared.counters.declared_gone.fetch_add(1, Ordering::Relaxed);
-                shared.leases().forget(run);
+                context.counters.declared_gone.fetch_add(1, Ordering::Relaxed);
+                context.leases().forget(run);
             }
         });
     }

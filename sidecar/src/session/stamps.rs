@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::{Notify, watch};
 
-use super::server::Shared;
+use super::server::SessionContext;
 use crate::controller::Run;
 use crate::role::Answer;
 use crate::state::{DirectoryCommand, NodeId, Stamp};
@@ -37,16 +37,16 @@ impl ReportedStamps {
 }
 
 /// Commits the reported stamps, at most once per renewal interval, until the server stops.
-pub(super) async fn commit(shared: Arc<Shared>, mut stopped: watch::Receiver<bool>) {
+pub(super) async fn commit(context: Arc<SessionContext>, mut stopped: watch::Receiver<bool>) {
     let committing = async {
         loop {
-            let stamps = shared.stamps.take().await;
-            let term = shared.leases().leading_term();
-            if let Some(term) = term.filter(|_| shared.role.tracks_directories()) {
+            let stamps = context.stamps.take().await;
+            let term = context.leases().leading_term();
+            if let Some(term) = term.filter(|_| context.role.tracks_directories()) {
                 for part in stamps.chunks(STAMPS_MAX) {
                     let command = DirectoryCommand::NoteStamps(part.to_vec());
-                    let deadline = shared.timings.lease / 4;
-                    let answer = shared.role.propose_directory_in(term, command, deadline).await;
+                    let deadline = context.timings.lease / 4;
+                    let answer = context.role.propose_directory_in(term, command, deadline).await;
                     if !matches!(answer, Answer::Admitted { .. }) {
                         tracing::debug!(
                             ?answer,
@@ -55,7 +55,7 @@ pub(super) async fn commit(shared: Arc<Shared>, mut stopped: watch::Receiver<boo
                     }
                 }
             }
-            tokio::time::sleep(shared.timings.renew).await;
+            tokio::time::sleep(context.timings.renew).await;
         }
     };
     tokio::select! {

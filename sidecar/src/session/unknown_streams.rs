@@ -13,9 +13,9 @@ use crate::state::{NodeId, View};
 
 /// The unknown streams that each node has reported.
 #[derive(Debug, Default)]
-pub(super) struct Unclaimed(Mutex<BTreeMap<NodeId, BTreeSet<Uuid>>>);
+pub(super) struct UnknownStreams(Mutex<BTreeMap<NodeId, BTreeSet<Uuid>>>);
 
-impl Unclaimed {
+impl UnknownStreams {
     /// Records the streams of which a node has replicas but owns no partition. Returns those whose
     /// deletion has been committed.
     pub(super) fn sort(&self, node: NodeId, streams: Vec<u128>, view: &View) -> Vec<u128> {
@@ -23,19 +23,19 @@ impl Unclaimed {
             .into_iter()
             .map(Uuid::from_u128)
             .partition(|stream| view.tombstone(*stream).is_some());
-        let unclaimed: BTreeSet<Uuid> =
+        let unknown_streams: BTreeSet<Uuid> =
             others.into_iter().filter(|stream| view.stream(*stream).is_none()).collect();
         let mut known = self.lock();
         let before = known.get(&node).map_or(0, BTreeSet::len);
-        if unclaimed.len() > before {
+        if unknown_streams.len() > before {
             tracing::error!(
                 node = view.node_name(node),
-                streams = unclaimed.len(),
+                streams = unknown_streams.len(),
                 "ALARM: a node has replicas of streams that the metadata does not know; they \
                  are kept"
             );
         }
-        known.insert(node, unclaimed);
+        known.insert(node, unknown_streams);
         deleted.iter().map(Uuid::as_u128).collect()
     }
 

@@ -63,7 +63,7 @@ impl PolicyShape {
         serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
         has_restarted: impl Fn(NodeId) -> bool,
     ) -> PolicyShape {
-        let is_there = |node| heard.is_none_or(|heard| heard.contains_key(&node));
+        let is_online = |node| heard.is_none_or(|heard| heard.contains_key(&node));
         let none = Vec::new();
         let mut shape = PolicyShape {
             policy,
@@ -81,7 +81,7 @@ impl PolicyShape {
             }
             for (index, partition) in (0u32..).zip(&stream.partitions) {
                 let id = PartitionId { stream: stream.uuid, index };
-                let is_live = |node| is_there(node) && serves(id, partition, node);
+                let is_live = |node| is_online(node) && serves(id, partition, node);
                 // A restarted owner still has its replica, but no longer owns the partition.
                 let is_same = |node| {
                     !has_restarted(node)
@@ -201,7 +201,7 @@ fn serving(seen: &Seen, shape: &PolicyShape, continues: &mut Vec<String>, stops:
         continues.push(format!("appends and reads: {partitions}"));
         return;
     }
-    let doubt =
+    let caveat =
         if seen.live == 0 { ", unless nodes have failed since the last voter did" } else { "" };
     match shape.policy {
         Policy::FailClosed => match seen.lease.checked_sub(seen.age) {
@@ -215,11 +215,11 @@ fn serving(seen: &Seen, shape: &PolicyShape, continues: &mut Vec<String>, stops:
             _ => stops.push(format!("appends and reads: {partitions}: their leases have ended")),
         },
         Policy::ServeSettled => {
-            continues.push(format!("appends and committed reads: {partitions}{doubt}"));
+            continues.push(format!("appends and committed reads: {partitions}{caveat}"));
             stops.push(format!("replacing an owner that fails now: {partitions}"));
         }
         Policy::SelfElect => continues.push(format!(
-            "appends and committed reads: {partitions}{doubt}; a successor takes over where an \
+            "appends and committed reads: {partitions}{caveat}; a successor takes over where an \
              owner fails"
         )),
     }
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_stops_while_the_majority_is_held_and_all_have_owners() {
+    fn nothing_stops_with_a_majority_and_an_owner_for_every_partition() {
         let held = Seen { held: true, live: 3, ..lost(0) };
 
         let (continues, stops) = what_goes_on(&held, &[shape(Policy::ServeSettled, 6, 0)]);
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_said_to_be_replaced_who_is_not() {
+    fn failover_is_claimed_only_for_replaceable_owners() {
         let held = Seen { held: true, live: 3, ..lost(0) };
         let told = |replaceable| {
             let shape = PolicyShape { replaceable, ..shape(Policy::ServeSettled, 6, 0) };

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn the_job_with_less_room_is_named_once_it_is_under_strain() {
+    fn job_with_less_spare_capacity_is_named_once_under_strain() {
         let none = MetadataLoad::default;
         let data = DataLoad::of([("n1".to_owned(), &node(100))].into_iter());
         let told = |queue_percent, data| LeaderLoad { queue_percent, data, changes_per_s: 0 };
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn percents_of_nothing_and_beyond_all_are_bounded() {
+    fn percent_stays_between_0_and_100() {
         assert_eq!((percent(5, 0), percent(7, 5), percent(u64::MAX, u64::MAX)), (0, 100, 100));
     }
 }

@@ -15,12 +15,12 @@ use std::time::Duration;
 use palisade_engine::replica::seal::Answer;
 
 use super::clock_reading::Reading;
-use super::election::{Gathering, choose, last_owned, member_of, members, point_of, won};
-use super::input::{ElectorRules, Seat, Sight};
+use super::election::{Election, choose, last_owned, member_of, members, point_of, won};
+use super::input::{ElectorInput, ElectorRules, NodeSession};
 use super::lease_table::Run;
-use super::preferred_owner::Returns;
+use super::preferred_owner::PreferredOwners;
 use super::reassign::{next_moves, next_rejoins};
-use super::term_recovery::{Inquiry, Told};
+use super::term_recovery::{Inquiry, ReportedTerms};
 use crate::state::{
     Adopted, CopyFault, Duty, ElectOwner, Epoch, LogPoint, Moved, NodeId, Partition, PartitionId,
     Policy, Reason, StorageId, View, Won,
@@ -29,10 +29,10 @@ use crate::state::{
 /// The number of partitions that are handed over at once because their node is drained.
 pub const HANDED_OVER_MAX: usize = 256;
 /// The number of newly connected nodes that are told about their replicas in one pass.
-const INVITED_MAX: usize = 32;
+const ANNOUNCED_MAX: usize = 32;
 
 /// The upper bound of the time that a new owner gets to start serving.
-const BEGIN_MAX: Duration = Duration::from_secs(600);
+const START_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
 /// A replica's answer to a request for its promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub enum Promise {
 
 /// An event that a node reports about an epoch without being asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum News {
+pub enum EpochEvent {
     /// The node serves in the epoch: its marker is durable on `ack_quorum` members.
     Ready,
     /// The node acknowledges no further appends in the epoch.
@@ -102,8 +102,8 @@ pub struct Elector {
     rules: ElectorRules,
     /// The time of the first pass.
     began: Option<Reading>,
-    seats: BTreeMap<NodeId, Seat>,
-    elections: BTreeMap<PartitionId, Gathering>,
+    sessions: BTreeMap<NodeId, NodeSession>,
+    elections: BTreeMap<PartitionId, Election>,
     /// The partitions whose replicas may know newer terms than the metadata.
     inquiries: BTreeMap<PartitionId, Inquiry>,
     /// The epoch and the time of the latest proposal about each partition.
@@ -119,23 +119,23 @@ pub struct Elector {
     released: BTreeMap<PartitionId, Epoch>,
     /// The replicas that follow the owner, for partitions whose replica set is changing.
     following: BTreeMap<PartitionId, (Epoch, BTreeSet<NodeId>)>,
-    returns: Returns,
+    preferred_owners: PreferredOwners,
     /// When reassignments were last computed.
     moved: Option<Reading>,
     /// The owners that have not yet reported that they serve.
-    awaited: BTreeMap<PartitionId, Awaited>,
+    awaited: BTreeMap<PartitionId, PendingOwner>,
     /// The nodes whose session has just begun. They may not know all the replicas assigned to them.
-    newcomers: BTreeSet<NodeId>,
+    new_sessions: BTreeSet<NodeId>,
     /// The replicas that failed as owner in their node's current incarnation. They rank last in an
     /// election, and are eligible only after a new promise.
-    failed_copies: BTreeSet<(PartitionId, Run)>,
+    failed_replicas: BTreeSet<(PartitionId, Run)>,
     /// The failed replicas that only took too long to start serving, while no member was drained.
-    late_copies: BTreeSet<(PartitionId, Run)>,
+    slow_replicas: BTreeSet<(PartitionId, Run)>,
 }
 
 /// An owner that was recorded and has not yet reported that it serves.
 #[derive(Clone, Copy, Debug)]
-struct Awaited {
+struct PendingOwner {
     epoch: Epoch,
     since: Reading,
     /// The number of earlier owners in a row that did not start serving.
@@ -149,7 +149,7 @@ impl Elector {
         Elector {
             rules,
             began: None,
-            seats: BTreeMap::new(),
+            sessions: BTreeMap::new(),
             elections: BTreeMap::new(),
             inquiries: BTreeMap::new(),
             proposed: BTreeMap::new(),
@@ -159,12 +159,12 @@ impl Elector {
             cut_off: BTreeMap::new(),
             released: BTreeMap::new(),
             following: BTreeMap::new(),
-            returns: Returns::default(),
+            preferred_owners: PreferredOwners::default(),
             moved: None,
             awaited: BTreeMap::new(),
-            newcomers: BTreeSet::new(),
-            failed_copies: BTreeSet::new(),
-            late_copies: BTreeSet::new(),
+            new_sessions: BTreeSet::new(),
+            failed_replicas: BTreeSet::new(),
+            slow_replicas: BTreeSet::new(),
         }
     }
 
@@ -180,9 +180,9 @@ impl Elector {
 
     /// Records that a node incarnation has opened a session.
     pub fn connect(&mut self, run: Run, now: Reading) {
-        let seat = Seat { incarnation: run.incarnation, is_connected: true, since: now };
-        self.seats.insert(NodeId(run.node), seat);
-        self.newcomers.insert(NodeId(run.node));
+        let session = NodeSession { incarnation: run.incarnation, is_connected: true, since: now };
+        self.sessions.insert(NodeId(run.node), session);
+        self.new_sessions.insert(NodeId(run.node));
         // Earlier requests may never have reached the node.
         for election in self.elections.values_mut() {
             election.asked.forget(NodeId(run.node));
@@ -194,9 +194,9 @@ impl Elector {
 
     /// Records that the session of a node incarnation has ended.
     pub fn disconnect(&mut self, run: Run, now: Reading) {
-        let seat = self.seats.get_mut(&NodeId(run.node));
-        if let Some(seat) = seat.filter(|seat| seat.incarnation == run.incarnation) {
-            *seat = Seat { is_connected: false, since: now, ..*seat };
+        let session = self.sessions.get_mut(&NodeId(run.node));
+        if let Some(session) = session.filter(|session| session.incarnation == run.incarnation) {
+            *session = NodeSession { is_connected: false, since: now, ..*session };
         }
     }
 
@@ -230,39 +230,39 @@ impl Elector {
     }
 
     /// Records the terms that a replica remembers for a partition.
-    pub fn describe(&mut self, run: Run, id: PartitionId, told: Told) {
+    pub fn describe(&mut self, run: Run, id: PartitionId, told: ReportedTerms) {
         if let Some(inquiry) = self.inquiries.get_mut(&id) {
-            inquiry.tell(NodeId(run.node), told);
+            inquiry.record(NodeId(run.node), told);
         }
     }
 
     /// Records an event about an epoch that a node was granted or elected itself in. Nodes repeat
     /// their current state in every new session, so an event about an older epoch must not replace
     /// another node's event about a newer one.
-    pub fn tell(&mut self, run: Run, id: PartitionId, epoch: Epoch, news: News) {
+    pub fn tell(&mut self, run: Run, id: PartitionId, epoch: Epoch, event: EpochEvent) {
         let newest = |told: &mut BTreeMap<PartitionId, Epoch>| {
             told.entry(id).and_modify(|known| *known = epoch.max(*known)).or_insert(epoch);
         };
         // A follower reports its own disk failure under the owner's epoch. That is no reason to
         // depose the owner.
         let is_owner = epoch.node() == Some(NodeId(run.node));
-        match news {
-            News::Ready | News::CutOff => {
+        match event {
+            EpochEvent::Ready | EpochEvent::CutOff => {
                 if self.ready.get(&id).is_none_or(|(known, _)| *known <= epoch) {
                     self.ready.insert(id, (epoch, run.incarnation));
                 }
                 if self.awaited.get(&id).is_some_and(|awaited| awaited.epoch <= epoch) {
                     self.awaited.remove(&id);
                 }
-                self.note_reach(id, epoch, news == News::Ready);
+                self.note_reach(id, epoch, event == EpochEvent::Ready);
             }
-            News::Released => newest(&mut self.released),
-            News::Fenced | News::Failed => {
+            EpochEvent::Released => newest(&mut self.released),
+            EpochEvent::Fenced | EpochEvent::Failed => {
                 if is_owner {
                     newest(&mut self.failed);
                 }
-                if news == News::Failed {
-                    self.failed_copies.insert((id, run));
+                if event == EpochEvent::Failed {
+                    self.failed_replicas.insert((id, run));
                 }
             }
         }
@@ -276,7 +276,7 @@ impl Elector {
             self.began = Some(now);
             self.await_known_owners(view, now);
         }
-        let sight = Sight { view, silent, now, rules: self.rules };
+        let input = ElectorInput { view, silent, now, rules: self.rules };
         let is_electing =
             |id: &PartitionId| view.partition(*id).is_some_and(|found| found.owner().is_none());
         self.elections.retain(|id, _| is_electing(id));
@@ -285,32 +285,32 @@ impl Elector {
         });
         self.inquiries
             .retain(|id, _| view.partition(*id).is_some_and(|found| found.must_ask.is_some()));
-        self.failed_copies.retain(|(id, run)| {
+        self.failed_replicas.retain(|(id, run)| {
             let node = view.node(NodeId(run.node));
             let is_same_run = node.is_some_and(|node| node.incarnation == run.incarnation);
             is_same_run && view.partition(*id).is_some()
         });
-        self.hold_elections(sight, &mut decisions);
-        self.invite(sight, &mut decisions);
-        self.take_news(sight, &mut decisions);
+        self.hold_elections(input, &mut decisions);
+        self.announce_replicas(input, &mut decisions);
+        self.handle_events(input, &mut decisions);
         decisions.unseen = self.find_unseen(view);
-        self.replace_who_is_cut_off(sight, &mut decisions);
-        self.replace_leavers(sight, &mut decisions);
-        self.replace_who_never_began(sight, &mut decisions);
-        self.try_late_copies_again(view);
-        self.replace_owners(sight, &mut decisions);
+        self.replace_isolated_owners(input, &mut decisions);
+        self.replace_stopping_owners(input, &mut decisions);
+        self.replace_unready_owners(input, &mut decisions);
+        self.retry_slow_replicas(view);
+        self.replace_owners(input, &mut decisions);
         // This follows the necessary elections, because a partition has one proposal at a time and
         // this one may be refused for a long time.
-        self.admit_who_follows(sight, &mut decisions);
+        self.promote_learners(input, &mut decisions);
         // Preferred-owner elections are optional, so they wait for every necessary election that
         // can make progress.
-        if self.under_way() == 0 && decisions.elect.is_empty() {
-            decisions.elect = self.returns.look(sight, &self.seats);
-            self.forgive(&decisions.elect, view);
+        if self.active_elections() == 0 && decisions.elect.is_empty() {
+            decisions.elect = self.preferred_owners.look(input, &self.sessions);
+            self.clear_owner_failures(&decisions.elect, view);
         }
-        if self.moved.is_none_or(|moved| sight.is_due(moved)) {
+        if self.moved.is_none_or(|moved| input.is_due(moved)) {
             self.moved = Some(now);
-            let is_live = |node| sight.is_live(&self.seats, node);
+            let is_live = |node| input.is_live(&self.sessions, node);
             decisions.moved = next_moves(view, is_live);
             decisions.moved.extend(next_rejoins(view, is_live));
         }
@@ -318,30 +318,30 @@ impl Elector {
     }
 
     /// Counts the elections that may finish soon. A stranded one may wait for days for a node.
-    fn under_way(&self) -> usize {
+    fn active_elections(&self) -> usize {
         self.elections.values().filter(|election| !election.is_stranded).count()
     }
 
     /// Forgets earlier failures of the preferred owners that are getting their partitions back.
     /// Otherwise they would lose the elections that are held for them.
-    fn forgive(&mut self, returning: &[ElectOwner], view: &View) {
+    fn clear_owner_failures(&mut self, returning: &[ElectOwner], view: &View) {
         for ElectOwner { partition: id, .. } in returning {
             let preferred = view.partition(*id).and_then(Partition::preferred_owner);
             if let Some(node) = preferred.and_then(|node| view.node(node)) {
                 let run = Run { node: node.id.0, incarnation: node.incarnation };
-                self.failed_copies.remove(&(*id, run));
+                self.failed_replicas.remove(&(*id, run));
             }
         }
     }
 
-    fn hold_elections(&mut self, sight: Sight, decisions: &mut Decisions) {
+    fn hold_elections(&mut self, input: ElectorInput, decisions: &mut Decisions) {
         let mut wins: BTreeMap<NodeId, usize> = BTreeMap::new();
-        for id in sight.view.electing() {
-            match sight.view.partition(id) {
+        for id in input.view.electing() {
+            match input.view.partition(id) {
                 Some(partition) if partition.must_ask.is_some() => {
-                    self.inquire(id, partition, sight, decisions);
+                    self.inquire(id, partition, input, decisions);
                 }
-                Some(partition) => self.hold_election(id, partition, sight, &mut wins, decisions),
+                Some(partition) => self.hold_election(id, partition, input, &mut wins, decisions),
                 None => {}
             }
         }
@@ -353,94 +353,94 @@ impl Elector {
         &mut self,
         id: PartitionId,
         partition: &Partition,
-        sight: Sight,
+        input: ElectorInput,
         decisions: &mut Decisions,
     ) {
-        let inquiry = self.inquiries.entry(id).or_insert_with(|| Inquiry::new(sight.now));
+        let inquiry = self.inquiries.entry(id).or_insert_with(|| Inquiry::new(input.now));
         if let Some(adopted) = inquiry.decide(id, partition) {
-            if propose(&mut self.proposed, id, partition.epoch, sight) {
+            if propose(&mut self.proposed, id, partition.epoch, input) {
                 decisions.adopt.push(adopted);
             }
             return;
         }
         for node in inquiry.silent(partition) {
-            if inquiry.asked.is_due(node, sight) && sight.is_live(&self.seats, node) {
-                inquiry.asked.put(node, sight.now);
+            if inquiry.asked.is_due(node, input) && input.is_live(&self.sessions, node) {
+                inquiry.asked.put(node, input.now);
                 decisions.describe.entry(node).or_default().push(id);
             }
         }
-        decisions.stranded += usize::from(sight.is_due(inquiry.since));
+        decisions.stranded += usize::from(input.is_due(inquiry.since));
     }
 
     fn hold_election(
         &mut self,
         id: PartitionId,
         partition: &Partition,
-        sight: Sight,
+        input: ElectorInput,
         wins: &mut BTreeMap<NodeId, usize>,
         decisions: &mut Decisions,
     ) {
         let (term, expected_epoch) = (partition.descriptor.term, partition.epoch);
-        let new = Gathering::new(term, last_owned(partition), sight.now);
+        let new = Election::new(term, last_owned(partition), input.now);
         let election = self.elections.entry(id).or_insert_with(|| new.clone());
         if election.term != term {
             // Between two passes the partition may have had another owner, with a newer lease.
             let is_same_owner = election.last_owned == new.last_owned;
             let revoked = if is_same_owner { election.revoked } else { new.revoked };
-            *election = Gathering { revoked, ..new };
+            *election = Election { revoked, ..new };
         }
         election.is_stranded = false;
         let released = self.released.get(&id);
         let is_released = last_owned(partition).is_some_and(|epoch| released == Some(&epoch));
-        if !is_released && election.waits_for_release(partition, &self.seats, sight) {
+        if !is_released && election.waits_for_release(partition, &self.sessions, input) {
             return;
         }
         let cut_off = self.cut_off.get(&id).and_then(|(epoch, _)| epoch.node());
-        for node in election.whom_to_ask(partition, cut_off, &self.seats, sight) {
-            election.asked.put(node, sight.now);
+        for node in election.nodes_to_ask(partition, cut_off, &self.sessions, input) {
+            election.asked.put(node, input.now);
             decisions.ask.entry(node).or_default().push(id);
         }
-        if election.refused.is_some_and(|since| sight.is_due(since)) {
-            if propose(&mut self.proposed, id, expected_epoch, sight) {
+        if election.refused.is_some_and(|since| input.is_due(since)) {
+            if propose(&mut self.proposed, id, expected_epoch, input) {
                 let reason = Reason::OwnerFailed;
                 decisions.elect.push(ElectOwner { partition: id, expected_epoch, reason });
             }
             return;
         }
         let Some(start) = election.decide(partition) else {
-            election.is_stranded = sight.is_due(election.since);
+            election.is_stranded = input.is_due(election.since);
             decisions.stranded += usize::from(election.is_stranded);
             return;
         };
-        let is_lease_awaited = !is_released && !election.is_lease_over(partition, sight);
-        if is_lease_awaited || election.waits_for_first_owner(partition, &self.seats, sight) {
+        let is_lease_awaited = !is_released && !election.is_lease_over(partition, input);
+        if is_lease_awaited || election.waits_for_first_owner(partition, &self.sessions, input) {
             return;
         }
-        let (election, seats) = (&self.elections[&id], &self.seats);
-        let has_failed = |node| self.has_failed(id, node, sight.view);
+        let (election, sessions) = (&self.elections[&id], &self.sessions);
+        let has_failed = |node| self.has_failed(id, node, input.view);
         let able = |node: NodeId| {
             let has_promised = election.has_promised(node);
             let is_fit = has_promised || !(has_failed(node) || election.unable.contains(&node));
-            (sight.is_live(seats, node) && is_fit).then_some(has_failed(node))
+            (input.is_live(sessions, node) && is_fit).then_some(has_failed(node))
         };
-        let Some(winner) = choose(partition, start, election, able, wins, sight.view) else {
-            let is_stranded = sight.is_due(election.since);
+        let Some(winner) = choose(partition, start, election, able, wins, input.view) else {
+            let is_stranded = input.is_due(election.since);
             decisions.stranded += usize::from(is_stranded);
             if let Some(election) = self.elections.get_mut(&id) {
                 election.is_stranded = is_stranded;
             }
             return;
         };
-        if propose(&mut self.proposed, id, expected_epoch, sight) {
+        if propose(&mut self.proposed, id, expected_epoch, input) {
             *wins.entry(winner).or_default() += 1;
-            let won = won(id, partition, election, winner, start, sight.view);
+            let won = won(id, partition, election, winner, start, input.view);
             let tries = self.awaited.get(&id).map_or(0, |before| {
                 before.tries + u32::from(before.epoch.term() != won.epoch.term())
             });
-            let awaited = Awaited { epoch: won.epoch, since: sight.now, tries };
+            let awaited = PendingOwner { epoch: won.epoch, since: input.now, tries };
             self.awaited.insert(id, awaited);
             decisions.record.push(won);
-            self.pass_over_unable(id, winner, sight.view);
+            self.demote_unable_replicas(id, winner, input.view);
         }
     }
 
@@ -454,7 +454,7 @@ impl Elector {
             let epoch = partition.epoch;
             let is_ready = self.ready.get(&id).is_some_and(|(ready, _)| *ready >= epoch);
             if epoch.node().is_some() && partition.descriptor.replica_set.len() > 1 && !is_ready {
-                self.awaited.insert(id, Awaited { epoch, since: now, tries: 0 });
+                self.awaited.insert(id, PendingOwner { epoch, since: now, tries: 0 });
             }
         }
     }
@@ -462,31 +462,31 @@ impl Elector {
     /// Promotes the learners to members once all of them follow the owner. Until then no append
     /// waits for them. An offline old member does not block the change as long as enough replicas
     /// remain to acknowledge, because it may be the reason for the change.
-    fn admit_who_follows(&mut self, sight: Sight, decisions: &mut Decisions) {
+    fn promote_learners(&mut self, input: ElectorInput, decisions: &mut Decisions) {
         let proposed = &mut self.proposed;
         self.following.retain(|id, (epoch, following)| {
-            let partition = sight.view.partition(*id).filter(|found| found.epoch == *epoch);
+            let partition = input.view.partition(*id).filter(|found| found.epoch == *epoch);
             let Some((partition, (joining, ack_quorum))) =
                 partition.and_then(|found| Some((found, found.joining.as_ref()?)))
             else {
                 return false;
             };
-            let is_there = |node: &NodeId| epoch.node() == Some(*node) || following.contains(node);
+            let is_online = |node: &NodeId| epoch.node() == Some(*node) || following.contains(node);
             let (there, away): (Vec<_>, Vec<_>) =
-                joining.iter().map(|(node, _)| *node).partition(is_there);
+                joining.iter().map(|(node, _)| *node).partition(is_online);
             // The first replica that is added to a sole replica is already a member, but is awaited
             // like any learner.
             let members = &partition.descriptor.replica_set;
             let has_newcomer = joining.iter().any(|member| !members.contains(member));
             let may_be_away = |node: &NodeId| {
-                has_newcomer && partition.has_replica(*node) && !sight.view.is_replaced(*node, *id)
+                has_newcomer && partition.has_replica(*node) && !input.view.is_replaced(*node, *id)
             };
             // Only one change runs at a time, so the previous one must have settled (`PROTOCOL.md`
             // 18).
             if away.iter().all(may_be_away)
                 && there.len() >= usize::from(*ack_quorum)
                 && partition.open_sets().len() == 1
-                && propose(proposed, *id, *epoch, sight)
+                && propose(proposed, *id, *epoch, input)
             {
                 decisions.join.push((*id, *epoch));
             }
@@ -496,26 +496,28 @@ impl Elector {
 
     /// Replaces owners that renew their leases but do not start serving, for example because the
     /// other replicas cannot reach them or they have no disk space for the records they lack.
-    fn replace_who_never_began(&mut self, sight: Sight, decisions: &mut Decisions) {
-        let (seats, proposed, failed) = (&self.seats, &mut self.proposed, &mut self.failed_copies);
+    fn replace_unready_owners(&mut self, input: ElectorInput, decisions: &mut Decisions) {
+        let (sessions, proposed, failed) =
+            (&self.sessions, &mut self.proposed, &mut self.failed_replicas);
         self.awaited.retain(|id, awaited| {
-            let Some(partition) = sight.view.partition(*id) else { return false };
+            let Some(partition) = input.view.partition(*id) else { return false };
             let Some(owner) = partition.owner().filter(|_| partition.epoch == awaited.epoch) else {
                 // The owner is not recorded yet, or a new election is in progress. Any other owner
                 // has already reported that it serves.
                 return partition.owner().is_none();
             };
-            let patience = (sight.rules.begin * 2u32.saturating_pow(awaited.tries)).min(BEGIN_MAX);
-            let seat = seats.get(&owner).filter(|seat| seat.is_connected);
-            let has_had = |since: Reading| sight.now.since(since) > patience;
-            if !has_had(awaited.since) || !seat.is_some_and(|seat| has_had(seat.since)) {
+            let timeout =
+                (input.rules.begin * 2u32.saturating_pow(awaited.tries)).min(START_TIMEOUT_MAX);
+            let session = sessions.get(&owner).filter(|session| session.is_connected);
+            let has_had = |since: Reading| input.now.since(since) > timeout;
+            if !has_had(awaited.since) || !session.is_some_and(|session| has_had(session.since)) {
                 return true;
             }
-            let live = |other: NodeId| other != owner && sight.is_live(seats, other);
-            if partition.can_go_on(live, false) && propose(proposed, *id, awaited.epoch, sight) {
+            let live = |other: NodeId| other != owner && input.is_live(sessions, other);
+            if partition.can_go_on(live, false) && propose(proposed, *id, awaited.epoch, input) {
                 let run = Run { node: owner.0, incarnation: partition.incarnation };
-                if failed.insert((*id, run)) && !handover::has_drained(partition, sight.view) {
-                    self.late_copies.insert((*id, run));
+                if failed.insert((*id, run)) && !handover::has_drained(partition, input.view) {
+                    self.slow_replicas.insert((*id, run));
                 }
                 let (partition, expected_epoch) = (*id, awaited.epoch);
                 let reason = Reason::OwnerFailed;
@@ -527,17 +529,17 @@ impl Elector {
 
     /// Asks newly connected nodes to promise the current term of each replica assigned to them.
     /// That creates a missing replica. A replica that already follows refuses, which is harmless.
-    fn invite(&mut self, sight: Sight, decisions: &mut Decisions) {
-        if !sight.view.is_replicated() {
-            self.newcomers.clear();
+    fn announce_replicas(&mut self, input: ElectorInput, decisions: &mut Decisions) {
+        if !input.view.is_replicated() {
+            self.new_sessions.clear();
         }
-        let rest = self.newcomers.iter().nth(INVITED_MAX).copied();
-        let rest = rest.map(|first| self.newcomers.split_off(&first)).unwrap_or_default();
-        let invited = std::mem::replace(&mut self.newcomers, rest);
+        let rest = self.new_sessions.iter().nth(ANNOUNCED_MAX).copied();
+        let rest = rest.map(|first| self.new_sessions.split_off(&first)).unwrap_or_default();
+        let invited = std::mem::replace(&mut self.new_sessions, rest);
         if invited.is_empty() {
             return;
         }
-        for (id, _, partition) in sight.view.partitions() {
+        for (id, _, partition) in input.view.partitions() {
             let Some(owner) = partition.owner() else { continue };
             let followers = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
             for node in followers.filter(|node| *node != owner && invited.contains(node)) {
@@ -547,34 +549,34 @@ impl Elector {
     }
 
     /// Replaces owners that are gone, silent or drained, if the other replicas can continue.
-    fn replace_owners(&mut self, sight: Sight, decisions: &mut Decisions) {
-        let mut room = HANDED_OVER_MAX.saturating_sub(self.under_way());
-        for node in sight.view.nodes() {
-            let is_lost = sight.is_lost(&self.seats, node.id);
+    fn replace_owners(&mut self, input: ElectorInput, decisions: &mut Decisions) {
+        let mut capacity = HANDED_OVER_MAX.saturating_sub(self.active_elections());
+        for node in input.view.nodes() {
+            let is_lost = input.is_lost(&self.sessions, node.id);
             if !is_lost && node.duty == Duty::Serving {
                 continue;
             }
-            for id in sight.view.owned(node.id) {
-                let Some(partition) = sight.view.partition(id) else { continue };
+            for id in input.view.owned(node.id) {
+                let Some(partition) = input.view.partition(id) else { continue };
                 // While learners are catching up, the drain waits for the next term, which includes
                 // them and elects one of them.
-                let can_wait = !is_lost && (room == 0 || partition.joining.is_some());
+                let can_wait = !is_lost && (capacity == 0 || partition.joining.is_some());
                 if partition.descriptor.replica_set.len() == 1 || can_wait {
                     continue;
                 }
                 let live = |other: NodeId| {
                     other != node.id
-                        && sight.is_live(&self.seats, other)
-                        && sight.view.copy_fault(other, id).is_none_or(CopyFault::may_promise)
+                        && input.is_live(&self.sessions, other)
+                        && input.view.copy_fault(other, id).is_none_or(CopyFault::may_promise)
                 };
-                if !self.has_heard(partition, node.id, sight)
+                if !self.has_heard(partition, node.id, input)
                     || !partition.can_go_on(live, is_lost)
-                    || !(is_lost || self.has_better(id, partition, node.id, sight))
-                    || !propose(&mut self.proposed, id, partition.epoch, sight)
+                    || !(is_lost || self.has_better_candidate(id, partition, node.id, input))
+                    || !propose(&mut self.proposed, id, partition.epoch, input)
                 {
                     continue;
                 }
-                room -= usize::from(!is_lost);
+                capacity -= usize::from(!is_lost);
                 let reason = if is_lost { Reason::OwnerGone } else { Reason::Drained };
                 let expected_epoch = partition.epoch;
                 decisions.elect.push(ElectOwner { partition: id, expected_epoch, reason });
@@ -584,14 +586,16 @@ impl Elector {
 
     /// Returns whether a successor that elected itself before this voter led has had time to report
     /// that.
-    fn has_heard(&self, partition: &Partition, owner: NodeId, sight: Sight) -> bool {
-        let is_over = |since: Reading, wait| sight.now.since(since) > wait;
-        let has_told = |seat: &Seat| seat.is_connected && is_over(seat.since, sight.rules.drain);
+    fn has_heard(&self, partition: &Partition, owner: NodeId, input: ElectorInput) -> bool {
+        let is_over = |since: Reading, wait| input.now.since(since) > wait;
+        let has_told = |session: &NodeSession| {
+            session.is_connected && is_over(session.since, input.rules.drain)
+        };
         partition.descriptor.policy != Policy::SelfElect
-            || self.began.is_some_and(|began| is_over(began, sight.rules.lease_over))
+            || self.began.is_some_and(|began| is_over(began, input.rules.lease_over))
             || members(partition)
                 .iter()
-                .all(|node| *node == owner || self.seats.get(node).is_some_and(has_told))
+                .all(|node| *node == owner || self.sessions.get(node).is_some_and(has_told))
     }
 }
 
@@ -601,14 +605,14 @@ fn propose(
     proposed: &mut BTreeMap<PartitionId, (Epoch, Reading)>,
     id: PartitionId,
     epoch: Epoch,
-    sight: Sight,
+    input: ElectorInput,
 ) -> bool {
-    let is_under_way =
-        proposed.get(&id).is_some_and(|(about, at)| *about == epoch && !sight.is_due(*at));
-    if !is_under_way {
-        proposed.insert(id, (epoch, sight.now));
+    let is_in_flight =
+        proposed.get(&id).is_some_and(|(about, at)| *about == epoch && !input.is_due(*at));
+    if !is_in_flight {
+        proposed.insert(id, (epoch, input.now));
     }
-    !is_under_way
+    !is_in_flight
 }
 
 #[cfg(test)]

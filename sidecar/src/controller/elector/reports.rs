@@ -4,14 +4,14 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 
-use super::{Decisions, Elector, Sight, propose};
+use super::{Decisions, Elector, ElectorInput, propose};
 use crate::controller::lease_table::Run;
 use crate::state::{CopyFault, ElectOwner, Epoch, NodeId, PartitionId, Reason, Won};
 
 impl Elector {
     /// Settles terms, records self-elected owners, and replaces owners that have failed.
-    pub(super) fn take_news(&mut self, sight: Sight, decisions: &mut Decisions) {
-        let (proposed, view) = (&mut self.proposed, sight.view);
+    pub(super) fn handle_events(&mut self, input: ElectorInput, decisions: &mut Decisions) {
+        let (proposed, view) = (&mut self.proposed, input.view);
         self.ready.retain(|id, (epoch, incarnation)| {
             let Some(partition) = view.partition(*id) else { return false };
             let found = partition.epoch;
@@ -19,11 +19,11 @@ impl Elector {
                 return false;
             }
             if *epoch == found {
-                let is_news = !partition.is_settled && partition.open_sets().len() > 1;
-                if is_news && propose(proposed, *id, found, sight) {
+                let is_pending = !partition.is_settled && partition.open_sets().len() > 1;
+                if is_pending && propose(proposed, *id, found, input) {
                     decisions.settle.push((*id, found.term()));
                 }
-                return is_news;
+                return is_pending;
             }
             // An incarnation that has ended owns nothing, so recording it would be refused forever.
             let winner = epoch.node().and_then(|node| view.node(node));
@@ -31,7 +31,7 @@ impl Elector {
                 return false;
             }
             // A successor elected itself while the voters had no majority (`PROTOCOL.md` 11).
-            if epoch.ballot() > 0 && propose(proposed, *id, found, sight) {
+            if epoch.ballot() > 0 && propose(proposed, *id, found, input) {
                 decisions.record.push(Won {
                     partition: *id,
                     epoch: *epoch,
@@ -54,7 +54,7 @@ impl Elector {
             // Even a sole replica may need to start from the records of a previous set.
             let has_others =
                 partition.descriptor.replica_set.len() > 1 || partition.open_sets().len() > 1;
-            if has_others && propose(proposed, *id, partition.epoch, sight) {
+            if has_others && propose(proposed, *id, partition.epoch, input) {
                 let (partition, expected_epoch) = (*id, partition.epoch);
                 let reason = Reason::OwnerFailed;
                 decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
@@ -68,36 +68,42 @@ impl Elector {
 
     /// Replaces owners that reach too few replicas to acknowledge appends, if the others can
     /// continue without them.
-    pub(super) fn replace_who_is_cut_off(&mut self, sight: Sight, decisions: &mut Decisions) {
-        let lonely = self.lonely_nodes(sight);
-        let Elector { cut_off, seats, proposed, failed_copies, returns, awaited, .. } = self;
+    pub(super) fn replace_isolated_owners(
+        &mut self,
+        input: ElectorInput,
+        decisions: &mut Decisions,
+    ) {
+        let isolated = self.isolated_nodes(input);
+        let Elector {
+            cut_off, sessions, proposed, failed_replicas, preferred_owners, awaited, ..
+        } = self;
         cut_off.retain(|id, (epoch, since)| {
-            let Some(partition) = sight.view.partition(*id) else { return false };
+            let Some(partition) = input.view.partition(*id) else { return false };
             // Remember the isolated owner until its successor serves.
             let Some(owner) = partition.owner() else { return true };
             if partition.epoch != *epoch {
                 return awaited.contains_key(id);
             }
             // The owner may have reconnected and be about to report that.
-            if !sight.is_due(*since.get_or_insert(sight.now)) {
+            if !input.is_due(*since.get_or_insert(input.now)) {
                 return true;
             }
             // A node that is isolated too would be no better as the owner.
-            let is_lonely = |other| {
-                lonely
+            let is_isolated = |other| {
+                isolated
                     .get(&other)
                     .is_some_and(|explained: &BTreeSet<_>| !explained.contains(&owner))
             };
             let live = |other: NodeId| {
                 other != owner
-                    && !is_lonely(other)
-                    && sight.is_live(seats, other)
-                    && sight.view.copy_fault(other, *id).is_none_or(CopyFault::may_promise)
+                    && !is_isolated(other)
+                    && input.is_live(sessions, other)
+                    && input.view.copy_fault(other, *id).is_none_or(CopyFault::may_promise)
             };
-            if partition.can_go_on(live, true) && propose(proposed, *id, *epoch, sight) {
+            if partition.can_go_on(live, true) && propose(proposed, *id, *epoch, input) {
                 let run = Run { node: owner.0, incarnation: partition.incarnation };
-                failed_copies.insert((*id, run));
-                returns.postpone(*id, sight.now);
+                failed_replicas.insert((*id, run));
+                preferred_owners.postpone(*id, input.now);
                 let (partition, expected_epoch) = (*id, *epoch);
                 let reason = Reason::OwnerFailed;
                 decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
@@ -108,27 +114,27 @@ impl Elector {
 
     /// Returns the nodes that reach too few replicas of a partition that they own. Each comes with
     /// the nodes whose absence alone would explain all of its reports.
-    fn lonely_nodes(&self, sight: Sight) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
-        let mut lonely: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
+    fn isolated_nodes(&self, input: ElectorInput) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
+        let mut isolated: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
         for (id, (epoch, _)) in &self.cut_off {
-            let found = sight.view.partition(*id).filter(|partition| partition.epoch == *epoch);
+            let found = input.view.partition(*id).filter(|partition| partition.epoch == *epoch);
             let Some((partition, owner)) = found.zip(epoch.node()) else { continue };
             let members = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
             let there: BTreeSet<_> =
-                members.filter(|node| sight.is_live(&self.seats, *node)).collect();
+                members.filter(|node| input.is_live(&self.sessions, *node)).collect();
             let explained_by = match there.len().cmp(&partition.descriptor.ack_quorum.into()) {
                 Ordering::Less => continue,
                 Ordering::Equal => there,
                 Ordering::Greater => BTreeSet::new(),
             };
-            match lonely.entry(owner) {
+            match isolated.entry(owner) {
                 Entry::Vacant(entry) => drop(entry.insert(explained_by)),
                 Entry::Occupied(mut entry) => {
                     entry.get_mut().retain(|node| explained_by.contains(node));
                 }
             }
         }
-        lonely
+        isolated
     }
 
     /// Records whether the owner of an epoch reaches enough replicas.

@@ -14,7 +14,7 @@ const SYNC_TIME_MAX: Duration = Duration::from_millis(50);
 /// What the examining voter knows about one voter. For a voter that has never answered, only the
 /// name and the liveness are known.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Checkup {
+pub(crate) struct VoterSummary {
     pub(crate) name: String,
     pub(crate) live: bool,
     pub(crate) in_maintenance: bool,
@@ -30,7 +30,7 @@ pub(crate) struct Checkup {
 }
 
 /// Checks the voters as a group, and then each one's disk.
-pub(crate) fn examine(voters: &[Checkup]) -> Vec<Finding> {
+pub(crate) fn examine(voters: &[VoterSummary]) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend(check_count(voters));
     findings.extend(check_live(voters));
@@ -66,7 +66,7 @@ pub(crate) fn check_streams<'s>(
 
 /// Reports the streams with single-replica partitions, if there are enough nodes for a second
 /// replica.
-pub(crate) fn check_copies_kept<'s>(
+pub(crate) fn check_single_replicas<'s>(
     alone: impl Iterator<Item = &'s str>,
     nodes: usize,
 ) -> Option<Finding> {
@@ -86,7 +86,7 @@ pub(crate) fn check_copies_kept<'s>(
 }
 
 /// Reports the replicas that are offline because of a fault.
-pub(crate) fn check_copies(failed: &FailedCopies) -> Option<Finding> {
+pub(crate) fn check_failed_replicas(failed: &FailedCopies) -> Option<Finding> {
     let first = failed.first.first()?;
     let more = match failed.count - 1 {
         0 => String::new(),
@@ -123,7 +123,7 @@ pub(crate) fn check_served(policies: &[PolicyShape]) -> Option<Finding> {
     })
 }
 
-fn check_count(voters: &[Checkup]) -> Option<Finding> {
+fn check_count(voters: &[VoterSummary]) -> Option<Finding> {
     let count = voters.len();
     if count == 1 {
         let advice = "add two more: `palisade voter add`";
@@ -139,7 +139,7 @@ fn check_count(voters: &[Checkup]) -> Option<Finding> {
     })
 }
 
-fn check_live(voters: &[Checkup]) -> Vec<Finding> {
+fn check_live(voters: &[VoterSummary]) -> Vec<Finding> {
     let away = voters.iter().filter(|voter| !voter.live && !voter.in_maintenance);
     away.map(|voter| match &voter.refused {
         Some(why) => {
@@ -160,7 +160,7 @@ fn check_live(voters: &[Checkup]) -> Vec<Finding> {
     .collect()
 }
 
-fn check_maintenance(voters: &[Checkup]) -> Option<Finding> {
+fn check_maintenance(voters: &[VoterSummary]) -> Option<Finding> {
     let away: Vec<_> = voters.iter().filter(|v| v.in_maintenance).map(|v| &*v.name).collect();
     let needed = voters.len() / 2 + 1;
     (!away.is_empty() && voters.len() - away.len() <= needed).then(|| {
@@ -176,7 +176,7 @@ fn check_maintenance(voters: &[Checkup]) -> Option<Finding> {
     })
 }
 
-fn check_domains(voters: &[Checkup]) -> Vec<Finding> {
+fn check_domains(voters: &[VoterSummary]) -> Vec<Finding> {
     let mut by_domain: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for voter in voters {
         by_domain.entry(&voter.failure_domain).or_default().push(&voter.name);
@@ -202,7 +202,7 @@ fn check_domains(voters: &[Checkup]) -> Vec<Finding> {
     findings
 }
 
-fn check_versions(voters: &[Checkup]) -> Option<Finding> {
+fn check_versions(voters: &[VoterSummary]) -> Option<Finding> {
     let versions: BTreeSet<_> =
         voters.iter().map(|voter| &*voter.version).filter(|version| !version.is_empty()).collect();
     (versions.len() > 1).then(|| {
@@ -213,7 +213,7 @@ fn check_versions(voters: &[Checkup]) -> Option<Finding> {
     })
 }
 
-fn check_leases(voters: &[Checkup]) -> Option<Finding> {
+fn check_leases(voters: &[VoterSummary]) -> Option<Finding> {
     let told = || voters.iter().filter(|voter| voter.lease_ms > 0);
     let leases: BTreeSet<_> = told().map(|voter| voter.lease_ms).collect();
     (leases.len() > 1).then(|| {
@@ -225,7 +225,7 @@ fn check_leases(voters: &[Checkup]) -> Option<Finding> {
     })
 }
 
-fn check_clocks(voters: &[Checkup]) -> Option<Finding> {
+fn check_clocks(voters: &[VoterSummary]) -> Option<Finding> {
     let live = || voters.iter().filter(|voter| voter.live);
     let first = live().max_by_key(|voter| voter.clock_ahead_ms)?;
     let last = live().min_by_key(|voter| voter.clock_ahead_ms)?;
@@ -242,7 +242,7 @@ fn check_clocks(voters: &[Checkup]) -> Option<Finding> {
     })
 }
 
-fn check_disk(voter: &Checkup) -> Vec<Finding> {
+fn check_disk(voter: &VoterSummary) -> Vec<Finding> {
     let mut findings = Vec::new();
     let name = &voter.name;
     if ["tmpfs", "ramfs"].contains(&&*voter.file_system) {
@@ -269,8 +269,8 @@ fn check_disk(voter: &Checkup) -> Vec<Finding> {
 mod tests {
     use super::*;
 
-    fn healthy(count: usize) -> Vec<Checkup> {
-        let voter = |number: usize| Checkup {
+    fn healthy(count: usize) -> Vec<VoterSummary> {
+        let voter = |number: usize| VoterSummary {
             name: format!("v{number}"),
             live: true,
             failure_domain: format!("rack-{number}"),
@@ -278,12 +278,12 @@ mod tests {
             file_system: "ext4".into(),
             sync_us: 900,
             lease_ms: 4000,
-            ..Checkup::default()
+            ..VoterSummary::default()
         };
         (1..=count).map(voter).collect()
     }
 
-    fn codes(voters: &[Checkup]) -> Vec<String> {
+    fn codes(voters: &[VoterSummary]) -> Vec<String> {
         examine(voters).into_iter().map(|finding| finding.code).collect()
     }
 
@@ -294,17 +294,17 @@ mod tests {
     }
 
     #[test]
-    fn a_single_copy_is_a_fault_where_there_could_be_two() {
-        let found = check_copies_kept(["a", "c"].into_iter(), 2).unwrap();
+    fn single_replica_is_a_finding_if_there_is_a_second_node() {
+        let found = check_single_replicas(["a", "c"].into_iter(), 2).unwrap();
 
         assert!(found.what.contains("a and 1 more"), "{}", found.what);
-        assert_eq!(check_copies_kept(["a", "c"].into_iter(), 1), None);
-        assert_eq!(check_copies_kept([].into_iter(), 2), None);
+        assert_eq!(check_single_replicas(["a", "c"].into_iter(), 1), None);
+        assert_eq!(check_single_replicas([].into_iter(), 2), None);
     }
 
     #[test]
     fn each_fault_is_found_alone() {
-        type Fault = fn(&mut Vec<Checkup>);
+        type Fault = fn(&mut Vec<VoterSummary>);
         let faults: [(&str, Fault); 12] = [
             ("even_voters", |voters| voters.extend(healthy(4).pop())),
             ("single_voter", |voters| voters.truncate(1)),
@@ -328,11 +328,11 @@ mod tests {
     }
 
     #[test]
-    fn halted_copy_is_to_be_read_before_it_is_replaced() {
+    fn advice_is_to_read_a_halted_replica_before_replacing_it() {
         let (partition, node) = ("s/0".to_owned(), "n1".to_owned());
         let first = vec![crate::state::FailedCopy { partition, node, fault: CopyFault::Halted }];
 
-        let found = check_copies(&FailedCopies { count: 1, first }).unwrap();
+        let found = check_failed_replicas(&FailedCopies { count: 1, first }).unwrap();
 
         assert!(found.advice.contains("`palisade log read DIR s/0` before"), "{found:?}");
     }
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_is_kept_out_is_told_apart_from_a_silent_one() {
+    fn rejected_voter_is_distinguished_from_a_silent_one() {
         let mut voters = healthy(3);
         voters[2].live = false;
         voters[2].refused = Some("its disk was wiped".into());

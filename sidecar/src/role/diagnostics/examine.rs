@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use super::doctor::{
-    Checkup, check_copies, check_copies_kept, check_served, check_streams, examine,
+    VoterSummary, check_failed_replicas, check_served, check_single_replicas, check_streams,
+    examine,
 };
 use crate::raft::{Member, Request, Response};
 use crate::role::context::{VoterContext, millis};
@@ -22,12 +23,12 @@ impl MetadataRole {
     pub fn examine(&self) -> Vec<Finding> {
         let voter = &self.voter;
         let members = voter.members();
-        let checkups: Vec<_> =
-            members.voters().into_iter().map(|member| voter.checkup(member)).collect();
+        let summaries: Vec<_> =
+            members.voters().into_iter().map(|member| voter.summary(member)).collect();
         let view = voter.node.view();
         let streams = view.streams().map(|it| (it.name.as_str(), it.replicas, it.ack_quorum));
-        let mut findings = examine(&checkups);
-        findings.extend(voter.troubles());
+        let mut findings = examine(&summaries);
+        findings.extend(voter.peer_findings());
         findings.extend(check_streams(streams));
         // Use the current replica sets, not the stream's setting. A partition may have gained
         // replicas since, or lost some in a recovery.
@@ -36,8 +37,8 @@ impl MetadataRole {
         });
         let alone = alone.map(|it| it.name.as_str());
         let serving = view.nodes().filter(|node| !node.gone && node.duty == Duty::Serving).count();
-        findings.extend(check_copies_kept(alone, serving));
-        findings.extend(check_copies(&view.name_failed_copies()));
+        findings.extend(check_single_replicas(alone, serving));
+        findings.extend(check_failed_replicas(&view.name_failed_copies()));
         findings.extend(super::replaced_directories::check(&view));
         findings.extend(self.examine_health());
         findings.extend(check_served(&self.quorum_status().policies));
@@ -53,7 +54,7 @@ impl MetadataRole {
     /// Returns [`Refusal::NoMajority`] if the majority is really lost.
     pub async fn drill(&self, lasts: Duration) -> Result<Vec<String>, Refusal> {
         let voter = &self.voter;
-        let (quorum, _) = voter.seen();
+        let (quorum, _) = voter.observed_quorum();
         if !quorum.is_held() {
             return Err(Refusal::NoMajority);
         }
@@ -82,10 +83,10 @@ impl MetadataRole {
 }
 
 impl VoterContext {
-    fn checkup(&self, member: &Member) -> Checkup {
+    fn summary(&self, member: &Member) -> VoterSummary {
         let (maintenance, _) = self.maintenance();
         let (live, clock_ahead_ms, facts, refused) = if member.id == self.node.id() {
-            (true, 0, self.facts(), self.seen().1.map(|refusal| refusal.to_string()))
+            (true, 0, self.host_info(), self.observed_quorum().1.map(|refusal| refusal.to_string()))
         } else {
             let contact = self.contacts.get(&member.name).unwrap_or_default();
             let refused = contact.refused.as_ref().map(|(refusal, _)| refusal.to_string());
@@ -94,7 +95,7 @@ impl VoterContext {
                 contact.answers(self.config.timings.voter_silent) || contact.halted().is_some();
             (live, contact.clock_ahead_ms.unwrap_or(0), contact.report.facts, refused)
         };
-        Checkup {
+        VoterSummary {
             name: member.name.clone(),
             live,
             in_maintenance: maintenance.contains(&member.name),

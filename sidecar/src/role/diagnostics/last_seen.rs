@@ -11,12 +11,12 @@ use crate::state::NodeId;
 
 /// The latest direct contact from each node.
 #[derive(Debug, Default)]
-pub(crate) struct Sightings {
+pub(crate) struct LastSeen {
     /// The time of the contact and the node's incarnation.
     heard: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
 }
 
-impl Sightings {
+impl LastSeen {
     pub(crate) fn note(&self, node: NodeId, incarnation: u64) {
         self.lock().insert(node, (Instant::now(), incarnation));
     }
@@ -24,8 +24,8 @@ impl Sightings {
     /// Returns the nodes that were heard within `time`, with their incarnations.
     pub(crate) fn within(&self, time: Duration) -> BTreeMap<NodeId, u64> {
         let heard = self.lock();
-        let lately = heard.iter().filter(|(_, (at, _))| at.elapsed() <= time);
-        lately.map(|(node, (_, incarnation))| (*node, *incarnation)).collect()
+        let recent = heard.iter().filter(|(_, (at, _))| at.elapsed() <= time);
+        recent.map(|(node, (_, incarnation))| (*node, *incarnation)).collect()
     }
 
     pub(crate) fn is_any_after(&self, time: Instant) -> bool {
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn node_is_listed_once_with_its_latest_incarnation() {
-        let last_seen = Sightings::default();
+        let last_seen = LastSeen::default();
         assert!(!last_seen.is_any_after(Instant::now()));
 
         last_seen.note(NodeId(1), 4);

@@ -12,13 +12,13 @@ use crate::status::Finding;
 impl VoterContext {
     /// Returns whether a change or the canary was admitted recently enough to expect that the next
     /// one will be too.
-    pub(crate) fn has_admitted_lately(&self) -> bool {
+    pub(crate) fn has_admitted_recently(&self) -> bool {
         let within = canary_interval(self) + self.config.timings.voter_silent * 2;
         self.leadership.last_admitted().is_some_and(|admitted| admitted.elapsed() <= within)
     }
 
     /// Returns all such findings that this voter can see.
-    pub(crate) fn troubles(&self) -> Vec<Finding> {
+    pub(crate) fn peer_findings(&self) -> Vec<Finding> {
         let (own, timings) = (self.name(), self.config.timings);
         if let Some(reason) = self.directory.halt_reason() {
             return vec![halted(own, reason)];
@@ -29,11 +29,13 @@ impl VoterContext {
             if contact.answers(timings.voter_silent) {
                 findings.extend(contact.differs_at.map(|index| differing(own, &name, index)));
                 findings.extend(contact.lost_index.map(|index| rolled_back(&name, index)));
-                findings.extend(contact.round_trip().and_then(|it| far(own, &name, it, &timings)));
+                findings.extend(
+                    contact.round_trip().and_then(|it| check_round_trip(own, &name, it, &timings)),
+                );
             }
         }
         let is_led = self.quorum().is_held() && self.leader().is_some();
-        if is_led && !self.drill.is_active() && !self.has_admitted_lately() {
+        if is_led && !self.drill.is_active() && !self.has_admitted_recently() {
             let what =
                 "a majority is live and has a leader, but no change has been admitted recently";
             let advice = "check the voters' disks and the round-trip time between them";
@@ -91,7 +93,12 @@ fn rolled_back(name: &str, index: u64) -> Finding {
 
 /// A vote and a leader check each wait for one round trip. Half of their timeout is reserved for
 /// disks and queues.
-fn far(own: &str, other: &str, round_trip: Duration, timings: &Timings) -> Option<Finding> {
+fn check_round_trip(
+    own: &str,
+    other: &str,
+    round_trip: Duration,
+    timings: &Timings,
+) -> Option<Finding> {
     let round_trip_max = timings.election_min.min(timings.lease / 8) / 2;
     (round_trip > round_trip_max).then(|| {
         let what = format!(
@@ -112,7 +119,8 @@ mod tests {
 
     #[test]
     fn the_default_timings_allow_a_round_trip_of_250_ms() {
-        let found = |ms| far("v1", "v2", Duration::from_millis(ms), &Timings::default());
+        let found =
+            |ms| check_round_trip("v1", "v2", Duration::from_millis(ms), &Timings::default());
 
         assert_eq!(found(250), None);
         assert!(found(300).unwrap().what.contains("takes 300 ms, and the timings allow 250 ms"));

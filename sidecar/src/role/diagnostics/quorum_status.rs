@@ -16,7 +16,7 @@ impl VoterContext {
         let drill_left = self.drill.remaining();
         let leader = self.leader().filter(|_| drill_left.is_none());
         let is_led = quorum.is_held() && leader.is_some() && !self.lifecycle.is_stopping();
-        let held = is_led && self.has_admitted_lately();
+        let held = is_led && self.has_admitted_recently();
         let margin = quorum.margin();
         let Quorum { live, needed, missing } = quorum;
         let now = Instant::now();
@@ -26,7 +26,7 @@ impl VoterContext {
         let (policies, counted) = self.counts_by_policy();
         let seen = Seen { held, live, needed, age, lease: self.config.timings.lease };
         let (continues, mut stops) = what_goes_on(&seen, &policies);
-        stops.extend(self.troubles().into_iter().map(|finding| finding.what));
+        stops.extend(self.peer_findings().into_iter().map(|finding| finding.what));
         QuorumStatus {
             majority: Majority {
                 held,
@@ -52,7 +52,7 @@ impl VoterContext {
 
     /// Counts streams and partitions. With very many of them the result may be slightly stale.
     fn counts_by_policy(&self) -> (Vec<PolicyShape>, MetadataLoad) {
-        let (view, heard) = (self.node.view(), self.nodes_heard());
+        let (view, heard) = (self.node.view(), self.live_nodes());
         self.stats.counts(view.index, heard.as_ref(), self.config.timings.renew, || {
             (self.health().policies(heard.as_ref()), MetadataLoad::counted(&view))
         })
@@ -87,7 +87,7 @@ impl VoterContext {
         let address =
             if is_recorded { member.address.clone() } else { self.peers.address_of(member) };
         let seen = if member.id == self.node.id() {
-            let refused = self.seen().1.map(|refusal| refusal.to_string());
+            let refused = self.observed_quorum().1.map(|refusal| refusal.to_string());
             let report = self.report();
             (!self.lifecycle.is_stopping() && !self.directory.is_halted(), Some(0), report, refused)
         } else {
@@ -97,7 +97,7 @@ impl VoterContext {
             let refused =
                 refused.or(differs.map(|at| format!("its metadata differs at index {at}")));
             let last_contact_ms = contact.heard.map(|heard| millis(heard.elapsed()));
-            (self.counts(&contact), last_contact_ms, contact.report, refused)
+            (self.counts_as_live(&contact), last_contact_ms, contact.report, refused)
         };
         let (live, last_contact_ms, report, refused) = seen;
         VoterStatus {

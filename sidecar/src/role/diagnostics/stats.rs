@@ -16,7 +16,7 @@ const COUNTING_SHARE: u32 = 50;
 
 /// The statistics of one voter.
 #[derive(Debug, Default)]
-pub(crate) struct Figures {
+pub(crate) struct Stats {
     /// The number of changes that this process has committed as the leader, without canaries.
     changes: AtomicU64,
     load: Mutex<LeaderLoad>,
@@ -37,7 +37,7 @@ struct Counted {
     expires: Instant,
 }
 
-impl Figures {
+impl Stats {
     pub(crate) fn note_changes(&self, count: usize) {
         self.changes.fetch_add(count as u64, Ordering::Relaxed);
     }
@@ -51,7 +51,7 @@ impl Figures {
     }
 
     /// Adopts the load that the leader reported.
-    pub(crate) fn take_load(&self, load: LeaderLoad) {
+    pub(crate) fn set_load(&self, load: LeaderLoad) {
         *lock(&self.load) = load;
     }
 
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn unchanged_metadata_is_counted_once() {
-        let stats = Figures::default();
+        let stats = Stats::default();
         let age_max = Duration::from_secs(3600);
         let load = MetadataLoad { streams: 4, ..MetadataLoad::default() };
         stats.counts(7, None, age_max, || (Vec::new(), load.clone()));
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn rates_and_data_load_are_set_independently() {
-        let stats = Figures::default();
+        let stats = Stats::default();
         let data = Some(DataLoad { nodes: 3, ..DataLoad::default() });
 
         stats.set_data(data.clone());

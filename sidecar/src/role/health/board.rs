@@ -12,7 +12,7 @@ use crate::wire::session::health::HealthReport;
 
 /// The time agreed by all clocks is cached for this long. With many nodes it is too costly to
 /// compute for every report.
-const COUNT_KEPT_FOR: Duration = Duration::from_millis(250);
+const TIME_CACHED_FOR: Duration = Duration::from_millis(250);
 
 /// One report, with its sender and its time of arrival.
 #[derive(Clone, Debug)]
@@ -75,7 +75,7 @@ impl HealthBoard {
     /// Returns the time that `count` computes, or its recently cached result.
     pub(super) fn counted_time(&self, count: impl FnOnce() -> Option<u64>) -> Option<u64> {
         let mut counted = lock(&self.counted_time);
-        if counted.is_none_or(|(at, _)| at.elapsed() > COUNT_KEPT_FOR) {
+        if counted.is_none_or(|(at, _)| at.elapsed() > TIME_CACHED_FOR) {
             *counted = count().map(|time_ms| (Instant::now(), time_ms));
         }
         counted.map(|(at, time_ms)| time_ms.saturating_add(millis(at.elapsed())))

@@ -15,7 +15,7 @@ use crate::wire::session::health::{HealthReport, PartitionLag, PeerLag};
 pub(super) const LASTING_LAG_MS: u64 = 4000;
 /// For this long after an election, a replica that has acknowledged nothing is not reported as
 /// behind.
-const BEGINNING_MS: u64 = 2000;
+const ELECTION_GRACE_MS: u64 = 2000;
 
 /// Whether a replica could acknowledge an append now, and if not, why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,7 +105,7 @@ impl ClusterHealth {
     /// Like [`PolicyShape::all`], but does not count replicas that are on a stalled disk or that
     /// their owner cannot reach.
     pub(crate) fn policies(&self, heard: Option<&BTreeMap<NodeId, u64>>) -> Vec<PolicyShape> {
-        let serves = |id, partition: &Partition, node| self.takes_part(id, partition, node);
+        let serves = |id, partition: &Partition, node| self.is_replicating(id, partition, node);
         PolicyShape::count(self.view(), heard, serves, |node| self.has_restarted(node))
     }
 
@@ -206,7 +206,7 @@ impl ClusterHealth {
                 && self.peer_lag(partition, node).is_none_or(|peer| peer.unlisted() == 0)
         };
         match self.lag(id, partition, node) {
-            Some(lag) if lag.lag_records.is_none() && lag.lag_ms < BEGINNING_MS => {
+            Some(lag) if lag.lag_records.is_none() && lag.lag_ms < ELECTION_GRACE_MS => {
                 ReplicaState::Unknown
             }
             Some(lag) if lag.is_reached => ReplicaState::Behind,
@@ -231,7 +231,12 @@ impl ClusterHealth {
     }
 
     /// Returns whether a replica is replicating, however slowly. Brief faults are ignored.
-    pub(crate) fn takes_part(&self, id: PartitionId, partition: &Partition, node: NodeId) -> bool {
+    pub(crate) fn is_replicating(
+        &self,
+        id: PartitionId,
+        partition: &Partition,
+        node: NodeId,
+    ) -> bool {
         self.is_sound(id, partition, node)
             || self.state(id, partition, node) == ReplicaState::Behind
     }

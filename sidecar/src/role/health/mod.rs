@@ -33,7 +33,7 @@ const FRESH_FOR_MIN: Duration = Duration::from_secs(2);
 
 impl MetadataRole {
     /// Stores the report of the node that sent `hello`, and returns the cluster's time.
-    pub(crate) fn take_report(
+    pub(crate) fn record_health_report(
         &self,
         hello: &Hello,
         wall_ms: u64,
@@ -84,10 +84,10 @@ impl VoterContext {
         // A leader declares silent nodes gone. Without a leader, only this voter's own contacts
         // count.
         let is_led = self.leader().is_some();
-        let heard = self.nodes_heard();
+        let heard = self.live_nodes();
         let round = self.config.timings.lease * 2;
-        let is_long_unled = self.leadership.last_led().elapsed() > round;
-        let sighted = is_long_unled.then(|| self.last_seen.within(round));
+        let is_long_leaderless = self.leadership.last_led().elapsed() > round;
+        let recently_seen = is_long_leaderless.then(|| self.last_seen.within(round));
         for node in view.nodes().filter(|node| !node.gone) {
             let received = reports.get(&node.id);
             match received.filter(|received| received.is_current(fresh_for)) {
@@ -101,7 +101,7 @@ impl VoterContext {
                     if received.is_some_and(|it| it.is_closed) || heard.as_ref().is_some_and(lacks)
                     {
                         health.note_down(node.id);
-                    } else if received.is_some() || sighted.as_ref().is_some_and(lacks) {
+                    } else if received.is_some() || recently_seen.as_ref().is_some_and(lacks) {
                         health.note_silent(node.id);
                     }
                 }

@@ -120,7 +120,7 @@ fn replica_that_is_behind_is_not_counted_on() {
 }
 
 #[test]
-fn short_lag_holds_a_stop_back_and_is_no_finding() {
+fn short_lag_blocks_a_stop_but_is_not_a_finding() {
     let health = reported(|reports, id| reports[0].lagging.push(behind(id, 2_500)));
 
     assert_eq!(examine(&health), []);

@@ -24,15 +24,15 @@ const RATE_WINDOW: Duration = Duration::from_secs(2);
 pub(crate) async fn run_formation(voter: Arc<VoterContext>) {
     let mut contacts = voter.contacts.changed();
     let founders = Members::founding(&voter.config.peers);
-    let mut told = false;
+    let mut has_warned = false;
     loop {
         let met = voter.contacts.all();
         let formed = met.iter().find_map(|(name, c)| Some((name, c.greeting?.cluster?)));
         let is_met = |name: &str| met.get(name).is_some_and(|contact| contact.greeting.is_some());
         if let Some((name, cluster)) = formed
-            && !told
+            && !has_warned
         {
-            told = true;
+            has_warned = true;
             tracing::error!(
                 peer = %name, %cluster,
                 "this directory has been in no cluster, but a peer has: start this voter on its \
@@ -65,7 +65,7 @@ pub(crate) async fn run_joining(voter: Arc<VoterContext>) {
 
 /// Runs the leader's duties in order: a barrier in each new term, the cluster's identity if it has
 /// none, and then the periodic canary.
-pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
+pub(crate) async fn run_leader_duties(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     let mut metrics = voter.node.metrics();
     loop {
@@ -89,7 +89,7 @@ pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
             }
             Some(_) if voter.node.view().cluster.is_none() => {
                 if let Some(voters) = all_storages(&voter) {
-                    admit_by_hand(&voter).await;
+                    require_manual_admission(&voter).await;
                     let command = Command::FormCluster { cluster: Uuid::new_v4(), voters };
                     propose_own(&voter, command, timings.lease).await;
                 }
@@ -101,8 +101,8 @@ pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
                 match age.and_then(|age| interval.checked_sub(age)) {
                     Some(rest) if !rest.is_zero() => sleep(rest.min(timings.heartbeat)).await,
                     _ => {
-                        let patience = interval.max(timings.election_max);
-                        let answer = propose_own(&voter, Command::Noop, patience).await;
+                        let timeout = interval.max(timings.election_max);
+                        let answer = propose_own(&voter, Command::Noop, timeout).await;
                         // A refusal returns without yielding. Retrying without a pause would starve
                         // this thread's timers, and the voter would never notice that it has lost
                         // the leadership.
@@ -119,7 +119,7 @@ pub(crate) async fn run_leading(voter: Arc<VoterContext>) {
 /// Sets manual admission if any voter has a non-loopback address, because anyone who can reach the
 /// voters could otherwise register a node. This runs once, before any node is served.
 /// `palisade config set admission open` reverts it.
-async fn admit_by_hand(voter: &VoterContext) {
+async fn require_manual_admission(voter: &VoterContext) {
     let is_local = |address: &str| {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -161,7 +161,7 @@ pub(crate) fn canary_interval(voter: &VoterContext) -> Duration {
 ///
 /// An openraft leader never steps down by itself. A follower that still hears it would reject other
 /// candidates, and so keep the rest from electing a new leader (a bridge partition).
-pub(crate) async fn run_fence(voter: Arc<VoterContext>) {
+pub(crate) async fn run_stale_leader_guard(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     let mut acknowledged = Instant::now();
     let mut is_off = false;

@@ -18,7 +18,7 @@ use crate::role::context::VoterContext;
 
 /// The part of the Raft core's state that decides elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Held {
+struct ElectionState {
     /// The newest leader or candidate that this voter has accepted.
     vote: Vote<RaftId>,
     /// When that leader or candidate was last heard.
@@ -27,7 +27,7 @@ struct Held {
     leads: bool,
 }
 
-impl Held {
+impl ElectionState {
     /// Returns whether openraft would vote for a candidate whose log ends at `last_log`, after
     /// hearing nothing for `silent`.
     fn would_vote(&self, last_log: Option<LogId<RaftId>>, silent: Duration, t: &Timings) -> bool {
@@ -35,16 +35,16 @@ impl Held {
         !is_bound && last_log >= self.last_log
     }
 
-    /// Returns how long after its last contact this voter stands for election. `drawn` is uniform
+    /// Returns how long after its last contact this voter stands for election. `jitter` is uniform
     /// in 0..1 and keeps voters from standing at the same moment.
-    fn patience(&self, leader: Leader, t: &Timings, drawn: f64) -> Duration {
-        let drawn_timeout = t.election_min + (t.election_max - t.election_min).mul_f64(drawn);
+    fn timeout(&self, leader: Leader, t: &Timings, jitter: f64) -> Duration {
+        let random_timeout = t.election_min + (t.election_max - t.election_min).mul_f64(jitter);
         match leader {
-            _ if !self.vote.is_committed() => drawn_timeout,
+            _ if !self.vote.is_committed() => random_timeout,
             // The others reject candidates until the leader's last message is this old.
-            Leader::Ended => t.election_max + t.heartbeat.mul_f64(drawn),
+            Leader::Ended => t.election_max + t.heartbeat.mul_f64(jitter),
             // The leader may only be slow.
-            Leader::Silent => t.election_max + drawn_timeout,
+            Leader::Silent => t.election_max + random_timeout,
         }
     }
 }
@@ -59,19 +59,19 @@ enum Leader {
 }
 
 /// Stands for election whenever the group needs a leader, until the Raft core stops.
-pub(crate) async fn run_candidacy(voter: Arc<VoterContext>) {
+pub(crate) async fn run_elections(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     let mut contacts = voter.contacts.changed();
-    let (mut drawn, mut has_stood) = (fastrand::f64(), false);
-    while let Some(held) = voter.held().await {
-        let pause = if held.leads || !voter.may_stand() {
+    let (mut jitter, mut has_stood) = (fastrand::f64(), false);
+    while let Some(state) = voter.election_state().await {
+        let pause = if state.leads || !voter.may_stand() {
             timings.heartbeat
         } else if voter.members().voters().len() == 1 && !has_stood {
             // A sole voter has no other leader to wait for.
             Duration::ZERO
         } else {
-            let patience = held.patience(voter.leader_of(&held.vote), &timings, drawn);
-            patience.saturating_sub(held.heard.elapsed())
+            let timeout = state.timeout(voter.leader_of(&state.vote), &timings, jitter);
+            timeout.saturating_sub(state.heard.elapsed())
         };
         if !pause.is_zero() {
             tokio::select! {
@@ -79,8 +79,8 @@ pub(crate) async fn run_candidacy(voter: Arc<VoterContext>) {
                 // The connection to the leader may have closed.
                 _ = contacts.changed() => {}
             }
-        } else if voter.stand_if_wanted().await {
-            (drawn, has_stood) = (fastrand::f64(), true);
+        } else if voter.pre_vote_and_stand().await {
+            (jitter, has_stood) = (fastrand::f64(), true);
         } else {
             sleep(timings.heartbeat.mul_f64(0.25 + fastrand::f64() / 4.0)).await;
         }
@@ -89,15 +89,15 @@ pub(crate) async fn run_candidacy(voter: Arc<VoterContext>) {
 
 impl VoterContext {
     /// Reads the election state, or returns `None` once the Raft core has stopped.
-    async fn held(&self) -> Option<Held> {
+    async fn election_state(&self) -> Option<ElectionState> {
         let last_log = self.node.raft().data_metrics().borrow().last_log;
-        let held = self.node.raft().with_raft_state(move |state| Held {
+        let state = self.node.raft().with_raft_state(move |state| ElectionState {
             vote: *state.vote_ref(),
             heard: state.vote_last_modified().unwrap_or_else(Instant::now),
             last_log,
             leads: state.server_state == ServerState::Leader,
         });
-        held.await.ok()
+        state.await.ok()
     }
 
     /// Answers a pre-vote from a voter whose log ends at `last_log`. The answer is not binding.
@@ -107,21 +107,23 @@ impl VoterContext {
         if self.leading_term().is_some() {
             return false;
         }
-        let held = self.held().await;
-        held.is_some_and(|held| {
-            held.would_vote(last_log, held.heard.elapsed(), &self.config.timings)
+        let state = self.election_state().await;
+        state.is_some_and(|state| {
+            state.would_vote(last_log, state.heard.elapsed(), &self.config.timings)
         })
     }
 
     /// Runs a pre-vote and stands for election if it succeeds. Returns whether the voter stood.
-    pub(crate) async fn stand_if_wanted(&self) -> bool {
-        let Some(held) = self.held().await.filter(|held| !held.leads) else { return false };
+    pub(crate) async fn pre_vote_and_stand(&self) -> bool {
+        let Some(state) = self.election_state().await.filter(|state| !state.leads) else {
+            return false;
+        };
         let members = self.members();
         let within = self.config.timings.election_min;
         let others = members.voters().into_iter().filter(|member| member.id != self.node.id());
         let mut asked: FuturesUnordered<_> = others
             .map(|member| async {
-                let question = Request::WouldVote { last_log: held.last_log };
+                let question = Request::WouldVote { last_log: state.last_log };
                 (&member.name, self.peers.call(member, question, within).await)
             })
             .collect();
@@ -135,10 +137,10 @@ impl VoterContext {
         }
         // If this voter has voted for another candidate meanwhile, it must not disrupt that
         // election.
-        if self.held().await.is_none_or(|now| now.vote != held.vote) {
+        if self.election_state().await.is_none_or(|now| now.vote != state.vote) {
             return false;
         }
-        tracing::info!(after = held.vote.leader_id().term, "this voter stands for election");
+        tracing::info!(after = state.vote.leader_id().term, "this voter stands for election");
         self.node.raft().trigger().elect().await.is_ok()
     }
 
@@ -160,7 +162,7 @@ impl VoterContext {
         if members.log_id().is_none() || !members.is_voter(self.node.id()) {
             return false;
         }
-        let (quorum, refusal) = self.seen();
+        let (quorum, refusal) = self.observed_quorum();
         let is_tried = |member: &Member| {
             member.id == self.node.id()
                 || self.contacts.get(&member.name).is_some_and(|contact| contact.is_tried())
@@ -182,42 +184,42 @@ mod tests {
         Some(LogId::new(CommittedLeaderId::new(term, 1), index))
     }
 
-    fn held(vote: Vote<RaftId>) -> Held {
-        Held { vote, heard: Instant::now(), last_log: log(3, 7), leads: false }
+    fn state(vote: Vote<RaftId>) -> ElectionState {
+        ElectionState { vote, heard: Instant::now(), last_log: log(3, 7), leads: false }
     }
 
     #[test]
-    fn nobody_is_voted_for_while_the_leader_was_heard_lately() {
+    fn pre_vote_is_denied_while_the_leader_was_heard_recently() {
         let t = Timings::default();
-        let following = held(Vote::new_committed(3, 1));
+        let following = state(Vote::new_committed(3, 1));
         let late = t.election_max + Duration::from_millis(1);
 
         assert!(!following.would_vote(log(3, 7), t.election_max, &t));
         assert!(following.would_vote(log(3, 7), late, &t));
-        assert!(held(Vote::new(4, 2)).would_vote(log(3, 7), Duration::ZERO, &t));
+        assert!(state(Vote::new(4, 2)).would_vote(log(3, 7), Duration::ZERO, &t));
     }
 
     #[test]
     fn a_shorter_log_gets_no_vote() {
         let t = Timings::default();
-        let held = held(Vote::new(4, 2));
+        let state = state(Vote::new(4, 2));
 
-        assert!(!held.would_vote(log(3, 6), t.lease, &t));
-        assert!(!held.would_vote(log(2, 9), t.lease, &t));
-        assert!(!held.would_vote(None, t.lease, &t));
-        assert!(held.would_vote(log(4, 1), t.lease, &t));
+        assert!(!state.would_vote(log(3, 6), t.lease, &t));
+        assert!(!state.would_vote(log(2, 9), t.lease, &t));
+        assert!(!state.would_vote(None, t.lease, &t));
+        assert!(state.would_vote(log(4, 1), t.lease, &t));
     }
 
     #[test]
     fn a_leader_whose_process_has_ended_is_replaced_before_one_that_may_be_slow() {
         for t in [Timings::default(), Timings::fast()] {
-            let following = held(Vote::new_committed(3, 1));
-            let latest_after_end = following.patience(Leader::Ended, &t, 1.0);
+            let following = state(Vote::new_committed(3, 1));
+            let latest_after_end = following.timeout(Leader::Ended, &t, 1.0);
 
-            assert!(latest_after_end < following.patience(Leader::Silent, &t, 0.0));
+            assert!(latest_after_end < following.timeout(Leader::Silent, &t, 0.0));
             // Any earlier, the others would reject the candidate.
-            assert!(following.patience(Leader::Ended, &t, 0.0) >= t.election_max);
-            assert!(held(Vote::new(4, 2)).patience(Leader::Silent, &t, 1.0) <= t.election_max);
+            assert!(following.timeout(Leader::Ended, &t, 0.0) >= t.election_max);
+            assert!(state(Vote::new(4, 2)).timeout(Leader::Silent, &t, 1.0) <= t.election_max);
         }
     }
 }

@@ -15,20 +15,20 @@ use crate::role::context::VoterContext;
 const TRIES: u32 = 5;
 
 /// Suppresses the leader's heartbeats. Dropping it turns them on again, however the transfer ended.
-struct Silence<'v>(&'v VoterContext);
+struct HeartbeatPause<'v>(&'v VoterContext);
 
-impl<'v> Silence<'v> {
+impl<'v> HeartbeatPause<'v> {
     /// Returns `None` while another transfer is in progress.
-    fn begin(voter: &'v VoterContext) -> Option<Silence<'v>> {
+    fn begin(voter: &'v VoterContext) -> Option<HeartbeatPause<'v>> {
         if !voter.leadership.begin_transfer() {
             return None;
         }
         voter.node.raft().runtime_config().heartbeat(false);
-        Some(Silence(voter))
+        Some(HeartbeatPause(voter))
     }
 }
 
-impl Drop for Silence<'_> {
+impl Drop for HeartbeatPause<'_> {
     fn drop(&mut self) {
         self.0.node.raft().runtime_config().heartbeat(true);
         self.0.leadership.end_transfer();
@@ -39,7 +39,7 @@ impl VoterContext {
     /// Transfers the leadership to `target`. Returns whether this voter has ceased to lead.
     pub(crate) async fn hand_over(&self, target: &Member) -> bool {
         let timings = self.config.timings;
-        let Some(_silence) = Silence::begin(self) else { return false };
+        let Some(_pause) = HeartbeatPause::begin(self) else { return false };
         tracing::info!(to = %target.name, "transferring the leadership");
         match self.peers.call(target, Request::TakeOver, timings.voter_silent).await {
             Ok(Response::Understood) => {
@@ -61,7 +61,7 @@ impl VoterContext {
     }
 
     async fn majority_lost(&self) {
-        while self.seen().0.is_held() {
+        while self.observed_quorum().0.is_held() {
             sleep(self.config.timings.heartbeat).await;
         }
     }
@@ -82,7 +82,7 @@ pub(crate) async fn take_over(voter: Arc<VoterContext>) {
         if is_decided {
             return;
         }
-        let stands = voter.stand_if_wanted().await;
+        let stands = voter.pre_vote_and_stand().await;
         sleep(if stands { timings.election_min } else { timings.heartbeat / 4 }).await;
     }
 }

@@ -17,7 +17,7 @@ use crate::raft::{
     Connection, Member, ProposeAnswer, RaftId, VoterNode, check_identity, is_founder,
 };
 use crate::role::context::VoterContext;
-use crate::role::proposer::{DEADLINE_MAX, Local};
+use crate::role::proposer::{Attempt, DEADLINE_MAX};
 use crate::state::{
     Command, Done, NEWEST_LAYOUT, OperationId, Proposal, Refusal, VOTERS_MAX, name,
 };
@@ -53,7 +53,7 @@ enum Step {
 }
 
 /// Why a step was not taken.
-enum NotDone {
+enum StepError {
     Refused(Refusal),
     NotLeading,
     /// The outcome is unknown: the change may be in the log.
@@ -72,9 +72,9 @@ impl VoterContext {
             return ProposeAnswer::NotLeading;
         }
         match self.change_voters(&request, until).await {
-            Local::Answered(answer) => ProposeAnswer::Answered(answer),
-            Local::NotLeading => ProposeAnswer::NotLeading,
-            Local::Lost => {
+            Attempt::Answered(answer) => ProposeAnswer::Answered(answer),
+            Attempt::NotLeading => ProposeAnswer::NotLeading,
+            Attempt::Lost => {
                 ProposeAnswer::Answered(Answer::Unknown { operation_id: request.operation })
             }
         }
@@ -82,15 +82,15 @@ impl VoterContext {
 
     /// Makes a change as the leader. If another change is in progress, such as a learner that is
     /// not catching up, it waits for at most one lease duration and then refuses.
-    pub(crate) async fn change_voters(&self, request: &VoterRequest, until: Instant) -> Local {
-        let patient = until.min(Instant::now() + self.config.timings.lease);
+    pub(crate) async fn change_voters(&self, request: &VoterRequest, until: Instant) -> Attempt {
+        let wait_until = until.min(Instant::now() + self.config.timings.lease);
         loop {
             let answer = self.change_voters_now(request, until).await;
             let is_running = matches!(
                 answer,
-                Local::Answered(Answer::Refused { reason: Refusal::VoterChangeRunning, .. })
+                Attempt::Answered(Answer::Refused { reason: Refusal::VoterChangeRunning, .. })
             );
-            if !is_running || Instant::now() >= patient {
+            if !is_running || Instant::now() >= wait_until {
                 return answer;
             }
             sleep(self.config.timings.heartbeat).await;
@@ -98,9 +98,9 @@ impl VoterContext {
     }
 
     /// Makes one attempt. Every change that takes effect is recorded under its operation id.
-    async fn change_voters_now(&self, request: &VoterRequest, until: Instant) -> Local {
+    async fn change_voters_now(&self, request: &VoterRequest, until: Instant) -> Attempt {
         let Some(_change) = self.roster.begin_change() else {
-            return Local::Answered(self.refuse(Refusal::VoterChangeRunning));
+            return Attempt::Answered(self.refuse(Refusal::VoterChangeRunning));
         };
         let operation_id = request.operation;
         let record = Proposal {
@@ -116,12 +116,12 @@ impl VoterContext {
             Ok(step) => step,
             // An earlier attempt of this request removed the voter but did not get to record that.
             Err(Refusal::VoterNotFound { .. }) if has_begun => Step::Nothing,
-            Err(reason) => return Local::Answered(self.refuse(reason)),
+            Err(reason) => return Attempt::Answered(self.refuse(reason)),
         };
         let admitted =
             Answer::Admitted { index: view.index, operation_id, response: Done::Nothing };
         if request.dry_run {
-            return Local::Answered(admitted);
+            return Attempt::Answered(admitted);
         }
         let is_handover = matches!(step, Step::HandOver { .. });
         let is_removal = matches!(step, Step::RemoveVoter(_) | Step::RemoveLearner(_));
@@ -131,27 +131,27 @@ impl VoterContext {
         match self.take(step, until).await {
             // The transfer is complete, and the new leader has nothing to repeat.
             Ok(()) if is_handover && matches!(request.change, VoterChange::Transfer { .. }) => {
-                Local::Answered(admitted)
+                Attempt::Answered(admitted)
             }
             // A leader that is being removed transfers its leadership first. The next leader
             // removes it.
-            Ok(()) if is_handover => Local::NotLeading,
+            Ok(()) if is_handover => Attempt::NotLeading,
             Ok(()) => self.propose_here(record, 0, until).await,
-            Err(NotDone::Refused(reason)) => Local::Answered(self.refuse(reason)),
-            Err(NotDone::NotLeading) => Local::NotLeading,
-            Err(NotDone::Lost) => Local::Lost,
+            Err(StepError::Refused(reason)) => Attempt::Answered(self.refuse(reason)),
+            Err(StepError::NotLeading) => Attempt::NotLeading,
+            Err(StepError::Lost) => Attempt::Lost,
         }
     }
 
     /// Records that a removal has begun. Without this record, a retry could not tell a completed
     /// removal from a name that never belonged to a voter.
-    async fn note_begun(&self, request: &VoterRequest, until: Instant) -> Result<(), Local> {
+    async fn note_begun(&self, request: &VoterRequest, until: Instant) -> Result<(), Attempt> {
         let change = format!("begin to {}", request.change);
         let command = Command::RecordVoterChange { change };
         let proposal = Proposal { operation: request.operation.begun(), command };
         match self.propose_here(proposal, 0, until).await {
-            Local::Answered(Answer::Admitted { .. }) => Ok(()),
-            Local::Answered(Answer::Unknown { .. }) => Err(Local::Lost),
+            Attempt::Answered(Answer::Admitted { .. }) => Ok(()),
+            Attempt::Answered(Answer::Unknown { .. }) => Err(Attempt::Lost),
             other => Err(other),
         }
     }
@@ -273,7 +273,7 @@ impl VoterContext {
         reached.any(|reached| reached.address == address && reached.recorded == member.address)
     }
 
-    async fn take(&self, step: Step, until: Instant) -> Result<(), NotDone> {
+    async fn take(&self, step: Step, until: Instant) -> Result<(), StepError> {
         let (change, retain) = match step {
             Step::Nothing => return Ok(()),
             Step::AddLearner { id, node } => {
@@ -285,11 +285,11 @@ impl VoterContext {
             Step::RemoveVoter(id) => (ChangeMembers::RemoveVoters(BTreeSet::from([id])), false),
             Step::RemoveLearner(id) => (ChangeMembers::RemoveNodes(BTreeSet::from([id])), true),
             Step::HandOver { to } => {
-                let target = self.other(&to).ok_or(NotDone::NotLeading)?;
+                let target = self.other_member(&to).ok_or(StepError::NotLeading)?;
                 let why = "it did not take over the leadership".to_owned();
                 return match self.hand_over(&target).await {
                     true => Ok(()),
-                    false => Err(NotDone::Refused(Refusal::VoterUnreachable { name: to, why })),
+                    false => Err(StepError::Refused(Refusal::VoterUnreachable { name: to, why })),
                 };
             }
             Step::SetMaintenance { value, version } => {
@@ -300,28 +300,28 @@ impl VoterContext {
                 };
                 let proposal = Proposal { operation: OperationId::random(), command };
                 return match self.propose_here(proposal, 0, until).await {
-                    Local::Answered(Answer::Admitted { .. }) => Ok(()),
-                    Local::Answered(Answer::Refused { reason, .. }) => {
-                        Err(NotDone::Refused(reason))
+                    Attempt::Answered(Answer::Admitted { .. }) => Ok(()),
+                    Attempt::Answered(Answer::Refused { reason, .. }) => {
+                        Err(StepError::Refused(reason))
                     }
-                    Local::NotLeading => Err(NotDone::NotLeading),
-                    _ => Err(NotDone::Lost),
+                    Attempt::NotLeading => Err(StepError::NotLeading),
+                    _ => Err(StepError::Lost),
                 };
             }
         };
         match timeout_at(until, self.node.raft().change_membership(change, retain)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
-                Err(NotDone::NotLeading)
+                Err(StepError::NotLeading)
             }
             Ok(Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                 ChangeMembershipError::InProgress(_),
-            )))) => Err(NotDone::Refused(Refusal::VoterChangeRunning)),
+            )))) => Err(StepError::Refused(Refusal::VoterChangeRunning)),
             Ok(Err(error)) => {
                 tracing::error!(%error, "a change of voters failed");
-                Err(NotDone::Lost)
+                Err(StepError::Lost)
             }
-            Err(_elapsed) => Err(NotDone::Lost),
+            Err(_elapsed) => Err(StepError::Lost),
         }
     }
 

@@ -78,7 +78,7 @@ impl Contact {
     }
 
     /// Returns why the member has recently rejected this voter, if it has.
-    pub(crate) fn keeps_out(&self, silent: Duration) -> Option<&HelloRefusal> {
+    pub(crate) fn rejection(&self, silent: Duration) -> Option<&HelloRefusal> {
         let (refusal, at) = self.refused.as_ref()?;
         let is_about_us = matches!(
             refusal,

@@ -15,7 +15,7 @@ use crate::role::context::VoterContext;
 
 /// After a digest the task sleeps for this multiple of the time that it took, within one to four
 /// ping intervals.
-const REST_FACTOR: u32 = 20;
+const PAUSE_FACTOR: u32 = 20;
 
 /// Computes digests of recent indexes in the background. Applying entries never waits for it.
 pub(crate) async fn run_digests(voter: Arc<VoterContext>) {
@@ -39,7 +39,7 @@ pub(crate) async fn run_digests(voter: Arc<VoterContext>) {
             voter.digests.record(index, digest);
         }
         let ping = voter.config.timings.ping;
-        sleep((began.elapsed() * REST_FACTOR).clamp(ping, ping * 4)).await;
+        sleep((began.elapsed() * PAUSE_FACTOR).clamp(ping, ping * 4)).await;
         if applied.changed().await.is_err() {
             return;
         }

@@ -26,7 +26,7 @@ impl Caller {
         }
         let refusal = match check_caller(voter, hello) {
             _ if hello.to != voter.name() => HelloRefusal::OtherVoter { name: voter.name().into() },
-            Err(refusal) if !came_while_away(voter, &hello.greeting, &refusal) => refusal,
+            Err(refusal) if !may_be_new_member(voter, &hello.greeting, &refusal) => refusal,
             _ if self.is_duplicate(voter) => HelloRefusal::Duplicate { name: hello.from.clone() },
             _ => match voter.directory.halt_refusal() {
                 Some(refusal) => self.introduction.as_ref().map(|_| refusal)?,
@@ -74,7 +74,7 @@ fn check_caller(voter: &VoterContext, hello: &Hello) -> Result<(), HelloRefusal>
 /// added in the meantime. It may be the leader, and the only voter that can bring this one up to
 /// date. A removed voter either knows no newer membership or is harmless, because Raft does not
 /// count its vote.
-fn came_while_away(voter: &VoterContext, theirs: &Greeting, refusal: &HelloRefusal) -> bool {
+fn may_be_new_member(voter: &VoterContext, theirs: &Greeting, refusal: &HelloRefusal) -> bool {
     let ours = voter.peers.greeting();
     let is_about_members =
         matches!(refusal, HelloRefusal::UnknownVoter { .. } | HelloRefusal::OtherStorage { .. });

@@ -28,7 +28,7 @@ impl Liveness<'_> {
     pub(crate) fn quorum(&self) -> (Quorum, Option<HelloRefusal>) {
         let Liveness { own_name, members, silent, is_halted, .. } = *self;
         let contacts = &self.contacts;
-        let rejection = || contacts.values().find_map(|it| it.keeps_out(silent).cloned());
+        let rejection = || contacts.values().find_map(|it| it.rejection(silent).cloned());
         let Some(refusal) = self.exclusion.clone().or_else(rejection) else {
             let is_live = |name: &str| contacts.get(name).is_some_and(|it| it.is_live(silent));
             return (members.quorum(|name| name == own_name || is_live(name)), None);
@@ -43,7 +43,7 @@ impl Liveness<'_> {
             return (accepting, None);
         }
         let rejects =
-            |name: &str| contacts.get(name).is_some_and(|it| it.keeps_out(silent).is_some());
+            |name: &str| contacts.get(name).is_some_and(|it| it.rejection(silent).is_some());
         (members.quorum(|name| accepts(name) || rejects(name)), Some(refusal))
     }
 }

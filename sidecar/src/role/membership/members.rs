@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn during_a_change_the_set_that_is_worse_off_counts() {
+    fn joint_consensus_reports_the_set_with_the_smaller_margin() {
         let changing = members(&[&[1, 2, 3], &[1, 2, 3, 4, 5]], 1..=5);
 
         let quorum = changing.quorum(|name| ["v1", "v2"].contains(&name));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn before_there_is_a_membership_the_peers_stand_for_it() {
+    fn initial_peers_apply_until_there_is_a_membership() {
         let peers = [("b", "host:2"), ("a", "host:1")];
         let peers = peers.map(|(name, address)| (name.to_owned(), address.to_owned()));
 

@@ -13,7 +13,7 @@ use crate::role::context::VoterContext;
 use crate::role::diagnostics::host_info;
 
 /// Runs one ping task for each other member, and follows changes of the membership.
-pub(crate) async fn run_contacts(voter: Arc<VoterContext>) {
+pub(crate) async fn run_pings(voter: Arc<VoterContext>) {
     let mut metrics = voter.node.metrics();
     let mut pings = JoinSet::new();
     let mut running: BTreeMap<String, (Member, AbortHandle)> = BTreeMap::new();
@@ -35,7 +35,7 @@ pub(crate) async fn run_contacts(voter: Arc<VoterContext>) {
             let Some(member) = wanted(&member.name) else { continue };
             if !running.contains_key(&member.name) {
                 voter.contacts.add(&member.name);
-                let task = pings.spawn(run_pings(Arc::clone(&voter), member.clone()));
+                let task = pings.spawn(ping_member(Arc::clone(&voter), member.clone()));
                 running.insert(member.name.clone(), (member.clone(), task));
             }
         }
@@ -49,13 +49,13 @@ pub(crate) async fn run_contacts(voter: Arc<VoterContext>) {
     }
 }
 
-async fn run_pings(voter: Arc<VoterContext>, member: Member) {
+async fn ping_member(voter: Arc<VoterContext>, member: Member) {
     let timings = voter.config.timings;
-    let (mut told, mut run) = (String::new(), None);
+    let (mut last_error, mut run) = (String::new(), None);
     loop {
         let error = match voter.peers.connect(&member).await {
             Ok(connection) => {
-                told.clear();
+                last_error.clear();
                 // An earlier comparison of the metadata may not hold for a restarted process.
                 if connection.run().is_none() || connection.run() != run {
                     voter.contacts.note_difference(&member.name, None);
@@ -74,7 +74,7 @@ async fn run_pings(voter: Arc<VoterContext>, member: Member) {
             }
             Err(error) => error,
         };
-        tell_once(&error, &mut told);
+        warn_once(&error, &mut last_error);
         let refused = match error {
             CallError::Refused { source, .. } => Some(source),
             _ => None,
@@ -88,11 +88,11 @@ async fn run_pings(voter: Arc<VoterContext>, member: Member) {
 }
 
 /// Logs an error only when it differs from the previous one, not at every ping.
-fn tell_once(error: &CallError, told: &mut String) {
+fn warn_once(error: &CallError, last_error: &mut String) {
     let text = error.to_string();
-    if *told != text {
+    if *last_error != text {
         tracing::warn!(reason = %text, "a voter cannot be reached");
-        *told = text;
+        *last_error = text;
     }
 }
 

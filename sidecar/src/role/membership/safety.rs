@@ -96,8 +96,8 @@ mod tests {
     /// Builds one voter per character: `+` live, `-` silent, `?` unknown, `m` in maintenance, `l`
     /// lagging.
     fn seats(states: &str) -> Seats {
-        let seat = |(place, state): (usize, char)| Seat {
-            name: format!("v{}", place + 1),
+        let seat = |(position, state): (usize, char)| Seat {
+            name: format!("v{}", position + 1),
             live: match state {
                 '?' => None,
                 state => Some(state != '-'),
@@ -121,18 +121,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_down_already_may_be_stopped() {
+    fn voter_that_is_already_down_may_be_stopped() {
         assert_eq!(seats("-++").may_stop("v1"), Ok(()));
     }
 
     #[test]
-    fn nothing_is_allowed_while_somebody_is_not_known() {
+    fn unknown_liveness_refuses_every_change() {
         assert_eq!(seats("+?+").may_stop("v1").unwrap_err().code(), "cannot_know");
         assert_eq!(seats("+?+").may_remove("v1", true).unwrap_err().code(), "cannot_know");
     }
 
     #[test]
-    fn voters_leave_until_the_last_failure_that_is_survived() {
+    fn removal_needs_force_once_no_failure_would_be_tolerated() {
         assert_eq!(seats("+++++").may_remove("v5", false), Ok(()));
         assert_eq!(seats("++++").may_remove("v4", false), Ok(()));
         assert_eq!(seats("+++").may_remove("v3", false).unwrap_err().code(), "leaves_no_margin");
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_is_furthest_leads_next() {
+    fn successor_is_the_steady_voter_with_the_highest_index() {
         let mut seats = seats("+l+m");
         seats.0[0].applied_index = 10_001;
 

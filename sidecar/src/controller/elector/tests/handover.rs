@@ -3,13 +3,13 @@
 use super::*;
 
 #[test]
-fn a_node_that_stops_in_order_is_replaced_at_once_and_does_not_win_again() {
+fn gracefully_stopping_owner_is_replaced_at_once_and_not_reelected() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::FailClosed);
     let (old, epoch) = (cluster.owner(0).unwrap(), cluster.partition(0).epoch);
 
     // The node's connection is still open.
     let run = Run { node: old, incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), epoch, News::Released);
+    cluster.elector.tell(run, cluster.id(0), epoch, EpochEvent::Released);
     let elect = cluster.look().elect;
     assert_eq!((elect.len(), &elect[0].reason), (1, &Reason::OwnerGone));
     assert_eq!(cluster.look().ask.len(), 3);
@@ -33,7 +33,7 @@ fn a_drained_node_hands_over_once_it_has_released() {
     assert_eq!(cluster.look().elect.len(), 1);
     assert!(cluster.look().ask.is_empty(), "a promise would abort the appends in flight");
     let run = Run { node: old, incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(old)), News::Released);
+    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(old)), EpochEvent::Released);
     assert_eq!(cluster.look().ask.len(), 3);
     (1..=3).for_each(|node| cluster.promise(node, 0, (1, 3)));
     cluster.look();
@@ -44,7 +44,7 @@ fn a_drained_node_hands_over_once_it_has_released() {
 }
 
 #[test]
-fn a_drained_node_keeps_what_nobody_else_would_win() {
+fn drained_node_keeps_a_partition_without_a_better_candidate() {
     let drain = |cluster: &mut Cluster, node| {
         let duty = Duty::Drained;
         cluster.apply(Command::SetDuty { node: NodeId(node), duty, expected_version: None });
@@ -59,7 +59,7 @@ fn a_drained_node_keeps_what_nobody_else_would_win() {
     let (away, failed) = (1 + old % 3, 1 + (old + 1) % 3);
     cluster.lose(away);
     let run = Run { node: failed, incarnation: 1 };
-    cluster.elector.tell(run, id, epoch, News::Failed);
+    cluster.elector.tell(run, id, epoch, EpochEvent::Failed);
     drain(&mut cluster, old);
     assert_eq!(cluster.look(), Decisions::default());
 
@@ -68,7 +68,7 @@ fn a_drained_node_keeps_what_nobody_else_would_win() {
 }
 
 #[test]
-fn a_copy_that_cannot_promise_takes_nothing_from_a_drained_node_again_and_again() {
+fn replica_that_cannot_promise_causes_no_election_loop_in_a_drain() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
     let (drained, unable) = (1 + old % 3, 1 + (old + 1) % 3);
@@ -91,7 +91,7 @@ fn a_copy_that_cannot_promise_takes_nothing_from_a_drained_node_again_and_again(
 
 /// The node may have been busy creating thousands of partitions, for example.
 #[test]
-fn a_copy_that_was_late_once_gets_one_more_try_when_the_others_are_drained() {
+fn slow_replica_gets_one_more_try_when_the_others_are_drained() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let elect = |cluster: &mut Cluster, owners_begin| {
         cluster.owners_begin = owners_begin;
@@ -105,7 +105,7 @@ fn a_copy_that_was_late_once_gets_one_more_try_when_the_others_are_drained() {
         cluster.owner(0).unwrap()
     };
     let run = Run { node: cluster.owner(0).unwrap(), incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), cluster.partition(0).epoch, News::Fenced);
+    cluster.elector.tell(run, cluster.id(0), cluster.partition(0).epoch, EpochEvent::Fenced);
     let late = elect(&mut cluster, false);
     assert_ne!(elect(&mut cluster, true), late);
 

@@ -17,7 +17,7 @@ fn after_ballots(last: usize) -> Cluster {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
     let (id, run) = (cluster.id(0), Run { node: 2, incarnation: 1 });
     cluster.elector.tell_self_elected(id, (1..=last).map(ballot));
-    cluster.elector.tell(run, id, ballot(last), News::Ready);
+    cluster.elector.tell(run, id, ballot(last), EpochEvent::Ready);
     assert!(cluster.look().unseen.is_empty(), "the serving owner is recorded first");
     cluster
 }
@@ -38,7 +38,7 @@ fn successors_before_the_last_are_recorded_in_order_and_once() {
 }
 
 #[test]
-fn successors_older_than_what_is_kept_are_not_proposed() {
+fn successors_older_than_the_history_are_not_proposed() {
     let mut cluster = after_ballots(HISTORY_MAX + 4);
     let unseen = cluster.look().unseen;
     cluster.apply(Command::RecordUnseen(unseen));

@@ -3,13 +3,13 @@
 use super::*;
 
 #[test]
-fn an_owner_that_reaches_no_copies_is_replaced_without_being_asked() {
+fn isolated_owner_is_replaced_without_its_promise() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
     let run = Run { node: old, incarnation: 1 };
     let others: Vec<u32> = (1..=3).filter(|node| *node != old).collect();
 
-    cluster.elector.tell(run, id, Epoch::named(1, NodeId(old)), News::CutOff);
+    cluster.elector.tell(run, id, Epoch::named(1, NodeId(old)), EpochEvent::CutOff);
     assert_eq!(cluster.look(), Decisions::default(), "it may be about to reach them again");
     cluster.pass(501);
     assert_eq!(cluster.look().elect.len(), 1);
@@ -23,20 +23,20 @@ fn an_owner_that_reaches_no_copies_is_replaced_without_being_asked() {
 }
 
 #[test]
-fn an_owner_that_reaches_no_copies_stays_while_the_others_could_not_go_on() {
+fn isolated_owner_stays_while_the_others_cannot_continue() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
     let (run, epoch) = (Run { node: old, incarnation: 1 }, Epoch::named(1, NodeId(old)));
     let gone = 1 + old % 3;
     cluster.elector.disconnect(Run { node: gone, incarnation: 1 }, cluster.now);
 
-    cluster.elector.tell(run, id, epoch, News::CutOff);
+    cluster.elector.tell(run, id, epoch, EpochEvent::CutOff);
     cluster.look();
     cluster.pass(501);
     assert_eq!(cluster.look(), Decisions::default());
 
     // The owner reconnects to its replicas before all of them are back.
-    cluster.elector.tell(run, id, epoch, News::Ready);
+    cluster.elector.tell(run, id, epoch, EpochEvent::Ready);
     cluster.register(gone, 2);
     cluster.look();
     cluster.pass(501);
@@ -44,11 +44,11 @@ fn an_owner_that_reaches_no_copies_stays_while_the_others_could_not_go_on() {
 }
 
 #[test]
-fn an_owner_that_reaches_no_copies_is_asked_once_the_others_cannot_promise() {
+fn isolated_owner_is_asked_once_the_others_cannot_promise() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
     let run = |node| Run { node, incarnation: 1 };
-    cluster.elector.tell(run(old), id, Epoch::named(1, NodeId(old)), News::CutOff);
+    cluster.elector.tell(run(old), id, Epoch::named(1, NodeId(old)), EpochEvent::CutOff);
     cluster.look();
     cluster.pass(501);
     cluster.look();
@@ -65,7 +65,7 @@ fn where_no_node_reaches_another_every_owner_stays() {
     for index in 0..3 {
         let (id, owner) = (cluster.id(index), cluster.owner(index).unwrap());
         let run = Run { node: owner, incarnation: 1 };
-        cluster.elector.tell(run, id, Epoch::named(1, NodeId(owner)), News::CutOff);
+        cluster.elector.tell(run, id, Epoch::named(1, NodeId(owner)), EpochEvent::CutOff);
     }
 
     cluster.look();
@@ -75,14 +75,14 @@ fn where_no_node_reaches_another_every_owner_stays() {
 }
 
 #[test]
-fn a_partition_does_not_return_at_once_to_an_owner_that_reached_no_copies() {
+fn partition_does_not_return_at_once_to_an_owner_that_was_isolated() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let (key, value) = ("owners.return".to_owned(), "60s".to_owned());
     cluster.apply(Command::SetConfig { key, value, expected_version: None });
     cluster.pass(60_001);
     let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
     let run = Run { node: old, incarnation: 1 };
-    cluster.elector.tell(run, id, Epoch::named(1, NodeId(old)), News::CutOff);
+    cluster.elector.tell(run, id, Epoch::named(1, NodeId(old)), EpochEvent::CutOff);
     cluster.look();
     cluster.pass(501);
     cluster.look();
@@ -101,7 +101,7 @@ fn a_partition_does_not_return_at_once_to_an_owner_that_reached_no_copies() {
 /// The other owners need all replicas, and the only one that they cannot reach is the isolated
 /// owner.
 #[test]
-fn who_misses_only_the_owner_that_is_cut_off_can_take_its_place() {
+fn node_that_misses_only_the_isolated_owner_can_replace_it() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
     let created = cluster.apply(Command::CreateStream(CreateStream {
@@ -121,7 +121,7 @@ fn who_misses_only_the_owner_that_is_cut_off_can_take_its_place() {
     assert_eq!(cluster.look().record.len(), 3);
     let mut tell = |id, owner| {
         let run = Run { node: owner, incarnation: 1 };
-        cluster.elector.tell(run, id, Epoch::named(1, NodeId(owner)), News::CutOff);
+        cluster.elector.tell(run, id, Epoch::named(1, NodeId(owner)), EpochEvent::CutOff);
     };
     tell(id, old);
     for index in 0..3 {
@@ -141,13 +141,13 @@ fn who_misses_only_the_owner_that_is_cut_off_can_take_its_place() {
 /// A node keeps only its newest event for a partition, so the leader may never receive `Ready`.
 #[test]
 fn a_successor_that_a_member_refuses_before_it_is_recorded_gets_a_new_term() {
-    for told in [&[News::Ready, News::Fenced][..], &[News::Fenced]] {
+    for told in [&[EpochEvent::Ready, EpochEvent::Fenced][..], &[EpochEvent::Fenced]] {
         let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
         let (id, node) = (cluster.id(0), 1 + cluster.owner(0).unwrap() % 3);
         let epoch = Epoch(Epoch::named(1, NodeId(node)).0 | 1 << 24);
 
-        for news in told {
-            cluster.elector.tell(Run { node, incarnation: 1 }, id, epoch, *news);
+        for event in told {
+            cluster.elector.tell(Run { node, incarnation: 1 }, id, epoch, *event);
         }
         cluster.look();
         cluster.look();

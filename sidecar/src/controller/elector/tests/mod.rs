@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
-use crate::controller::ToldTerm;
+use crate::controller::ReportedTerm;
 use crate::state::{
     AlterStream, Command, CreateStream, Done, OperationId, Outcome, Proposal, Recovery,
     RegisterNode, StreamKind, StreamSettings,
@@ -119,7 +119,7 @@ impl Cluster {
         for won in record.iter().filter(|_| self.owners_begin) {
             let node = won.epoch.node().unwrap().0;
             let run = Run { node, incarnation: won.incarnation };
-            self.elector.tell(run, won.partition, won.epoch, News::Ready);
+            self.elector.tell(run, won.partition, won.epoch, EpochEvent::Ready);
         }
         if !settle.is_empty() {
             self.apply(Command::SettleTerms(settle.clone()));
@@ -187,7 +187,7 @@ fn first_term_waits_a_moment_for_a_slow_preferred_owner() {
 }
 
 #[test]
-fn a_node_that_comes_late_is_told_of_the_copies_it_is_to_have() {
+fn newly_connected_node_is_told_about_its_replicas() {
     let mut cluster = Cluster::new(3, 3, 2, 4, Policy::ServeSettled);
     let late = 1 + cluster.owner(0).unwrap() % 3;
 
@@ -226,7 +226,7 @@ fn a_closed_connection_leads_to_the_owner_with_the_highest_log() {
 /// A node that is still busy with the first request must not get another in every pass. With
 /// thousands of partitions, the repeated requests would be what keeps it busy.
 #[test]
-fn who_answers_late_is_asked_seldom_and_who_cannot_promise_yet_is_asked_on() {
+fn requests_back_off_for_a_silent_node_but_not_for_one_that_cannot_promise() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
     let [silent, unable] = [1, 2].map(|ahead| (old - 1 + ahead) % 3 + 1);
@@ -252,7 +252,7 @@ fn who_answers_late_is_asked_seldom_and_who_cannot_promise_yet_is_asked_on() {
 }
 
 #[test]
-fn an_owner_that_comes_back_at_once_or_whom_nobody_can_replace_stays() {
+fn owner_stays_if_it_reconnects_quickly_or_has_no_successor() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
 
@@ -282,7 +282,12 @@ fn fail_closed_waits_for_the_lease_unless_the_owner_released() {
         assert!(cluster.look().record.is_empty());
         if released {
             let run = Run { node: old, incarnation: 1 };
-            cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(old)), News::Released);
+            cluster.elector.tell(
+                run,
+                cluster.id(0),
+                Epoch::named(1, NodeId(old)),
+                EpochEvent::Released,
+            );
         } else {
             cluster.pass(11);
         }
@@ -291,7 +296,7 @@ fn fail_closed_waits_for_the_lease_unless_the_owner_released() {
 }
 
 #[test]
-fn fail_closed_waits_for_the_lease_of_an_owner_that_came_and_went_between_two_looks() {
+fn fail_closed_waits_for_the_lease_of_an_owner_between_two_passes() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::FailClosed);
     let old = cluster.owner(0).unwrap();
     let next = 1 + old % 3;
@@ -325,7 +330,7 @@ fn a_higher_promise_or_a_failed_owner_costs_another_term() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
     let run = Run { node: old, incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(old)), News::Failed);
+    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(old)), EpochEvent::Failed);
     cluster.look();
     cluster.look();
     assert_eq!(cluster.partition(0).epoch, Epoch::promise_of(2));
@@ -343,25 +348,25 @@ fn a_higher_promise_or_a_failed_owner_costs_another_term() {
 }
 
 #[test]
-fn an_owner_that_never_comes_to_serve_is_replaced_and_each_next_one_gets_longer() {
+fn owner_that_never_serves_is_replaced_and_the_timeout_doubles() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let first = cluster.owner(0).unwrap();
     cluster.owners_begin = false;
     cluster.lose(first);
     cluster.elector.connect(Run { node: first, incarnation: 1 }, cluster.now);
     let run = Run { node: first, incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(first)), News::Fenced);
+    cluster.elector.tell(run, cluster.id(0), Epoch::named(1, NodeId(first)), EpochEvent::Fenced);
     let mut owners = Vec::new();
-    for patience in [8_000, 16_000] {
+    for timeout in [8_000, 16_000] {
         cluster.look();
         cluster.look();
         (1..=3).for_each(|node| cluster.promise(node, 0, (1, 3)));
         assert_eq!(cluster.look().record.len(), 1);
         owners.push(cluster.owner(0).unwrap());
-        cluster.pass(patience - 100);
+        cluster.pass(timeout - 100);
         assert_eq!(cluster.look(), Decisions::default());
         cluster.pass(101);
-        assert_eq!(cluster.look().elect.len(), 1, "the timeout is {patience} ms");
+        assert_eq!(cluster.look().elect.len(), 1, "the timeout is {timeout} ms");
     }
     assert_ne!(owners[0], owners[1], "an owner that never served ranks last");
 
@@ -375,12 +380,12 @@ fn an_owner_that_never_comes_to_serve_is_replaced_and_each_next_one_gets_longer(
 }
 
 #[test]
-fn copies_that_failed_or_could_not_promise_for_a_moment_are_still_elected() {
+fn briefly_failed_replicas_can_still_be_elected() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let (id, run) = (cluster.id(0), |node| Run { node, incarnation: 1 });
     let old = cluster.owner(0).unwrap();
     for node in 1..=3 {
-        cluster.elector.tell(run(node), id, Epoch::named(1, NodeId(old)), News::Failed);
+        cluster.elector.tell(run(node), id, Epoch::named(1, NodeId(old)), EpochEvent::Failed);
     }
     cluster.look();
     cluster.look();
@@ -400,13 +405,13 @@ fn copies_that_failed_or_could_not_promise_for_a_moment_are_still_elected() {
 }
 
 #[test]
-fn what_is_told_of_an_older_epoch_or_of_another_nodes_changes_nothing() {
+fn events_about_an_older_or_another_nodes_epoch_are_ignored() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
     let (id, run) = (cluster.id(0), |node| Run { node, incarnation: 1 });
     let follower = 1 + old % 3;
 
-    cluster.elector.tell(run(follower), id, Epoch::named(1, NodeId(old)), News::Failed);
+    cluster.elector.tell(run(follower), id, Epoch::named(1, NodeId(old)), EpochEvent::Failed);
     assert_eq!(
         cluster.look(),
         Decisions::default(),
@@ -419,8 +424,8 @@ fn what_is_told_of_an_older_epoch_or_of_another_nodes_changes_nothing() {
     (1..=3).filter(|node| *node != old).for_each(|node| cluster.promise(node, 0, (1, 3)));
     cluster.look();
     let next = cluster.owner(0).unwrap();
-    cluster.elector.tell(run(next), id, Epoch::named(2, NodeId(next)), News::Failed);
-    cluster.elector.tell(run(old), id, Epoch::named(1, NodeId(old)), News::Fenced);
+    cluster.elector.tell(run(next), id, Epoch::named(2, NodeId(next)), EpochEvent::Failed);
+    cluster.elector.tell(run(old), id, Epoch::named(1, NodeId(old)), EpochEvent::Fenced);
     assert_eq!(cluster.look().elect.len(), 1);
 }
 
@@ -442,13 +447,13 @@ fn hundreds_of_owners_with_long_evidence_fit_into_an_entry() {
 // PROTOCOL 27. The surviving voter knows one replica set. The lost voters had committed another,
 // with a new member.
 #[test]
-fn after_a_recovery_replicas_tell_their_terms_before_any_promises() {
+fn after_a_recovery_replicas_report_their_terms_before_promising() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
     let known = cluster.partition(0).open_sets().remove(0);
     let nodes: Vec<u32> = known.0.iter().map(|(node, _)| node.0).collect();
-    let stranger = (1..=4).find(|node| !nodes.contains(node)).unwrap();
-    let members = [nodes[1], nodes[2], stranger].map(|node| (NodeId(node), storage(node)));
-    let lost = ToldTerm {
+    let new_node = (1..=4).find(|node| !nodes.contains(node)).unwrap();
+    let members = [nodes[1], nodes[2], new_node].map(|node| (NodeId(node), storage(node)));
+    let lost = ReportedTerm {
         term: 2,
         replica_set: (members.to_vec(), 2),
         seal_sets: vec![known],
@@ -457,8 +462,8 @@ fn after_a_recovery_replicas_tell_their_terms_before_any_promises() {
     let index = cluster.view.index + 1;
     let recovery = Recovery { lineage: 2, index, voter: "v1".into(), ..Recovery::default() };
     cluster.view.begin_lineage(recovery);
-    let tell = |cluster: &mut Cluster, node, newest: Option<&ToldTerm>| {
-        let told = Told { storage: storage(node), promised: 2, newest: newest.cloned() };
+    let tell = |cluster: &mut Cluster, node, newest: Option<&ReportedTerm>| {
+        let told = ReportedTerms { storage: storage(node), promised: 2, newest: newest.cloned() };
         cluster.elector.describe(Run { node, incarnation: 1 }, cluster.id(0), told);
     };
 
@@ -469,15 +474,15 @@ fn after_a_recovery_replicas_tell_their_terms_before_any_promises() {
     tell(&mut cluster, nodes[1], Some(&lost));
     let second = cluster.look();
     assert!(second.adopt.is_empty() && second.ask.is_empty(), "the other set has one answer");
-    assert!(second.describe.keys().map(|node| node.0).eq([stranger]));
-    tell(&mut cluster, stranger, Some(&lost));
+    assert!(second.describe.keys().map(|node| node.0).eq([new_node]));
+    tell(&mut cluster, new_node, Some(&lost));
     assert_eq!(cluster.look().adopt.len(), 1);
 
     cluster.look();
     cluster.promise(nodes[0], 0, (1, 5));
     cluster.promise(nodes[1], 0, (1, 5));
     assert!(cluster.look().record.is_empty(), "acknowledged by the other two");
-    cluster.promise(stranger, 0, (2, 9));
+    cluster.promise(new_node, 0, (2, 9));
     cluster.look();
     assert_eq!(cluster.partition(0).start.map(|start| start.end), Some(9));
 }
@@ -489,7 +494,7 @@ fn a_successor_that_elected_itself_is_recorded_when_the_majority_is_back() {
     let epoch = Epoch(Epoch::named(1, NodeId(successor)).0 | 1 << 24);
 
     let run = Run { node: successor, incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), epoch, News::Ready);
+    cluster.elector.tell(run, cluster.id(0), epoch, EpochEvent::Ready);
     cluster.look();
 
     assert_eq!(cluster.partition(0).epoch, epoch);
@@ -497,13 +502,13 @@ fn a_successor_that_elected_itself_is_recorded_when_the_majority_is_back() {
 }
 
 #[test]
-fn a_successor_that_restarted_before_it_was_recorded_holds_nobody_up() {
+fn unrecorded_successor_that_restarted_does_not_block_the_election() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
     let old = cluster.owner(0).unwrap();
     let successor = 1 + old % 3;
     let epoch = Epoch(Epoch::named(1, NodeId(successor)).0 | 1 << 24);
     let run = Run { node: successor, incarnation: 1 };
-    cluster.elector.tell(run, cluster.id(0), epoch, News::Ready);
+    cluster.elector.tell(run, cluster.id(0), epoch, EpochEvent::Ready);
     cluster.register(successor, 2);
 
     cluster.lose(old);

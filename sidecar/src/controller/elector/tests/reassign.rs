@@ -4,13 +4,13 @@
 use super::*;
 
 #[test]
-fn new_copies_are_members_only_once_all_of_them_follow_the_owner() {
+fn learners_become_members_only_once_all_follow_the_owner() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
     let (id, epoch) = (cluster.id(0), cluster.partition(0).epoch);
     let old: Vec<NodeId> =
         cluster.partition(0).descriptor.replica_set.iter().map(|(node, _)| *node).collect();
-    let stranger = (1..=4).map(NodeId).find(|node| !old.contains(node)).unwrap();
-    let replicas = vec![old[0], old[1], stranger];
+    let new_node = (1..=4).map(NodeId).find(|node| !old.contains(node)).unwrap();
+    let replicas = vec![old[0], old[1], new_node];
     cluster.apply(Command::ChangeReplicas { partition: id, expected_epoch: None, replicas });
     let follow = |cluster: &mut Cluster, epoch, nodes: &[NodeId]| {
         cluster.elector.follow(id, epoch, nodes.iter().copied().collect());
@@ -18,34 +18,34 @@ fn new_copies_are_members_only_once_all_of_them_follow_the_owner() {
     };
 
     assert!(follow(&mut cluster, epoch, &old).is_empty());
-    assert!(follow(&mut cluster, Epoch::NONE, &[old[1], stranger]).is_empty(), "an older epoch");
-    assert_eq!(follow(&mut cluster, epoch, &[old[1], stranger]), [(id, epoch)]);
+    assert!(follow(&mut cluster, Epoch::NONE, &[old[1], new_node]).is_empty(), "an older epoch");
+    assert_eq!(follow(&mut cluster, epoch, &[old[1], new_node]), [(id, epoch)]);
 
-    assert!(cluster.partition(0).has_replica(stranger) && cluster.owner(0).is_none());
+    assert!(cluster.partition(0).has_replica(new_node) && cluster.owner(0).is_none());
 }
 
 // The offline member may be the very reason why a replica is added.
 #[test]
-fn an_old_member_that_is_away_holds_no_new_copy_back() {
+fn offline_old_member_does_not_block_a_learner() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
     let (id, epoch) = (cluster.id(0), cluster.partition(0).epoch);
     let old: Vec<NodeId> =
         cluster.partition(0).descriptor.replica_set.iter().map(|(node, _)| *node).collect();
-    let stranger = (1..=4).map(NodeId).find(|node| !old.contains(node)).unwrap();
+    let new_node = (1..=4).map(NodeId).find(|node| !old.contains(node)).unwrap();
     let owner = cluster.partition(0).owner().unwrap();
     let others: Vec<NodeId> = old.iter().copied().filter(|node| *node != owner).collect();
-    let replicas = vec![owner, others[0], stranger];
+    let replicas = vec![owner, others[0], new_node];
     cluster.apply(Command::ChangeReplicas { partition: id, expected_epoch: None, replicas });
 
     cluster.elector.follow(id, epoch, BTreeSet::from([others[0]]));
     assert!(cluster.look().join.is_empty(), "the new one is not there");
-    cluster.elector.follow(id, epoch, BTreeSet::from([stranger]));
+    cluster.elector.follow(id, epoch, BTreeSet::from([new_node]));
 
     assert_eq!(cluster.look().join, [(id, epoch)]);
 }
 
 #[test]
-fn a_node_is_emptied_a_few_copies_at_a_time() {
+fn node_is_emptied_a_few_replicas_at_a_time() {
     let mut cluster = Cluster::new(4, 3, 2, 40, Policy::ServeSettled);
     let duty = Duty::Emptying;
     cluster.apply(Command::SetDuty { node: NodeId(1), duty, expected_version: None });
@@ -77,7 +77,7 @@ fn a_node_is_emptied_a_few_copies_at_a_time() {
 }
 
 #[test]
-fn copies_on_their_way_to_a_node_that_is_gone_go_to_another_one() {
+fn moves_to_a_gone_node_are_redirected() {
     let mut cluster = Cluster::new(5, 3, 2, 20, Policy::ServeSettled);
     let duty = Duty::Emptying;
     cluster.apply(Command::SetDuty { node: NodeId(1), duty, expected_version: None });
@@ -103,7 +103,7 @@ fn copies_on_their_way_to_a_node_that_is_gone_go_to_another_one() {
 }
 
 #[test]
-fn a_node_that_is_gone_is_emptied_of_a_copy_that_was_on_its_way_to_it() {
+fn emptying_a_gone_node_cancels_its_learner() {
     let mut cluster = Cluster::new(3, 2, 2, 1, Policy::ServeSettled);
     let replicas: Vec<_> = (1..=3).map(NodeId).collect();
     let node = *replicas.iter().find(|node| !cluster.partition(0).has_replica(**node)).unwrap();
@@ -163,7 +163,7 @@ fn partitions_return_to_their_preferred_owners_sixteen_at_a_time() {
 
 /// Builds two nodes and one partition with a single replica. Returns the cluster, the owner and the
 /// other node.
-fn with_a_lone_copy() -> (Cluster, u32, u32) {
+fn with_a_sole_replica() -> (Cluster, u32, u32) {
     let mut cluster = Cluster::new(2, 2, 1, 1, Policy::ServeSettled);
     cluster.apply(Command::DeleteStream { stream: cluster.stream, expected_version: None });
     let created = cluster.apply(Command::CreateStream(CreateStream {
@@ -194,9 +194,9 @@ fn decide(cluster: &mut Cluster, ends: [(u32, u64); 2]) {
 }
 
 #[test]
-fn a_lone_copy_serves_until_another_one_has_everything() {
+fn sole_replica_serves_until_another_has_caught_up() {
     for duty in [Duty::Emptying, Duty::Drained] {
-        let (mut cluster, old, new) = with_a_lone_copy();
+        let (mut cluster, old, new) = with_a_sole_replica();
         let id = cluster.id(0);
         cluster.apply(Command::SetDuty { node: NodeId(old), duty, expected_version: None });
         if duty == Duty::Drained {
@@ -223,18 +223,18 @@ fn a_lone_copy_serves_until_another_one_has_everything() {
 
 // A refused proposal is repeated indefinitely, and a partition has only one proposal at a time.
 #[test]
-fn a_change_of_replicas_that_cannot_go_on_holds_no_election_up() {
+fn stuck_reassignment_does_not_block_an_election() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
     let (id, epoch) = (cluster.id(0), cluster.partition(0).epoch);
     let owner = cluster.partition(0).owner().unwrap();
     let set = cluster.partition(0).descriptor.replica_set.clone();
     let other = set.iter().map(|(node, _)| *node).find(|node| *node != owner).unwrap();
-    let stranger = (1..=4).map(NodeId).find(|n| !cluster.partition(0).has_replica(*n)).unwrap();
-    let replicas = vec![owner, other, stranger];
+    let new_node = (1..=4).map(NodeId).find(|n| !cluster.partition(0).has_replica(*n)).unwrap();
+    let replicas = vec![owner, other, new_node];
     cluster.apply(Command::ChangeReplicas { partition: id, expected_epoch: None, replicas });
-    cluster.elector.follow(id, epoch, BTreeSet::from([other, stranger]));
+    cluster.elector.follow(id, epoch, BTreeSet::from([other, new_node]));
 
-    for node in [owner, stranger] {
+    for node in [owner, new_node] {
         cluster.apply(Command::NodeGone { node, incarnation: 1 });
     }
 
@@ -248,7 +248,7 @@ fn a_node_that_failed_once_as_owner_gets_its_partition_back() {
     cluster.apply(Command::SetConfig { key, value, expected_version: None });
     let (id, first) = (cluster.id(0), cluster.owner(0).unwrap());
     let run = Run { node: first, incarnation: 1 };
-    cluster.elector.tell(run, id, Epoch::named(1, NodeId(first)), News::Failed);
+    cluster.elector.tell(run, id, Epoch::named(1, NodeId(first)), EpochEvent::Failed);
     let elect = |cluster: &mut Cluster| {
         cluster.look();
         cluster.look();
@@ -267,7 +267,7 @@ fn a_node_that_failed_once_as_owner_gets_its_partition_back() {
 
 // The only other replicas of these partitions are on a node that is offline indefinitely.
 #[test]
-fn partitions_that_cannot_be_elected_keep_no_drained_node_from_handing_over() {
+fn stranded_partitions_do_not_block_a_drain() {
     let mut cluster = Cluster::new(3, 2, 1, 1800, Policy::ServeSettled);
     cluster.lose(3);
     cluster.look();
@@ -284,7 +284,7 @@ fn partitions_that_cannot_be_elected_keep_no_drained_node_from_handing_over() {
 }
 
 #[test]
-fn a_rejoin_is_given_up_when_its_node_is_gone_and_emptied() {
+fn rejoin_is_cancelled_when_its_node_is_gone_and_emptied() {
     use crate::state::{DirectoryCommand, DirectoryHistory};
 
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
