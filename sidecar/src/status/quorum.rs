@@ -42,7 +42,7 @@ pub struct Membership {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Majority {
     /// Whether enough voters are live, one of them leads, and a change or the canary was admitted
-    /// lately.
+    /// recently.
     pub held: bool,
     /// The number of voters that this one sees as live, including itself.
     pub live: usize,

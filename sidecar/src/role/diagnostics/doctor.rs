@@ -80,8 +80,8 @@ pub(crate) fn check_single_replicas<'s>(
         "partitions with one replica: {name}{more}; while its node is down, such a partition \
          cannot be written or read"
     );
-    let advice = "`palisade partition replicas` adds replicas to a partition; create new streams with \
-         `stream create --replicas 3`";
+    let advice = "`palisade partition replicas` adds replicas to a partition; create new streams \
+                  with `stream create --replicas 3`";
     Some(Finding::new("single_copy", what, advice))
 }
 
@@ -170,8 +170,8 @@ fn check_maintenance(voters: &[VoterSummary]) -> Option<Finding> {
             voters.len() - away.len(),
             voters.len()
         );
-        let advice = "end it soon: `palisade voter maintenance NAME --end`; five voters would survive \
-             one more";
+        let advice = "end it soon: `palisade voter maintenance NAME --end`; five voters would \
+                      survive one more";
         Finding::new("no_margin_in_maintenance", what, advice)
     })
 }

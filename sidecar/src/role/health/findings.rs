@@ -119,8 +119,9 @@ fn check_losses(view: &View) -> Option<Finding> {
         stream.name,
         id.index,
     );
-    let advice = "`palisade partition history` shows where the log continued; notify its producers and \
-         consumers, then restore its replicas with `palisade partition replicas`";
+    let advice = "`palisade partition history` shows where the log continued; notify its \
+                  producers and consumers, then restore its replicas with `palisade partition \
+                  replicas`";
     Some(Finding::new("loss_accepted", what, advice))
 }
 
