@@ -13,8 +13,8 @@ use uuid::Uuid;
 use super::addresses::Reached;
 use super::history::History;
 use super::types::{RaftId, TypeConfig};
-use crate::role::{Answer, LeaderLoad, VoterRequest};
 use crate::state::{Proposal, StorageId};
+use crate::status::{Answer, LeaderLoad, VoterRequest};
 
 /// The first bytes of a connection between voters.
 pub(crate) const VOTER_MAGIC: [u8; 8] = *b"PALVOTE1";

@@ -8,8 +8,8 @@ pub(crate) mod health;
 
 use serde::{Deserialize, Serialize};
 
-use crate::role::{NodeLoad, QuorumStatus};
 use crate::state::CopyFault;
+use crate::status::{NodeLoad, QuorumStatus};
 
 /// The maximum number of grants in one push. A larger set is split into pushes with the same
 /// metadata position.

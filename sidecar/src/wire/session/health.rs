@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::MetadataPoint;
-use crate::role::Finding;
 use crate::state::PartitionId;
+use crate::status::Finding;
 use crate::wire::WireError;
 
 /// The maximum size of a frame that a node sends on a lookup connection.
