@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use palisade_engine::id as engine;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -11,7 +12,7 @@ pub struct NodeId(pub u32);
 
 impl NodeId {
     /// The highest node id.
-    pub const MAX: NodeId = NodeId((1 << 24) - 1);
+    pub const MAX: NodeId = NodeId(engine::NodeId::MAX);
 }
 
 impl fmt::Display for NodeId {
@@ -84,14 +85,23 @@ impl Epoch {
     #[must_use]
     pub fn named(term: u32, node: NodeId) -> Epoch {
         assert!(node <= NodeId::MAX, "node ids fit 24 bits");
-        Epoch(u64::from(term) << 32 | u64::from(node.0))
+        Epoch::from_parts(term, 0, node)
+    }
+
+    /// Packs an epoch whose node may be 0, which the engine's node ids cannot express.
+    fn from_parts(term: u32, ballot: u8, node: NodeId) -> Epoch {
+        Epoch(u64::from(term) << 32 | u64::from(ballot) << 24 | u64::from(node.0))
+    }
+
+    fn to_engine(self) -> engine::Epoch {
+        engine::Epoch::from_packed(self.0)
     }
 
     /// Returns the epoch that replicas promise in `term`. It is below every owner's epoch in that
     /// term.
     #[must_use]
     pub fn promise_of(term: u32) -> Epoch {
-        Epoch(u64::from(term) << 32)
+        Epoch(engine::Epoch::promise_of(term).packed())
     }
 
     /// Parses the display form, `TERM.BALLOT.NODE`.
@@ -101,9 +111,8 @@ impl Epoch {
         let term: u32 = parts.next()?.parse().ok()?;
         let ballot: u8 = parts.next()?.parse().ok()?;
         let node: u32 = parts.next()?.parse().ok()?;
-        let is_whole = parts.next().is_none() && node <= NodeId::MAX.0;
-        let packed = u64::from(term) << 32 | u64::from(ballot) << 24 | u64::from(node);
-        is_whole.then_some(Epoch(packed))
+        let is_valid = parts.next().is_none() && node <= NodeId::MAX.0;
+        is_valid.then(|| Epoch::from_parts(term, ballot, NodeId(node)))
     }
 
     /// Returns the packed form, which sorts in epoch order.
@@ -115,27 +124,39 @@ impl Epoch {
     /// Returns the term.
     #[must_use]
     pub fn term(self) -> u32 {
-        let [a, b, c, d, ..] = self.0.to_be_bytes();
-        u32::from_be_bytes([a, b, c, d])
+        self.to_engine().term()
     }
 
     /// Returns the ballot, which is 0 for an owner that the voters appointed.
     #[must_use]
     pub fn ballot(self) -> u8 {
-        self.0.to_be_bytes()[4]
+        self.to_engine().ballot()
     }
 
     /// Returns the owner, or `None` if the node field is 0.
     #[must_use]
     pub fn node(self) -> Option<NodeId> {
-        let [.., a, b, c] = self.0.to_be_bytes();
-        let id = u32::from_be_bytes([0, a, b, c]);
-        (id != 0).then_some(NodeId(id))
+        self.to_engine().node().map(|node| NodeId(node.get()))
     }
 }
 
 impl fmt::Display for Epoch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.term(), self.ballot(), self.0 & 0xff_ffff)
+        fmt::Display::fmt(&self.to_engine(), f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parsed_epoch_is_displayed_unchanged_by_the_engine() {
+        for text in ["0.0.0", "7.0.0", "7.3.0", "7.3.2", "4294967295.255.16777215"] {
+            assert_eq!(Epoch::parse(text).unwrap().to_string(), text);
+        }
+        for text in ["7.0", "7.0.1.1", "7.256.1", "7.0.16777216"] {
+            assert_eq!(Epoch::parse(text), None, "{text}");
+        }
     }
 }

@@ -9,9 +9,9 @@ use super::WireError;
 use super::data::BatchHead;
 
 /// The maximum payload of one batch: the engine's batch limit minus space for the header.
-pub const PAYLOAD_BYTES_MAX: usize = (4 << 20) - 4096;
+pub const PAYLOAD_BYTES_MAX: usize = palisade_engine::BATCH_BYTES_MAX - 4096;
 /// The maximum number of records in one batch.
-pub const RECORDS_PER_BATCH_MAX: u32 = 1 << 20;
+pub const RECORDS_PER_BATCH_MAX: u32 = palisade_engine::RECORDS_PER_BATCH_MAX;
 
 const LENGTH_BYTES: usize = 4;
 
