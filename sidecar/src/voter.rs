@@ -1,6 +1,7 @@
 //! `Voter`: the metadata role, the node sessions and the admin API, as `palisade sidecar run` runs
 //! them.
 
+use futures_util::future::BoxFuture;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::admin::{AdminServer, VoterAdmin};
@@ -40,6 +41,20 @@ impl Voter {
         config: VoterConfig,
         options: VoterOptions,
     ) -> Result<Voter, StartError> {
+        Voter::start_boxed(config, options).await
+    }
+
+    /// An `async fn` is compiled in every crate that polls it. Boxing the future here keeps
+    /// openraft and axum from being compiled again in each crate that starts a voter.
+    #[inline(never)]
+    fn start_boxed(
+        config: VoterConfig,
+        options: VoterOptions,
+    ) -> BoxFuture<'static, Result<Voter, StartError>> {
+        Box::pin(Voter::start_parts(config, options))
+    }
+
+    async fn start_parts(config: VoterConfig, options: VoterOptions) -> Result<Voter, StartError> {
         raise_open_files();
         let address = config.admin_listen;
         let bound = tokio::net::TcpListener::bind(address).await;
