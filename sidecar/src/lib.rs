@@ -1,14 +1,96 @@
-//! The metadata role of a Palisade cluster: admission by majority, sessions and leases.
+//! Runs a Palisade cluster inside your own program, and talks to one.
 //!
-//! `state` decides, `raft` makes it durable on a majority, `role` is the handle everything else
-//! uses, `admin` shows it over HTTP. Only `agent` imports the engine.
+//! A cluster has two kinds of process. *Voters* form a Raft group that stores the metadata, elects
+//! the owner of each partition and grants leases. *Nodes* store the records with
+//! [`palisade_engine`] and serve clients. This example runs one of each, creates a stream, appends
+//! a record and reads it back.
+//!
+//! ```
+//! use std::net::TcpListener;
+//! use std::time::Duration;
+//!
+//! use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
+//! use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig, RecordBatch};
+//! use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let directory = tempfile::tempdir_in(".")?;
+//!     let timeout = Duration::from_secs(30);
+//!
+//!     // A voter's addresses must be known before it starts, so find two free ports.
+//!     let free = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
+//!     let (listen, admin_listen) = (free.0.local_addr()?, free.1.local_addr()?);
+//!     drop(free);
+//!     let voter = Voter::start(VoterConfig {
+//!         name: "v1".to_owned(),
+//!         data_directory: directory.path().join("v1"),
+//!         listen,
+//!         admin_listen,
+//!         peers: vec![("v1".to_owned(), listen.to_string())],
+//!         failure_domain: String::new(),
+//!         timings: Timings::default(),
+//!     })
+//!     .await?;
+//!
+//!     // The node registers with the voter, and is ready once it holds a lease.
+//!     let config = NodeConfig::new("n1", directory.path().join("n1"), vec![listen.to_string()]);
+//!     let node = NodeAgent::start(config).await?;
+//!     node.ready(timeout).await?;
+//!
+//!     let admin = AdminClient::new(vec![format!("http://{admin_listen}")]);
+//!     let stream = CreateStreamRequest { name: "orders".to_owned(), ..Default::default() };
+//!     let answer = admin.create_stream(&stream, timeout).await?;
+//!     assert!(matches!(answer, AdminAnswer::Admitted { .. }), "{answer:?}");
+//!
+//!     let address = node.data_address().ok_or("the node is not listening")?;
+//!     let client = DataClient::new(DataClientConfig::new(vec![address.to_string()]));
+//!     let mut batch = RecordBatch::builder(64);
+//!     batch.push(b"one cup of tea")?;
+//!     client.append("orders", 0, batch.finish(), AppendOptions::default()).await?;
+//!
+//!     let read = client.read("orders", 0, 0, 1 << 20, Duration::ZERO).await?;
+//!     let records: Vec<_> = read.batches.iter().flat_map(|batch| batch.records()).collect();
+//!     assert_eq!(records, [(0, b"one cup of tea".as_slice())]);
+//!
+//!     node.stop().await?;
+//!     voter.stop().await;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! Everything in this crate runs on tokio. The example also needs the crates `tempfile` and `tokio`
+//! (with the features `rt-multi-thread` and `macros`).
+//!
+//! # Where to look
+//!
+//! | task | start at |
+//! |---|---|
+//! | run a voter | [`Voter`], [`VoterConfig`], [`Timings`] |
+//! | run a node | [`NodeAgent`], [`NodeConfig`] |
+//! | append and read | [`client::DataClient`] |
+//! | retry appends without duplicates | [`client::ProducerClient`] |
+//! | manage streams, nodes and voters, or read the cluster's status | [`admin::AdminClient`] |
+//! | recover from the permanent loss of most voters | [`recovery`] |
+//! | look up a type in a request or a status report | [`types`] |
+//!
+//! `docs/OPERATIONS.md` in the repository explains how to run a cluster, and `docs/FENCING.md` what
+//! happens when the voters lose their majority.
 
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 
+// The supported API: these modules and the names that are re-exported below.
 pub mod admin;
-pub mod agent;
 pub mod client;
+pub mod recovery;
+pub mod types;
+
+// The implementation. Imports point down: voter > admin > session > controller, role > raft >
+// wire > status > state, and agent > admin, client, wire. Some of these modules are public because
+// the tools and the tests use them, and because every released path must keep compiling.
+#[doc(hidden)]
+pub mod agent;
 mod controller;
 mod descriptors;
 #[cfg(test)]
@@ -17,13 +99,24 @@ mod locked_file;
 mod net;
 mod raft;
 mod rare_warning;
-pub mod recovery;
+#[doc(hidden)]
 pub mod role;
+#[doc(hidden)]
 pub mod session;
 mod side_runtime;
+#[doc(hidden)]
 pub mod state;
 mod status;
 mod stop_flag;
 mod testing;
+#[doc(hidden)]
 pub mod voter;
+#[doc(hidden)]
 pub mod wire;
+
+#[doc(inline)]
+pub use agent::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions, StopReport};
+#[doc(inline)]
+pub use role::{StartError, Timings, VoterConfig, VoterOptions};
+#[doc(inline)]
+pub use voter::Voter;

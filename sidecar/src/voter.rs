@@ -27,6 +27,49 @@ impl Voter {
     /// # Errors
     ///
     /// [`StartError`] names the file or address that failed. Anything already started is stopped.
+    ///
+    /// # Examples
+    ///
+    /// A group of one voter. For a fault-tolerant group, start three, each with the same `peers`.
+    ///
+    /// ```
+    /// use std::net::TcpListener;
+    /// use std::time::Duration;
+    ///
+    /// use palisade_sidecar::admin::AdminClient;
+    /// use palisade_sidecar::{Timings, Voter, VoterConfig};
+    ///
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let directory = tempfile::tempdir_in(".")?;
+    /// let free = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
+    /// let (listen, admin_listen) = (free.0.local_addr()?, free.1.local_addr()?);
+    /// drop(free);
+    ///
+    /// let voter = Voter::start(VoterConfig {
+    ///     name: "v1".to_owned(),
+    ///     data_directory: directory.path().join("v1"),
+    ///     listen,
+    ///     admin_listen,
+    ///     peers: vec![("v1".to_owned(), listen.to_string())],
+    ///     failure_domain: String::new(),
+    ///     timings: Timings::default(),
+    /// })
+    /// .await?;
+    ///
+    /// // Wait until the group has elected a leader.
+    /// let admin = AdminClient::new(vec![format!("http://{admin_listen}")]);
+    /// tokio::time::timeout(Duration::from_secs(30), async {
+    ///     while !admin.status(Duration::from_secs(5)).await.is_ok_and(|it| it.majority.held) {
+    ///         tokio::time::sleep(Duration::from_millis(20)).await;
+    ///     }
+    /// })
+    /// .await?;
+    ///
+    /// voter.stop().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn start(config: VoterConfig) -> Result<Voter, StartError> {
         Voter::start_with(config, VoterOptions::default()).await
     }
@@ -79,12 +122,14 @@ impl Voter {
     }
 
     /// Returns the voter's Raft member, for proposing changes and reading the metadata in-process.
+    #[doc(hidden)]
     #[must_use]
     pub fn role(&self) -> &MetadataRole {
         &self.role
     }
 
     /// Returns the server of the voter's node sessions.
+    #[doc(hidden)]
     #[must_use]
     pub fn sessions(&self) -> &SessionServer {
         &self.sessions

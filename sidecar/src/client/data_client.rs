@@ -83,6 +83,41 @@ pub fn partition_of(key: &[u8], partitions: u32) -> u32 {
 ///
 /// It finds each partition's owner and follows fail-overs. Clones are cheap, and share connections
 /// and the cache of owners. Calls must run on a tokio runtime.
+///
+/// # Examples
+///
+/// Append a keyed record, and receive it in a reader that waits at the tail:
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use palisade_sidecar::client::{
+///     AppendOptions, DataClient, DataClientConfig, RecordBatch, partition_of,
+/// };
+///
+#[doc = include_str!("example_cluster.txt")]
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let (node_address, node, voter, _directory) = start_cluster().await?;
+/// let client = DataClient::new(DataClientConfig::new(vec![node_address]));
+/// let partitions = client.partitions("orders").await?.ok_or("no voter is reachable")?;
+/// let partition = partition_of(b"table 7", partitions);
+/// let tail = client.watermarks("orders", partition).await?.committed;
+///
+/// let mut batch = RecordBatch::builder(64);
+/// batch.push(b"one cup of tea")?;
+/// let (read, appended) = tokio::try_join!(
+///     client.read("orders", partition, tail, 1 << 20, Duration::from_secs(30)),
+///     client.append("orders", partition, batch.finish(), AppendOptions::default()),
+/// )?;
+///
+/// let record = read.batches[0].records().next();
+/// assert_eq!(record, Some((appended.base_offset, b"one cup of tea".as_slice())));
+/// # node.stop().await?;
+/// # voter.stop().await;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct DataClient {
     nodes: Arc<Nodes>,

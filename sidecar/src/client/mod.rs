@@ -16,8 +16,11 @@ mod producer_client;
 mod retry;
 mod shared_attempt;
 
-pub use crate::wire::data::{Appended, DataError, Durability, Producer, Watermarks};
+#[doc(inline)]
+pub use crate::wire::data::{Appended, BatchHead, DataError, Durability, Producer, Watermarks};
+#[doc(inline)]
 pub use crate::wire::records::{ReceivedBatch, RecordBatch, RecordBatchBuilder};
+#[doc(inline)]
 pub use crate::wire::session::{PartitionOwner, StreamOwners};
 pub use config::DataClientConfig;
 pub use data_client::{AppendOptions, DataClient, PendingAppend, ReadOutcome, partition_of};

@@ -9,6 +9,39 @@ use crate::wire::data::{Appended, DataError, Producer};
 use crate::wire::records::RecordBatch;
 
 /// An idempotent producer for one partition: retries never duplicate a batch.
+///
+/// # Examples
+///
+/// A restarted job resends its first batch under the same producer id, and the log stores it once:
+///
+/// ```
+/// use palisade_sidecar::client::{
+///     AppendOptions, DataClient, DataClientConfig, ProducerClient, RecordBatch,
+/// };
+///
+#[doc = include_str!("example_cluster.txt")]
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let (node_address, node, voter, _directory) = start_cluster().await?;
+/// let client = DataClient::new(DataClientConfig::new(vec![node_address]));
+/// let mut batch = RecordBatch::builder(64);
+/// batch.push(b"one cup of tea")?;
+/// let (batch, options) = (batch.finish(), AppendOptions::default());
+/// let (producer_id, producer_epoch) = (42, 0);
+///
+/// let mut job = ProducerClient::named(client.clone(), "orders", 0, producer_id, producer_epoch);
+/// let first = job.append(batch.clone(), options).await?;
+///
+/// let mut job = ProducerClient::named(client.clone(), "orders", 0, producer_id, producer_epoch);
+/// let resent = job.append(batch, options).await?;
+///
+/// assert_eq!(resent.base_offset, first.base_offset);
+/// assert_eq!(client.watermarks("orders", 0).await?.committed, 1);
+/// # node.stop().await?;
+/// # voter.stop().await;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct ProducerClient {
     client: DataClient,

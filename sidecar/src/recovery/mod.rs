@@ -13,7 +13,11 @@ mod new_lineage;
 mod snapshot_file;
 mod survivor;
 
+// The hidden items expose the metadata's internal types, for the command line.
+#[doc(hidden)]
 pub use difference::{Difference, differences};
 pub use new_lineage::{Plan, RecoveryError, apply, plan};
-pub use snapshot_file::{RestoreTarget, SnapshotSummary, inspect, restore};
+pub use snapshot_file::{RestoreTarget, restore};
+#[doc(hidden)]
+pub use snapshot_file::{SnapshotSummary, inspect};
 pub use survivor::{Survivor, probe, rank};

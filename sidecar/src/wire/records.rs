@@ -141,6 +141,7 @@ impl ReceivedBatch {
     /// # Errors
     ///
     /// [`WireError`] if the payload does not match the headers or their checksums.
+    #[doc(hidden)]
     pub fn cut(heads: &[BatchHead], mut payload: Bytes) -> Result<Vec<ReceivedBatch>, WireError> {
         let mut batches = Vec::with_capacity(heads.len());
         for head in heads {

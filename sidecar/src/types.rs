@@ -1,0 +1,32 @@
+//! The value types that appear in requests, status reports and errors.
+//!
+//! | subject | start at |
+//! |---|---|
+//! | streams and partitions | [`Policy`], [`StreamKind`], [`Reason`] |
+//! | changes and their progress | [`OperationId`], [`Progress`], [`VoterChange`] |
+//! | voters | [`Majority`], [`VoterStatus`] |
+//! | nodes | [`NodeStatus`], [`Duty`] |
+//! | replica health | [`ReplicaStatus`], [`FailedCopies`] |
+//! | connection errors | [`WireError`], [`HelloRefusal`] |
+
+#[doc(inline)]
+pub use crate::agent::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
+#[doc(inline)]
+pub use crate::role::{ReplicaState, ReplicaStatus};
+#[doc(inline)]
+pub use crate::state::{
+    CopyFault, Duty, FailedCopies, FailedCopy, Kept, KeptBecause, OperationId, Policy, Progress,
+    Reason, Stage, StreamKind,
+};
+#[doc(inline)]
+pub use crate::status::{
+    DataLoad, Finding, Job, Load, Majority, Membership, MetadataLoad, PolicyShape, VoterChange,
+    VoterStatus,
+};
+#[doc(inline)]
+pub use crate::wire::{
+    WireError,
+    hello::{HelloRefusal, Lane},
+    port::Port,
+    session::MetadataPoint,
+};
