@@ -305,8 +305,8 @@ async fn long_polls_are_spread_over_connections() {
     let node = FakeNode::bind().await;
     let address = node.address.clone();
     let client = client_of(&[&address]);
-    let table: Arc<Mutex<HashMap<u64, usize>>> = Arc::default();
-    let seen = table.clone();
+    let long_polls: Arc<Mutex<HashMap<u64, usize>>> = Arc::default();
+    let seen = long_polls.clone();
     let _node = node.serve(move |connection, request| match request {
         Request::Owners { .. } => Some(owned_by(&address, 1)),
         Request::Read(_) => {
@@ -322,13 +322,13 @@ async fn long_polls_are_spread_over_connections() {
         reads.spawn(async move { client.read("s", partition, 9, 1, TIMEOUT).await.map(drop) });
     }
     let all_wait = async {
-        while table.lock().unwrap().values().sum::<usize>() < 100 {
+        while long_polls.lock().unwrap().values().sum::<usize>() < 100 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
     tokio::time::timeout(TIMEOUT, all_wait).await.unwrap();
 
-    assert!(table.lock().unwrap().values().all(|count| *count <= 48), "{table:?}");
+    assert!(long_polls.lock().unwrap().values().all(|count| *count <= 48), "{long_polls:?}");
 }
 
 #[tokio::test]
@@ -504,11 +504,11 @@ async fn named_producer_starts_no_new_epoch_after_an_unknown_outcome() {
 
 #[tokio::test]
 async fn an_owner_that_cannot_be_reached_is_named_with_its_partition() {
-    let (advertised, silent) = (FakeNode::bind().await, FakeNode::bind().await);
-    let config = DataClientConfig::new(vec![advertised.address.clone()]);
+    let (bootstrap, silent) = (FakeNode::bind().await, FakeNode::bind().await);
+    let config = DataClientConfig::new(vec![bootstrap.address.clone()]);
     let client = DataClient::new(DataClientConfig { deadline: Duration::from_secs(2), ..config });
     let owner = silent.address.clone();
-    let _told = advertised.serve(move |_, _| Some(owned_by(&owner, 1)));
+    let _bootstrap = bootstrap.serve(move |_, _| Some(owned_by(&owner, 1)));
 
     let error = client.append("s", 3, batch(), AppendOptions::default()).await.unwrap_err();
 

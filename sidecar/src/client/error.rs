@@ -69,8 +69,8 @@ pub enum ClientError {
     /// the log has different batches from it. Check the log, then continue with a later producer
     /// epoch.
     #[error(
-        "producer epoch {run} cannot continue: the log has different batches from it, or an \
-         earlier append has an unknown outcome; use another producer name or a later epoch"
+        "run {run} of this producer cannot continue: the log has different batches from it, or an \
+         earlier append has an unknown outcome; use another producer id or a later run"
     )]
     RunOver {
         /// The producer epoch.
