@@ -116,19 +116,19 @@ impl NodeAgent {
     ) -> Result<NodeAgent, NodeError> {
         check(&config, &options)?;
         let (directory, name) = (config.data_directory.clone(), config.name.clone());
-        let taking = tokio::task::spawn_blocking(move || DataDirectory::open(&directory, &name));
-        let Ok(directory) = taking.await else { return Err(NodeError::Stopped) };
+        let locking = tokio::task::spawn_blocking(move || DataDirectory::open(&directory, &name));
+        let Ok(directory) = locking.await else { return Err(NodeError::Stopped) };
         let directory = directory?;
         let (admin, admin_address) = bind_admin(config.admin_listen)?;
         let addresses = Addresses::new(options, config.listen, admin_address);
-        let (lookups, asked) = OwnerLookups::new();
+        let (lookups, lookup_queue) = OwnerLookups::new();
         let node =
             Arc::new(Components::new(NodeContext::new(config, directory, addresses), lookups));
         let (started, starting) = oneshot::channel();
         let (stopped, stopping) = oneshot::channel();
-        let of_session = node.clone();
+        let for_session_thread = node.clone();
         let session = spawn("palisade-agent", move || {
-            run_session(&of_session, admin, asked, started, stopped);
+            run_session(&for_session_thread, admin, lookup_queue, started, stopped);
         })?;
         let running = Running {
             node: node.clone(),
@@ -304,7 +304,7 @@ fn block_on(main: impl Future<Output = ()>) {
 fn run_session(
     node: &Arc<Components>,
     admin: std::net::TcpListener,
-    asked: mpsc::Receiver<owner_lookup::QueuedLookup>,
+    lookup_queue: mpsc::Receiver<owner_lookup::QueuedLookup>,
     started: oneshot::Sender<Result<(), NodeError>>,
     stopped: oneshot::Sender<StopReport>,
 ) {
@@ -326,7 +326,7 @@ fn run_session(
                 tokio::join!(
                     health::run(node.health_monitor()),
                     control::run(node.control_session()),
-                    owner_lookup::run(context, &node.quorum, asked),
+                    owner_lookup::run(context, &node.quorum, lookup_queue),
                     quorum_watch::run(context, &node.quorum, measure_load),
                     refresh::run(context, &node.peers),
                     rollback::run(context.clone(), &node.peers),
@@ -354,7 +354,6 @@ async fn close(node: &Components) -> StopReport {
     apply_loop::release_all(&node.context, &node.assignments).await;
     let released = node.assignments.released();
     let Some(engine) = node.context.engine() else { return StopReport::default() };
-
     let answered = tokio::time::timeout(RESPONSE_DRAIN_TIMEOUT, node.connections.clients_closed());
     if answered.await.is_err() {
         tracing::warn!("closing the engine while clients are still waiting for responses");

@@ -92,32 +92,7 @@ async fn apply_push(
         }
     }
     for report in &reports {
-        match &report.outcome {
-            // A sole replica reports readiness only in response to its grant, and the leader may
-            // fail before it has settled the term.
-            GrantReportOutcome::Ready if to_settle.contains(&report.partition) => {
-                assignments.retain_ready(report);
-                assignments.clear_disk_full(report.partition);
-                continue;
-            }
-            GrantReportOutcome::Failed { reason } => {
-                tracing::error!(partition = ?report.partition, reason, "cannot apply a grant");
-            }
-            GrantReportOutcome::DiskFull => {
-                let is_new = assignments.mark_disk_full(report.partition);
-                if is_new {
-                    tracing::error!(
-                        partition = ?report.partition,
-                        "the disk is full; the partition is read-only"
-                    );
-                }
-            }
-            _ => {
-                assignments.clear_disk_full(report.partition);
-                continue;
-            }
-        }
-        assignments.mark_unapplied(report.partition);
+        record_result(assignments, report, to_settle.contains(&report.partition));
     }
     if !reports.is_empty() {
         tracing::debug!(granted = reports.len(), "applied grants");
@@ -132,6 +107,37 @@ async fn apply_push(
         applied.map_err(|_unsent: mpsc::error::SendError<FromNode>| WireError::Closed)?;
     }
     Ok(())
+}
+
+/// Records the result of one grant. A grant that failed is offered again with the next push.
+/// `must_settle` says whether the leader still has to settle the grant's term.
+fn record_result(assignments: &Assignments, report: &GrantReport, must_settle: bool) {
+    match &report.outcome {
+        // A sole replica reports readiness only in response to its grant, and the leader may
+        // fail before it has settled the term.
+        GrantReportOutcome::Ready if must_settle => {
+            assignments.retain_ready(report);
+            assignments.clear_disk_full(report.partition);
+            return;
+        }
+        GrantReportOutcome::Failed { reason } => {
+            tracing::error!(partition = ?report.partition, reason, "cannot apply a grant");
+        }
+        GrantReportOutcome::DiskFull => {
+            let is_new = assignments.mark_disk_full(report.partition);
+            if is_new {
+                tracing::error!(
+                    partition = ?report.partition,
+                    "the disk is full; the partition is read-only"
+                );
+            }
+        }
+        _ => {
+            assignments.clear_disk_full(report.partition);
+            return;
+        }
+    }
+    assignments.mark_unapplied(report.partition);
 }
 
 /// Returns whether a seal set equals the grant's own replica set.
@@ -151,8 +157,8 @@ pub(crate) async fn send_reports(
     if reports.is_empty() {
         return Ok(());
     }
-    let told = outbox.send(FromNode::Reports(reports)).await;
-    told.map_err(|_unsent: mpsc::error::SendError<FromNode>| WireError::Closed)
+    let sent = outbox.send(FromNode::Reports(reports)).await;
+    sent.map_err(|_unsent: mpsc::error::SendError<FromNode>| WireError::Closed)
 }
 
 /// Releases every epoch that this node owns, including self-elected ones, and drops the lease.

@@ -95,7 +95,6 @@ struct Shared {
 /// One connection with its limits.
 struct Client<C> {
     shared: Arc<Shared>,
-
     connection: C,
     runtime: Rc<dyn Runtime>,
     requests: Arc<Semaphore>,
@@ -157,7 +156,6 @@ async fn accept<L: Listener>(shared: Arc<Shared>, listener: L, runtime: Rc<dyn R
         };
         let client = Client {
             shared: shared.clone(),
-
             connection,
             runtime: runtime.clone(),
             requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),

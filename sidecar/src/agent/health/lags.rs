@@ -46,15 +46,15 @@ pub(super) fn by_peer(mut lags: Vec<(u32, PartitionLag)>) -> Vec<PeerLag> {
         peers.entry(*node).or_insert_with(|| PeerLag { node: *node, ..PeerLag::default() });
     }
     let listed_max = (LISTED_LAGS_MAX / peers.len().max(1)).max(1);
-    let mut room = LISTED_LAGS_MAX;
+    let mut listed_left = LISTED_LAGS_MAX;
     for (node, lag) in lags {
         let peer = peers.get_mut(&node).expect("each node was entered above");
         peer.replicas += 1;
         peer.lag_records = peer.lag_records.saturating_add(lag.lag_records.unwrap_or(0));
         peer.lag_ms = peer.lag_ms.max(lag.lag_ms);
-        if room > 0 && peer.listed.len() < listed_max {
+        if listed_left > 0 && peer.listed.len() < listed_max {
             peer.listed.push(lag);
-            room -= 1;
+            listed_left -= 1;
         }
     }
     peers.into_values().collect()

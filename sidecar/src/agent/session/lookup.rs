@@ -30,11 +30,11 @@ pub(crate) enum AnswerQuality {
 pub(crate) struct LookupConnection {
     voters: VoterChoice,
     count: usize,
-    open: Option<Lane>,
+    open: Option<OpenConnection>,
 }
 
 #[derive(Debug)]
-struct Lane {
+struct OpenConnection {
     voter: String,
     stream: TcpStream,
 }
@@ -46,7 +46,7 @@ impl LookupConnection {
 
     /// The voter that answered last.
     pub(crate) fn voter(&self) -> Option<&str> {
-        self.open.as_ref().map(|lane| lane.voter.as_str())
+        self.open.as_ref().map(|connection| connection.voter.as_str())
     }
 
     /// Sends the next request to this voter.
@@ -63,13 +63,13 @@ impl LookupConnection {
     pub(crate) async fn ask(
         &mut self,
         context: &NodeContext,
-        question: &Lookup,
+        request: &Lookup,
         quality: impl Fn(&LookupAnswer) -> AnswerQuality,
     ) -> Option<LookupAnswer> {
         let mut best: Option<(usize, LookupAnswer)> = None;
         // One extra attempt, because the open connection may have closed since the last request.
         for _ in 0..=self.count {
-            let answer = match self.ask_one(context, question).await {
+            let answer = match self.ask_one(context, request).await {
                 Ok(answer) => answer,
                 Err(error) => {
                     tracing::debug!(%error, "a voter did not answer a lookup");
@@ -93,27 +93,27 @@ impl LookupConnection {
     async fn ask_one(
         &mut self,
         context: &NodeContext,
-        question: &Lookup,
+        request: &Lookup,
     ) -> Result<LookupAnswer, ConnectError> {
-        let mut lane = match self.open.take() {
-            Some(lane) => lane,
+        let mut connection = match self.open.take() {
+            Some(connection) => connection,
             None => self.connect(context).await?,
         };
         let asking = async {
-            send(&mut lane.stream, question).await?;
-            receive(&mut lane.stream, MESSAGE_BYTES_MAX).await
+            send(&mut connection.stream, request).await?;
+            receive(&mut connection.stream, MESSAGE_BYTES_MAX).await
         };
         let answer = within(VOTER_TIMEOUT, asking).await?;
-        self.open = Some(lane);
+        self.open = Some(connection);
         Ok(answer)
     }
 
-    async fn connect(&mut self, context: &NodeContext) -> Result<Lane, ConnectError> {
+    async fn connect(&mut self, context: &NodeContext) -> Result<OpenConnection, ConnectError> {
         let voter = self.voters.next().ok_or(WireError::Closed)?;
         let hello = hello_of(context);
         let (stream, _welcome) =
             connect::open(context.resolver(), &voter, &hello, VOTER_TIMEOUT).await?;
-        Ok(Lane { voter, stream })
+        Ok(OpenConnection { voter, stream })
     }
 }
 

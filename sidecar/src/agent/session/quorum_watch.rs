@@ -20,7 +20,6 @@ const SILENCE_WARNING_INTERVAL: Duration = Duration::from_secs(600);
 pub(crate) async fn run(context: &NodeContext, quorum: &QuorumView, on_tick: impl Fn()) {
     let mut stopping = context.lifecycle().watch_stop();
     let mut link = LookupConnection::new(context.config().sidecars.clone());
-
     let mut warned_at = None;
     let mut pause = Duration::ZERO;
     loop {
