@@ -19,9 +19,9 @@ use super::messages::{
 };
 use super::source::Page;
 use super::what_if::Outlook;
-use crate::role::{Finding, VoterChange, VoterStatus};
 use crate::state::OperationId;
 use crate::status::node::NodeStatus;
+use crate::status::{Finding, VoterChange, VoterStatus};
 
 /// The connect timeout for one address, if there are several.
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);

@@ -6,14 +6,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::role::{
-    Answer, Load, Majority, Membership, PolicyShape, QuorumStatus, ReplicaStatus, VoterStatus,
-};
+use crate::role::ReplicaStatus;
 use crate::state::{
     CANARY_INTERVAL, Command, CreateStream, Done, Duty, Election, FailedCopies, Kept, Node,
     Operation, OperationId, Outcome, Partition, PartitionId, Policy, Progress, Refusal, SETTINGS,
     Setting, Stream, StreamKind, StreamSettings, View,
 };
+use crate::status::{Answer, Load, Majority, Membership, PolicyShape, QuorumStatus, VoterStatus};
 
 /// The outcome of a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,8 @@ use std::fmt::{Display, Write as _};
 
 use super::messages::StatusReport;
 use super::source::{Readiness, Ready};
-use crate::role::{Job, MetadataRole, PolicyShape};
+use crate::role::MetadataRole;
+use crate::status::{Job, PolicyShape};
 
 /// The type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,8 +12,9 @@ use serde::Deserialize;
 use super::messages::{AdminAnswer, CanStop, DrillAnswer};
 use super::server::{Source, bad_request, problem};
 use super::what_if;
-use crate::role::{ClusterHealth, Majority, MetadataRole, QuorumStatus};
+use crate::role::{ClusterHealth, MetadataRole};
 use crate::state::Refusal;
+use crate::status::{Majority, QuorumStatus};
 
 pub(super) async fn list(State(source): State<Source>) -> Response {
     // A voter that is waiting to be added, or whose disk was wiped, does not know the cluster's

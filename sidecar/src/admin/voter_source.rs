@@ -9,9 +9,10 @@ use super::changes::request::{AdminChange, ChangeRequest};
 use super::messages::{AdminAnswer, NodeEntry, StatusReport, stream_of};
 use super::metrics::MetricsText;
 use super::source::{AdminSource, BoxFuture, Readiness, Ready};
-use crate::role::{Answer, MetadataRole, VoterRequest};
+use crate::role::MetadataRole;
 use crate::session::SessionObserver;
 use crate::state::{Command, Done, NodeId, OperationId, Outcome, Refusal, View};
+use crate::status::{Answer, VoterRequest};
 
 /// The retry delay for a change that cannot be committed now.
 const RETRY_AFTER_MS: u64 = 1000;

@@ -8,11 +8,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::messages::AdminAnswer;
-use crate::role::{
-    ClusterHealth, Majority, QuorumStatus, ReplicaState, Seat, Seats, Seen, partitions_of,
-    what_goes_on,
-};
+use crate::role::{ClusterHealth, ReplicaState, Seat, Seats};
 use crate::state::{NodeId, Partition, PartitionId, Policy, Refusal, View, name};
+use crate::status::{Majority, QuorumStatus, Seen, partitions_of, what_goes_on};
 
 /// The maximum age of metadata from which conclusions are drawn.
 const AGE_MS_MAX: u64 = 5000;
@@ -271,7 +269,7 @@ fn may_stop_voter(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), 
 
 fn seats(quorum: &QuorumStatus) -> Seats {
     let voters = quorum.voters.iter().filter(|voter| !voter.learner);
-    let seat = |voter: &crate::role::VoterStatus| Seat {
+    let seat = |voter: &crate::status::VoterStatus| Seat {
         name: voter.name.clone(),
         live: (voter.live || voter.last_contact_ms.is_some()).then_some(voter.live),
         applied_index: voter.applied_index,

@@ -9,7 +9,7 @@ use super::context::NodeContext;
 use super::data::connections::{CONNECTIONS_MAX, DataConnections};
 use super::sync::lock;
 use crate::descriptors::Descriptors;
-use crate::role::NodeLoad;
+use crate::status::NodeLoad;
 
 /// The window over which rates are averaged.
 const WINDOW: Duration = Duration::from_secs(2);

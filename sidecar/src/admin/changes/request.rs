@@ -6,11 +6,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::admin::messages::CreateStreamRequest;
-use crate::role::VoterChange;
 use crate::state::{
     AlterStream, Command, Duty, Epoch, GrowStream, NodeId, OperationId, PartitionId, Policy,
     Refusal, Stream, View, name,
 };
+use crate::status::VoterChange;
 
 /// The limits of the engine, which this module does not import.
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;

@@ -21,9 +21,9 @@ use crate::agent::health;
 use crate::agent::lifecycle::Phase;
 use crate::agent::sync::lock;
 use crate::agent::wiring::Components;
-use crate::role::{QuorumStatus, partitions_of};
 use crate::state::{Duty, Refusal, View};
 use crate::status::node::NodeStatus;
+use crate::status::{QuorumStatus, partitions_of};
 use crate::wire::session::Policy;
 
 /// The data behind a node's admin server.

@@ -9,7 +9,7 @@ use palisade_engine::partition::LeaseState;
 
 use super::{Health, blocking, millis};
 use crate::agent::context::NodeContext;
-use crate::role::Finding;
+use crate::status::Finding;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
 /// How long after its start a node may lack the cluster's time before that is reported.

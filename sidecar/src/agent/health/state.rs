@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::cluster_clock::{BootedAt, ClusterClock};
 use super::disk_watch::DiskWatch;
-use crate::role::Finding;
+use crate::status::Finding;
 use crate::wire::session::health::HealthReport;
 
 /// The health of one node. Only the health monitor changes it.

@@ -6,8 +6,8 @@ use std::time::Duration;
 use palisade_engine::io::clock::ClockReading;
 
 use crate::agent::sync::lock;
-use crate::role::{Load, Majority, Membership, QuorumStatus, Seen, what_goes_on};
 use crate::state::FailedCopies;
+use crate::status::{Load, Majority, Membership, QuorumStatus, Seen, what_goes_on};
 
 /// The last known state of the majority. While no voter answers, the majority counts as lost.
 #[derive(Debug, Default)]
@@ -119,10 +119,10 @@ fn mark_majority_lost(status: &mut QuorumStatus, leader_since_ms: u64, lease: Du
 
 /// Returns the status before any voter has answered. The configured addresses serve as names.
 fn initial_status(voters: &[String]) -> QuorumStatus {
-    let voter = |address: &String| crate::role::VoterStatus {
+    let voter = |address: &String| crate::status::VoterStatus {
         name: address.clone(),
         address: address.clone(),
-        ..crate::role::VoterStatus::default()
+        ..crate::status::VoterStatus::default()
     };
     QuorumStatus {
         majority: Majority {
