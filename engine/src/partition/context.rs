@@ -9,25 +9,7 @@ use std::time::Duration;
 
 use atomic_waker::AtomicWaker;
 
-use super::admission_clock::AdmissionClock;
-use super::callers::Callers;
-use super::clearing::Clearing;
-use super::cold_lane::{ColdLane, LaneLimits};
-use super::counters::LogCounters;
-use super::gate_state::GateState;
-use super::joint_syncs::JointSyncs;
-use super::journaling::FrameLists;
-use super::ledger::Ledgers;
-use super::lending::may_lend;
-use super::links::Links;
 use super::log::PartitionLog;
-use super::patience::Patience;
-use super::read_ahead::ReadAhead;
-use super::reserving::ReservedBytes;
-use super::retention_clock::RetentionClock;
-use super::settings::ShardLimits;
-use super::storing::Storing;
-use super::writers::Writers;
 use crate::format::{DirectoryMode, Identity};
 use crate::id::{JournalId, SegmentId};
 use crate::io::Environment;
@@ -37,6 +19,24 @@ use crate::io::disk::Disk;
 use crate::io::runtime::Runtime;
 use crate::io::transport::Transport;
 use crate::journal::{Journal, Replay};
+use crate::partition::api::settings::ShardLimits;
+use crate::partition::fencing::admission_clock::AdmissionClock;
+use crate::partition::fencing::gate::GateState;
+use crate::partition::lifecycle::retention_clock::RetentionClock;
+use crate::partition::replication::send::Links;
+use crate::partition::shared::counters::LogCounters;
+use crate::partition::shared::file_cleaner::Clearing;
+use crate::partition::shared::io_queue::{ColdLane, LaneLimits};
+use crate::partition::shared::memory::may_lend;
+use crate::partition::shared::read_ahead::ReadAhead;
+use crate::partition::shared::resource_wait::Patience;
+use crate::partition::shared::shared_sync::JointSyncs;
+use crate::partition::store::checkpoint::promise_batch::Ledgers;
+use crate::partition::store::journal::frames::FrameLists;
+use crate::partition::store::journal::write_back::Storing;
+use crate::partition::store::write::tasks::Writers;
+use crate::partition::write::linger::Callers;
+use crate::partition::write::reservation::ReservedBytes;
 use crate::replica::LogPoint;
 use crate::segment::Sharing;
 
@@ -52,7 +52,7 @@ const RETAINED_AT_ONCE: usize = 4;
 const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
 
 /// The journal of a shard, with its partitions as owners.
-pub(super) type ShardJournal<D> = Journal<D, Weak<PartitionLog<D>>>;
+pub(crate) type ShardJournal<D> = Journal<D, Weak<PartitionLog<D>>>;
 
 /// The share of the arena that frames of the journal may take: one in this many.
 const JOURNAL_MEMORY_SHARE: usize = 4;
@@ -69,7 +69,7 @@ pub(crate) struct LogContext<D: Disk> {
     pub(crate) disk: D,
     pub(crate) runtime: Rc<dyn Runtime>,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(super) admission_clock: AdmissionClock,
+    pub(crate) admission_clock: AdmissionClock,
     pub(crate) directory: PathBuf,
     pub(crate) identity: Identity,
     pub(crate) gate: Arc<GateState>,
@@ -78,15 +78,15 @@ pub(crate) struct LogContext<D: Disk> {
     pub(crate) appends_in_flight: Cell<usize>,
     pub(crate) reads_in_flight: Cell<usize>,
     pub(crate) readers_waiting: Cell<usize>,
-    pub(super) cold_lane: Rc<ColdLane>,
-    pub(super) read_ahead: Rc<ReadAhead>,
-    pub(super) reserved: ReservedBytes,
-    pub(super) writers: Writers<D>,
-    pub(super) frame_lists: FrameLists<D>,
-    pub(super) links: Links<D>,
-    pub(super) ledgers: Ledgers<D>,
-    pub(super) joint_syncs: JointSyncs,
-    pub(super) clearing: Rc<Clearing>,
+    pub(crate) cold_lane: Rc<ColdLane>,
+    pub(crate) read_ahead: Rc<ReadAhead>,
+    pub(crate) reserved: ReservedBytes,
+    pub(crate) writers: Writers<D>,
+    pub(crate) frame_lists: FrameLists<D>,
+    pub(crate) links: Links<D>,
+    pub(crate) ledgers: Ledgers<D>,
+    pub(crate) joint_syncs: JointSyncs,
+    pub(crate) clearing: Rc<Clearing>,
     waker: Arc<AtomicWaker>,
     random: RefCell<fastrand::Rng>,
     dirty: RefCell<VecDeque<Rc<PartitionLog<D>>>>,
@@ -94,36 +94,36 @@ pub(crate) struct LogContext<D: Disk> {
     expecting: RefCell<Vec<Rc<PartitionLog<D>>>>,
     is_journal_expecting: Cell<bool>,
     /// Whom the last frame of the journal answered.
-    pub(super) frame_callers: Cell<Callers>,
-    pub(super) journal: RefCell<ShardJournal<D>>,
+    pub(crate) frame_callers: Cell<Callers>,
+    pub(crate) journal: RefCell<ShardJournal<D>>,
     /// The journal has something to do at the end of this turn.
     is_journal_dirty: Cell<bool>,
     /// Small groups on their way to segments.
-    pub(super) small_in_flight: Cell<usize>,
+    pub(crate) small_in_flight: Cell<usize>,
     /// Turns that are left until the shard sleeps although a short write is on its way.
     awake_turns: Cell<u32>,
-    pub(super) storing: Storing<D>,
+    pub(crate) storing: Storing<D>,
     /// Segments whose index is being found.
-    pub(super) indexing: Cell<usize>,
+    pub(crate) indexing: Cell<usize>,
     /// Memory for a group on its way from the journal when there is no other: so the journal always empties.
     spare: RefCell<Option<Extent>>,
     /// Partitions that take appends in this run.
     started: Cell<usize>,
     /// Bytes of the files that are being made.
-    pub(super) making_bytes: Cell<u64>,
+    pub(crate) making_bytes: Cell<u64>,
     /// Held while a next segment is made.
-    pub(super) makers: tokio::sync::Semaphore,
+    pub(crate) makers: tokio::sync::Semaphore,
     /// Held while retention is applied to a log.
-    pub(super) retaining: tokio::sync::Semaphore,
+    pub(crate) retaining: tokio::sync::Semaphore,
     /// Held by a recovery's walk that has found too little memory.
-    pub(super) long_walk: tokio::sync::Mutex<()>,
-    pub(super) patience: Patience,
+    pub(crate) long_walk: tokio::sync::Mutex<()>,
+    pub(crate) patience: Patience,
     logs: RefCell<Vec<Weak<PartitionLog<D>>>>,
     retention_clock: Cell<RetentionClock>,
     /// A partition was recovered and found no room to say so: the next open needs what this one did.
     has_unstored: Cell<bool>,
     /// The journals of earlier runs that partitions needed, while they are opened.
-    pub(super) replays: tokio::sync::Mutex<BTreeMap<JournalId, Rc<Replay>>>,
+    pub(crate) replays: tokio::sync::Mutex<BTreeMap<JournalId, Rc<Replay>>>,
     tail_bytes: Cell<usize>,
     /// Watchdog rounds for which groups are still kept for those who read at the tail.
     tail_rounds: Cell<u32>,
@@ -232,7 +232,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// The wall time that retention goes by; unknown while the clock is not trusted.
-    pub(super) fn retention_time(&self) -> WallTime {
+    pub(crate) fn retention_time(&self) -> WallTime {
         let (mut clock, boottime) = (self.retention_clock.get(), self.clock.now().boottime);
         if clock.is_new() {
             clock.begin(self.newest_time(), boottime);
@@ -252,7 +252,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Notes that what a recovery found is not on the disk.
-    pub(super) fn note_unstored(&self) {
+    pub(crate) fn note_unstored(&self) {
         self.has_unstored.set(true);
     }
 
@@ -269,7 +269,7 @@ impl<D: Disk> LogContext<D> {
 
     /// Notes that one more partition takes appends. From the second one on there is a journal: made only when their
     /// groups want it, it would be made while all of them write and sync files of their own, which takes seconds.
-    pub(super) fn note_started(self: &Rc<Self>) {
+    pub(crate) fn note_started(self: &Rc<Self>) {
         self.started.set(self.started.get() + 1);
         if self.started.get() > 1 {
             self.make_journal_if_wanted();
@@ -309,12 +309,12 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Has the shard's loop let the partition submit after a turn of the ring, in which others may come.
-    pub(super) fn look_again(&self, log: Rc<PartitionLog<D>>) {
+    pub(crate) fn look_again(&self, log: Rc<PartitionLog<D>>) {
         self.expecting.borrow_mut().push(log);
     }
 
     /// Has the shard's loop look after the journal after a turn of the ring.
-    pub(super) fn look_at_journal_again(&self) {
+    pub(crate) fn look_at_journal_again(&self) {
         self.is_journal_expecting.set(true);
     }
 
@@ -335,7 +335,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Notes that a small group or frame is on its way: the shard stays awake for as long as its write usually takes.
-    pub(super) fn note_short_write(&self) {
+    pub(crate) fn note_short_write(&self) {
         self.awake_turns.set(self.runtime.awake_turns_max());
     }
 
@@ -347,23 +347,23 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Tells whether partitions other than `log` have something to submit at the end of this turn.
-    pub(super) fn has_dirty_beside(&self, log: &PartitionLog<D>) -> bool {
+    pub(crate) fn has_dirty_beside(&self, log: &PartitionLog<D>) -> bool {
         self.dirty.borrow().iter().any(|dirty| !std::ptr::eq(Rc::as_ptr(dirty), log))
     }
 
     /// Has the shard's loop look after the journal at the end of this turn.
-    pub(super) fn mark_journal_dirty(&self) {
+    pub(crate) fn mark_journal_dirty(&self) {
         if !self.is_journal_dirty.replace(true) {
             self.waker.wake();
         }
     }
 
-    pub(super) fn take_journal_dirty(&self) -> bool {
+    pub(crate) fn take_journal_dirty(&self) -> bool {
         self.is_journal_dirty.replace(false)
     }
 
     /// Notes a partition of the shard.
-    pub(super) fn add_log(&self, log: &Rc<PartitionLog<D>>) {
+    pub(crate) fn add_log(&self, log: &Rc<PartitionLog<D>>) {
         let mut logs = self.logs.borrow_mut();
         if logs.len() == logs.capacity() {
             logs.retain(|log| log.strong_count() > 0);
@@ -372,18 +372,18 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// The partitions of the shard.
-    pub(super) fn logs(&self) -> Vec<Rc<PartitionLog<D>>> {
+    pub(crate) fn logs(&self) -> Vec<Rc<PartitionLog<D>>> {
         self.logs.borrow().iter().filter_map(Weak::upgrade).collect()
     }
 
     /// Lends memory to move groups out of the journal, from the spare if there is no other.
-    pub(super) fn allocate_to_store(&self, bytes: usize) -> Option<Extent> {
+    pub(crate) fn allocate_to_store(&self, bytes: usize) -> Option<Extent> {
         let lent = self.allocate(bytes);
         lent.or_else(|| self.spare.borrow_mut().take_if(|spare| spare.len() >= bytes))
     }
 
     /// Puts memory by for [`allocate_to_store`](Self::allocate_to_store) if there is none and some is free.
-    pub(super) fn keep_spare(&self, bytes: usize) {
+    pub(crate) fn keep_spare(&self, bytes: usize) {
         let mut spare = self.spare.borrow_mut();
         if spare.is_none() {
             *spare = self.disk.arena().allocate(bytes);
@@ -417,7 +417,7 @@ impl<D: Disk> LogContext<D> {
 
     /// Tells whether records of `bytes` will find memory at all. In an arena only just large enough they would wait for
     /// every reader and every other partition to have let go of theirs at once.
-    pub(super) fn could_take(&self, bytes: usize) -> bool {
+    pub(crate) fn could_take(&self, bytes: usize) -> bool {
         self.disk.arena().could_lend(2 * bytes)
     }
 
@@ -427,14 +427,14 @@ impl<D: Disk> LogContext<D> {
 
     /// Waits until there may be memory again, once nothing is left that is only kept for readers. For work in the
     /// background only.
-    pub(super) async fn wait_for_memory(&self) {
+    pub(crate) async fn wait_for_memory(&self) {
         if !self.evict_one() {
             self.runtime.sleep(MEMORY_RETRY_AFTER).await;
         }
     }
 
     /// Whose memory the next `bytes` for a reader come in: the arena's, until readers hold their share of it.
-    pub(super) fn sharing(&self, bytes: usize) -> Sharing {
+    pub(crate) fn sharing(&self, bytes: usize) -> Sharing {
         let arena = self.disk.arena();
         let lent_max = arena.capacity_bytes() / 100 * self.limits.lent_percent_max;
         if may_lend(arena.lent_bytes(), lent_max, bytes) {
@@ -455,7 +455,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Closes what is only open because it may be of use later.
-    pub(super) fn close_idle_files(&self) {
+    pub(crate) fn close_idle_files(&self) {
         for log in self.logs() {
             log.read_segments.clear();
             log.state.borrow_mut().close_idle_next();
@@ -469,7 +469,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Keeps more in memory from now on: somebody reads what was just written.
-    pub(super) fn want_tail(&self) {
+    pub(crate) fn want_tail(&self) {
         self.tail_rounds.set(TAIL_ROUNDS);
     }
 

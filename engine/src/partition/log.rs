@@ -12,32 +12,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::answers::Reply;
-use super::append::{AppendError, AppendOptions, Appended};
-use super::authority::{Ownership, Standing};
-use super::callers::Callers;
-use super::checkpoint_store::CheckpointStore;
 use super::context::LogContext;
-use super::epoch_history::EpochHistory;
-use super::following::Following;
-use super::gather::Gather;
-use super::in_flight::InFlight;
-use super::journaled::Journaled;
-use super::judging::Points;
-use super::leading::Leading;
-use super::open_files::OpenFiles;
-use super::producers::Producers;
-use super::push_order::PushOrder;
-use super::read_segments::ReadSegments;
-use super::recycling::RecycledFiles;
-use super::repairing::Repairs;
-use super::reserving::AppendBatch;
-use super::self_electing::Electing;
-use super::settings::PartitionSettings;
-use super::status::SharedStatus;
-use super::tail_cache::TailCache;
-use super::taking_over::TakingOver;
-use super::watermarks::Watermarks;
 use crate::format::{
     ActiveSegment, Chain, Checkpoint, ClosedSegment, Descriptor, Doubt, NextSegment, Policy,
     QuarantinedRange, SegmentPoint,
@@ -45,6 +20,31 @@ use crate::format::{
 use crate::id::{Epoch, Offset, PartitionId, PartitionName, Position, SegmentId};
 use crate::io::clock::WallTime;
 use crate::io::disk::{Disk, DiskError};
+use crate::partition::api::append::{AppendError, AppendOptions, Appended};
+use crate::partition::api::reply::Reply;
+use crate::partition::api::settings::PartitionSettings;
+use crate::partition::api::status::SharedStatus;
+use crate::partition::fencing::authority::{Ownership, Standing};
+use crate::partition::fencing::push_order::PushOrder;
+use crate::partition::replication::follow::Following;
+use crate::partition::replication::lead::Leading;
+use crate::partition::replication::reconcile::TakingOver;
+use crate::partition::replication::self_election::Electing;
+use crate::partition::sequencing::epoch_history::EpochHistory;
+use crate::partition::sequencing::log_match::Points;
+use crate::partition::sequencing::producers::Producers;
+use crate::partition::sequencing::watermarks::Watermarks;
+use crate::partition::store::checkpoint::file::CheckpointStore;
+use crate::partition::store::journal::backlog::Journaled;
+use crate::partition::store::read::open_segments::ReadSegments;
+use crate::partition::store::repair::schedule::Repairs;
+use crate::partition::store::segments::file_budget::OpenFiles;
+use crate::partition::store::segments::recycle::RecycledFiles;
+use crate::partition::store::tail_cache::TailCache;
+use crate::partition::store::write::buffer::Gather;
+use crate::partition::store::write::in_flight::InFlight;
+use crate::partition::write::linger::Callers;
+use crate::partition::write::reservation::AppendBatch;
 use crate::replica::LogPoint;
 use crate::segment::SegmentWriter;
 
@@ -68,7 +68,7 @@ pub(crate) type AppendReply = Reply<Result<Appended, AppendError>>;
 
 /// How far a partition is in its life of this run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(crate) enum Phase {
     /// Nothing has been changed since it was opened: on disk it is as the last run left it.
     Idle,
     /// The first change is being prepared: the unclean checkpoint, the epoch, a segment.
@@ -81,46 +81,46 @@ pub(super) enum Phase {
 
 /// An append that waits for the start.
 #[derive(Debug)]
-pub(super) struct WaitingAppend {
-    pub(super) batch: AppendBatch,
-    pub(super) options: AppendOptions,
-    pub(super) reply: AppendReply,
+pub(crate) struct WaitingAppend {
+    pub(crate) batch: AppendBatch,
+    pub(crate) options: AppendOptions,
+    pub(crate) reply: AppendReply,
 }
 
 /// An admitted append that waits for its acknowledgement.
 #[derive(Debug)]
-pub(super) struct PendingAck {
-    pub(super) appended: Appended,
-    pub(super) end: Offset,
-    pub(super) reply: AppendReply,
+pub(crate) struct PendingAck {
+    pub(crate) appended: Appended,
+    pub(crate) end: Offset,
+    pub(crate) reply: AppendReply,
 }
 
 /// What is true once a group and all before it are durable.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct GroupEnd {
-    pub(super) segment: SegmentId,
-    pub(super) after: SegmentPoint,
-    pub(super) epoch: Epoch,
-    pub(super) submitted: Duration,
+pub(crate) struct GroupEnd {
+    pub(crate) segment: SegmentId,
+    pub(crate) after: SegmentPoint,
+    pub(crate) epoch: Epoch,
+    pub(crate) submitted: Duration,
     /// What the group takes in memory.
-    pub(super) bytes: usize,
+    pub(crate) bytes: usize,
     /// Whether it is smaller than what is worth a write of its own.
-    pub(super) is_small: bool,
+    pub(crate) is_small: bool,
 }
 
 /// A segment that has groups in it, written or on their way.
 #[derive(Debug)]
-pub(super) struct WrittenSegment<D: Disk> {
+pub(crate) struct WrittenSegment<D: Disk> {
     /// Opened by the first change of the run.
-    pub(super) file: Option<D::File>,
-    pub(super) writer: SegmentWriter,
-    pub(super) durable: SegmentPoint,
+    pub(crate) file: Option<D::File>,
+    pub(crate) writer: SegmentWriter,
+    pub(crate) durable: SegmentPoint,
     /// How far its file has room on the disk for its first group, which may be longer than the segment was made.
-    pub(super) room_end: Position,
+    pub(crate) room_end: Position,
 }
 
 impl<D: Disk> WrittenSegment<D> {
-    pub(super) fn resumed(active: &ActiveSegment) -> WrittenSegment<D> {
+    pub(crate) fn resumed(active: &ActiveSegment) -> WrittenSegment<D> {
         WrittenSegment {
             file: None,
             writer: SegmentWriter::resume(active),
@@ -130,7 +130,7 @@ impl<D: Disk> WrittenSegment<D> {
     }
 
     /// One that begins where the log ends.
-    pub(super) fn begun(
+    pub(crate) fn begun(
         prepared: PreparedSegment<D>,
         base_offset: Offset,
         before: Chain,
@@ -142,7 +142,7 @@ impl<D: Disk> WrittenSegment<D> {
     }
 
     /// The segment as a checkpoint names it while it is written.
-    pub(super) fn as_active(&self) -> ActiveSegment {
+    pub(crate) fn as_active(&self) -> ActiveSegment {
         ActiveSegment {
             segment: self.writer.segment(),
             file_bytes: self.writer.file_bytes(),
@@ -156,19 +156,19 @@ impl<D: Disk> WrittenSegment<D> {
 
 /// The segment made in advance.
 #[derive(Debug)]
-pub(super) struct PreparedSegment<D: Disk> {
+pub(crate) struct PreparedSegment<D: Disk> {
     /// Opened by the first change of the run.
-    pub(super) file: Option<D::File>,
-    pub(super) made: NextSegment,
+    pub(crate) file: Option<D::File>,
+    pub(crate) made: NextSegment,
     /// Whether a checkpoint names it: only then may a group go there.
-    pub(super) is_checkpointed: bool,
+    pub(crate) is_checkpointed: bool,
     /// As in [`WrittenSegment`].
-    pub(super) room_end: Position,
+    pub(crate) room_end: Position,
 }
 
 impl<D: Disk> PreparedSegment<D> {
     /// One that no checkpoint names yet.
-    pub(super) fn new(file: Option<D::File>, made: NextSegment) -> PreparedSegment<D> {
+    pub(crate) fn new(file: Option<D::File>, made: NextSegment) -> PreparedSegment<D> {
         PreparedSegment { file, made, is_checkpointed: false, room_end: Position(made.file_bytes) }
     }
 
@@ -177,144 +177,144 @@ impl<D: Disk> PreparedSegment<D> {
     }
 
     /// Tells whether its file is closed between being made and being needed.
-    pub(super) fn is_opened_late(&self) -> bool {
+    pub(crate) fn is_opened_late(&self) -> bool {
         self.made.file_bytes <= CLOSED_NEXT_BYTES_MAX
     }
 
     /// Tells whether groups may go there once its file is open.
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.is_checkpointed && self.file.is_none()
     }
 
     /// Tells whether groups may go there.
-    pub(super) fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         self.is_checkpointed && self.file.is_some()
     }
 }
 
 /// The lack of room that makes appends be refused.
 #[derive(Clone, Debug)]
-pub(super) struct NoRoom {
+pub(crate) struct NoRoom {
     /// The partition's directory.
-    pub(super) path: Arc<Path>,
-    pub(super) available_bytes: u64,
-    pub(super) needed_bytes: u64,
+    pub(crate) path: Arc<Path>,
+    pub(crate) available_bytes: u64,
+    pub(crate) needed_bytes: u64,
 }
 
 /// Everything a partition knows.
-pub(super) struct LogState<D: Disk> {
-    pub(super) phase: Phase,
+pub(crate) struct LogState<D: Disk> {
+    pub(crate) phase: Phase,
     /// Whether it has taken appends in this run.
-    pub(super) has_started: bool,
+    pub(crate) has_started: bool,
     /// Appends are held back while a change drains the log.
-    pub(super) is_paused: bool,
-    pub(super) stopped: Option<Arc<DiskError>>,
-    pub(super) no_room: Option<NoRoom>,
-    pub(super) watermarks: Watermarks,
+    pub(crate) is_paused: bool,
+    pub(crate) stopped: Option<Arc<DiskError>>,
+    pub(crate) no_room: Option<NoRoom>,
+    pub(crate) watermarks: Watermarks,
     /// The epoch of the last durable entry.
-    pub(super) durable_epoch: Epoch,
+    pub(crate) durable_epoch: Epoch,
     /// The epoch of the last entry known to be committed; never too high.
-    pub(super) committed_epoch: Epoch,
+    pub(crate) committed_epoch: Epoch,
     /// Why others must not rely on what this copy says.
-    pub(super) doubt: Doubt,
+    pub(crate) doubt: Doubt,
     /// The loss generation in which `committed` was learned.
-    pub(super) committed_generation: u64,
-    pub(super) promised: Epoch,
+    pub(crate) committed_generation: u64,
+    pub(crate) promised: Epoch,
     /// The highest promise that was made durable with those of other partitions, and is in no checkpoint of this one yet.
-    pub(super) shared_promise: Option<Epoch>,
-    pub(super) descriptor: Option<Descriptor>,
-    pub(super) owned: Option<Ownership>,
+    pub(crate) shared_promise: Option<Epoch>,
+    pub(crate) descriptor: Option<Descriptor>,
+    pub(crate) owned: Option<Ownership>,
     /// The copies of an epoch this node owns, where the set has others.
-    pub(super) leading: Option<Box<Leading>>,
+    pub(crate) leading: Option<Box<Leading>>,
     /// The epoch of another node that this replica follows.
-    pub(super) following: Option<Box<Following>>,
+    pub(crate) following: Option<Box<Following>>,
     /// An epoch whose owner this node is about to be.
-    pub(super) taking_over: Option<TakingOver>,
+    pub(crate) taking_over: Option<TakingOver>,
     /// An epoch by which this node wants to elect itself.
-    pub(super) electing: Option<Electing>,
-    pub(super) pushes: PushOrder,
-    pub(super) loss_generation: u64,
-    pub(super) epochs: EpochHistory,
-    pub(super) producers: Producers,
-    pub(super) last_time: WallTime,
-    pub(super) waiting: VecDeque<WaitingAppend>,
-    pub(super) waiting_bytes: usize,
-    pub(super) gather: Gather,
-    pub(super) in_flight: InFlight<GroupEnd>,
-    pub(super) journaled: Journaled,
+    pub(crate) electing: Option<Electing>,
+    pub(crate) pushes: PushOrder,
+    pub(crate) loss_generation: u64,
+    pub(crate) epochs: EpochHistory,
+    pub(crate) producers: Producers,
+    pub(crate) last_time: WallTime,
+    pub(crate) waiting: VecDeque<WaitingAppend>,
+    pub(crate) waiting_bytes: usize,
+    pub(crate) gather: Gather,
+    pub(crate) in_flight: InFlight<GroupEnd>,
+    pub(crate) journaled: Journaled,
     /// Everything below is durable in segments.
-    pub(super) stored: Offset,
+    pub(crate) stored: Offset,
     /// The groups in the journal are to be written to segments now.
-    pub(super) must_store: bool,
-    pub(super) acks: VecDeque<PendingAck>,
+    pub(crate) must_store: bool,
+    pub(crate) acks: VecDeque<PendingAck>,
     /// Answers that wait for less to be gathered; nobody waits for these to be durable.
-    pub(super) accepted: VecDeque<PendingAck>,
-    pub(super) callers: Callers,
-    pub(super) tail: TailCache,
-    pub(super) closed: Vec<ClosedSegment>,
-    pub(super) quarantined: Vec<QuarantinedRange>,
+    pub(crate) accepted: VecDeque<PendingAck>,
+    pub(crate) callers: Callers,
+    pub(crate) tail: TailCache,
+    pub(crate) closed: Vec<ClosedSegment>,
+    pub(crate) quarantined: Vec<QuarantinedRange>,
     /// Full, and waiting for its last groups to become durable and for a checkpoint that says so.
-    pub(super) retiring: Option<WrittenSegment<D>>,
-    pub(super) active: Option<WrittenSegment<D>>,
-    pub(super) next: Option<PreparedSegment<D>>,
+    pub(crate) retiring: Option<WrittenSegment<D>>,
+    pub(crate) active: Option<WrittenSegment<D>>,
+    pub(crate) next: Option<PreparedSegment<D>>,
     /// How often the log was cut: a read that a cut overtook starts again.
-    pub(super) cuts: u64,
+    pub(crate) cuts: u64,
     /// A segment is being made.
-    pub(super) is_making: bool,
+    pub(crate) is_making: bool,
     /// Whoever makes it waits for its turn, or for room: the log may be changed meanwhile.
-    pub(super) is_maker_resting: bool,
+    pub(crate) is_maker_resting: bool,
     /// The retiring segment is being closed.
-    pub(super) is_retiring: bool,
+    pub(crate) is_retiring: bool,
     /// A group is due that has no room in the active segment, and there was no other to put it in.
-    pub(super) needs_roll: bool,
+    pub(crate) needs_roll: bool,
     /// The longest batch that waits for a segment with room for it.
-    pub(super) wanted_bytes: usize,
-    pub(super) settings: PartitionSettings,
+    pub(crate) wanted_bytes: usize,
+    pub(crate) settings: PartitionSettings,
 }
 
 /// One partition's log on its shard.
 pub(crate) struct PartitionLog<D: Disk> {
-    pub(super) context: Rc<LogContext<D>>,
-    pub(super) id: PartitionId,
-    pub(super) name: PartitionName,
-    pub(super) directory: PathBuf,
-    pub(super) status: Arc<SharedStatus>,
-    pub(super) state: RefCell<LogState<D>>,
-    pub(super) checkpoints: tokio::sync::Mutex<CheckpointStore>,
-    pub(super) read_segments: ReadSegments<D>,
-    pub(super) recycled: RecycledFiles,
-    pub(super) repairs: Repairs,
-    pub(super) open_files: OpenFiles,
+    pub(crate) context: Rc<LogContext<D>>,
+    pub(crate) id: PartitionId,
+    pub(crate) name: PartitionName,
+    pub(crate) directory: PathBuf,
+    pub(crate) status: Arc<SharedStatus>,
+    pub(crate) state: RefCell<LogState<D>>,
+    pub(crate) checkpoints: tokio::sync::Mutex<CheckpointStore>,
+    pub(crate) read_segments: ReadSegments<D>,
+    pub(crate) recycled: RecycledFiles,
+    pub(crate) repairs: Repairs,
+    pub(crate) open_files: OpenFiles,
     /// Held by whatever changes the log across awaits: grants, cuts, trims, closing.
-    pub(super) changing: tokio::sync::Mutex<()>,
+    pub(crate) changing: tokio::sync::Mutex<()>,
     /// Told when groups complete, segments get ready, or the log stops.
-    pub(super) progress: Notify,
+    pub(crate) progress: Notify,
     /// Told when `committed` moves, and when the log or an epoch of this node ends.
-    pub(super) tail_moved: Notify,
-    pub(super) is_dirty: std::cell::Cell<bool>,
+    pub(crate) tail_moved: Notify,
+    pub(crate) is_dirty: std::cell::Cell<bool>,
     /// It is on the list of those that may have something to send to other replicas.
-    pub(super) has_news: std::cell::Cell<bool>,
+    pub(crate) has_news: std::cell::Cell<bool>,
     /// Its followers are to be told what is committed.
-    pub(super) is_untold: std::cell::Cell<bool>,
+    pub(crate) is_untold: std::cell::Cell<bool>,
     /// What the owner has dropped is being dropped here.
-    pub(super) is_trimming: std::cell::Cell<bool>,
+    pub(crate) is_trimming: std::cell::Cell<bool>,
     /// Retention is being applied, or waits for its turn.
-    pub(super) is_retaining: std::cell::Cell<bool>,
+    pub(crate) is_retaining: std::cell::Cell<bool>,
     /// The checkpoint on disk says that the log was closed in order, or not changed: the next open reads none of it.
-    pub(super) is_clean: std::cell::Cell<bool>,
+    pub(crate) is_clean: std::cell::Cell<bool>,
     /// A checkpoint is being written that says that its lost end is there again.
-    pub(super) is_healing: std::cell::Cell<bool>,
+    pub(crate) is_healing: std::cell::Cell<bool>,
     /// It found no memory, and will look again soon.
-    pub(super) resumes_later: std::cell::Cell<bool>,
+    pub(crate) resumes_later: std::cell::Cell<bool>,
     /// Its files are about to go.
-    pub(super) is_deleting: std::cell::Cell<bool>,
+    pub(crate) is_deleting: std::cell::Cell<bool>,
     /// The bytes with which it waits for the journal's next frame, if it does.
-    pub(super) waits_with: std::cell::Cell<Option<usize>>,
+    pub(crate) waits_with: std::cell::Cell<Option<usize>>,
 }
 
 impl<D: Disk> PartitionLog<D> {
     /// Puts together a log from what its checkpoint says, ending at `end`.
-    pub(super) fn from_checkpoint(
+    pub(crate) fn from_checkpoint(
         context: Rc<LogContext<D>>,
         directory: PathBuf,
         checkpoint: Checkpoint,
@@ -393,13 +393,13 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// What decides about authority.
-    pub(super) fn standing(&self, state: &LogState<D>) -> Standing {
+    pub(crate) fn standing(&self, state: &LogState<D>) -> Standing {
         let is_owned = |owned: &Ownership| !self.status.is_taken_back(owned.epoch);
         Standing { promised: state.promised, owned: state.owned.filter(is_owned) }
     }
 
     /// Shows the state to other threads.
-    pub(super) fn publish(&self, state: &LogState<D>) {
+    pub(crate) fn publish(&self, state: &LogState<D>) {
         self.status.watermarks.publish(state.watermarks);
         if self.status.promised() != state.promised {
             let electing = state.descriptor.as_ref().filter(|d| d.policy == Policy::SelfElect);
@@ -414,7 +414,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Shows how many segments there are.
-    pub(super) fn publish_segments(&self, state: &LogState<D>) {
+    pub(crate) fn publish_segments(&self, state: &LogState<D>) {
         let closed: u64 = state.closed.iter().map(|closed| closed.end_position.0).sum();
         let open = state.active.iter().chain(&state.retiring);
         let open: Vec<u64> = open.map(|segment| segment.writer.point().position.0).collect();
@@ -424,7 +424,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Notes that the partition has something to submit at the end of the turn.
-    pub(super) fn mark_dirty(self: &Rc<Self>) {
+    pub(crate) fn mark_dirty(self: &Rc<Self>) {
         if !self.is_dirty.replace(true) {
             self.context.mark_dirty(self.clone());
         }
@@ -494,50 +494,50 @@ impl<D: Disk> LogState<D> {
     }
 
     /// Tells whether the partition's own checkpoint lacks what it has promised.
-    pub(super) fn has_shared_promise(&self) -> bool {
+    pub(crate) fn has_shared_promise(&self) -> bool {
         self.shared_promise.is_some()
     }
 
     /// Tells whether the marker of the log's last epoch is on its way.
-    pub(super) fn is_beginning_epoch(&self) -> bool {
+    pub(crate) fn is_beginning_epoch(&self) -> bool {
         self.epochs.last().is_some_and(|last| last.epoch > self.durable_epoch)
     }
 
     /// The points of the log, to compare with another one.
-    pub(super) fn points(&self) -> Points<'_> {
+    pub(crate) fn points(&self) -> Points<'_> {
         Points::new(&self.epochs, self.watermarks.log_start, self.watermarks.log_end)
     }
 
     /// Tells whether something waits to be appended, by a caller or by the owner this replica follows.
-    pub(super) fn has_waiting(&self) -> bool {
+    pub(crate) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty() || self.following.as_ref().is_some_and(|own| own.has_waiting())
     }
 
     /// Behind the last durable entry.
-    pub(super) fn durable_point(&self) -> LogPoint {
+    pub(crate) fn durable_point(&self) -> LogPoint {
         LogPoint::new(self.durable_epoch, self.watermarks.durable)
     }
 
     /// Behind the last entry known to be committed.
-    pub(super) fn committed_point(&self) -> LogPoint {
+    pub(crate) fn committed_point(&self) -> LogPoint {
         LogPoint::new(self.committed_epoch, self.watermarks.committed)
     }
 
     /// What the active segment holds or is about to.
-    pub(super) fn filled_bytes(&self, active: &WrittenSegment<D>) -> u64 {
+    pub(crate) fn filled_bytes(&self, active: &WrittenSegment<D>) -> u64 {
         let coming = self.gather.bytes() + self.journaled.unstored_bytes();
         active.writer.point().position.0 + coming as u64
     }
 
     /// Tells whether a next segment may be of use: not to a change that waits, with all groups on their way.
-    pub(super) fn needs_next(&self) -> bool {
+    pub(crate) fn needs_next(&self) -> bool {
         let is_used = !self.is_paused || !self.gather.is_empty() || self.journaled.has_unstored();
         is_used && self.phase == Phase::Running && self.stopped.is_none()
     }
 
     /// Tells whether appends wait for a next segment that has been made, and that no checkpoint is
     /// about to name.
-    pub(super) fn awaits_naming(&self) -> bool {
+    pub(crate) fn awaits_naming(&self) -> bool {
         self.has_waiting()
             && self.retiring.is_none()
             && !self.is_retiring
@@ -545,12 +545,12 @@ impl<D: Disk> LogState<D> {
     }
 
     /// Tells whether a roll to a next segment that is ready is all that a due group waits for.
-    pub(super) fn is_about_to_roll(&self) -> bool {
+    pub(crate) fn is_about_to_roll(&self) -> bool {
         self.needs_roll && self.retiring.is_none() && !self.is_retiring
     }
 
     /// Closes the next segment's file if it is opened late anyway and nothing waits for it now.
-    pub(super) fn close_idle_next(&mut self) {
+    pub(crate) fn close_idle_next(&mut self) {
         let is_awaited = self.is_about_to_roll() || self.active.is_none();
         if let Some(next) = &mut self.next
             && next.is_opened_late()
@@ -561,17 +561,17 @@ impl<D: Disk> LogState<D> {
     }
 
     /// Tells whether it has to hear other nodes, to own an epoch or to become an owner.
-    pub(super) fn needs_links(&self) -> bool {
+    pub(crate) fn needs_links(&self) -> bool {
         self.leading.is_some() || self.taking_over.is_some() || self.electing.is_some()
     }
 
     /// Tells whether somebody makes, opens or closes a segment, and will write a checkpoint that says so.
-    pub(super) fn is_rolling(&self) -> bool {
+    pub(crate) fn is_rolling(&self) -> bool {
         self.is_making && !self.is_maker_resting || self.is_retiring
     }
 
     /// Tells whether everything admitted is durable.
-    pub(super) fn is_drained(&self) -> bool {
+    pub(crate) fn is_drained(&self) -> bool {
         self.gather.is_empty() && self.in_flight.is_empty() && self.journaled.is_empty()
     }
 }
@@ -592,7 +592,7 @@ fn has_only_been_sole(descriptor: Option<&Descriptor>) -> bool {
 }
 
 /// Tells whether this storage alone is the replica set: then what is durable here is committed.
-pub(super) fn is_sole<D: Disk>(context: &LogContext<D>, descriptor: Option<&Descriptor>) -> bool {
+pub(crate) fn is_sole<D: Disk>(context: &LogContext<D>, descriptor: Option<&Descriptor>) -> bool {
     let Some(descriptor) = descriptor else { return context.is_standalone() };
     match descriptor.set.members.as_slice() {
         [member] => member.storage == context.identity.storage,

@@ -1,140 +1,81 @@
-//! The log of one partition: the rules, which are pure, and what is done by them.
-//!
-//! Rules: [`watermarks`], [`group_commit`], [`in_flight`], [`retention`], [`lease`], [`authority`], [`push_order`],
-//! [`promise`], [`epoch_history`]. They do no I/O and read no clock. The log itself is `log.rs` and the files beside it.
+//! The log of one partition. `docs/ARCHITECTURE.md` describes its components and the paths of an
+//! append and a read through them.
 
-mod admission;
-pub mod admission_clock;
-mod answers;
-mod append;
-mod appending;
-pub mod authority;
-mod callers;
-mod catching_up;
-mod change;
-mod changing;
-mod checkpoint_store;
-mod checkpointing;
-mod clearing;
-mod closed_writer;
-mod cold_lane;
-mod cold_read;
-mod committed_saver;
-mod completion;
+mod api;
 mod context;
-mod counters;
-mod cut_watch;
-mod cutting;
-mod disk_room;
-mod doubt;
-mod entries;
-pub mod epoch_history;
-mod following;
-mod fresh_reading;
-mod gate_events;
-mod gate_state;
-mod gather;
-mod grant;
-mod granting;
-pub mod group_commit;
-mod heading;
-pub mod in_flight;
-mod indexing;
-mod joint_syncs;
-mod journaled;
-mod journaling;
-pub mod judging;
-mod keeping_aside;
-mod lag_meter;
-mod layout;
-mod leading;
-pub mod lease;
-mod ledger;
-mod lending;
-mod links;
+mod fencing;
+mod lifecycle;
 mod log;
-mod mending;
-mod open_files;
-mod opening;
-mod pace;
-mod patience;
-mod preallocated;
-mod producer_search;
-pub mod producers;
-pub mod promise;
-mod promise_request;
-mod promising;
-pub mod push_order;
 mod read;
-mod read_ahead;
-mod read_segments;
-mod reading;
-mod recovery;
-mod recycling;
-mod removing;
-mod reopening;
-mod repairing;
-mod replaying;
-mod reserving;
-pub mod retention;
-mod retention_clock;
-mod rolling;
-pub mod scan_rule;
-mod scanning;
-mod scans;
-mod scrubbing;
-mod segment_room;
-mod self_electing;
-mod set_aside;
-mod settings;
-mod settling;
-mod shortening;
-mod starting;
-mod status;
-mod storing;
-mod syncing;
-mod tail_cache;
-mod taking_over;
-mod untaken;
-mod walking;
-mod warming;
-pub mod watermarks;
-pub mod way;
-mod writers;
+mod replication;
+mod sequencing;
+mod shared;
+mod store;
+mod write;
 
-pub(crate) use answers::{Answer, Answers};
-pub use append::{AppendError, AppendOptions, Appended, Durability, UnknownReason};
-pub use change::ChangeError;
-pub(crate) use checkpoint_store::{CHECKPOINT, OpenLogError, replace_file};
-pub(crate) use cold_read::{MapSource, segment_read_error};
+pub use api::append::{AppendError, AppendOptions, Appended, Durability, UnknownReason};
+pub use api::change::ChangeError;
+pub use api::grant::{Grant, GrantError, GrantOutcome, SelfElectError};
+pub(crate) use api::open_report::SET_ASIDE;
+pub use api::open_report::{LostRecords, Recovery, SetAside, SetAsideReason};
+pub(crate) use api::promise::FirstPromise;
+pub use api::promise::{HeldTerm, PromiseError, PromiseRequest, Promised, UnknownLog};
+pub(crate) use api::read::UncheckedAnswer;
+pub use api::read::{Freshness, Read, ReadAnswer, ReadError, Verification, Wait};
+pub(crate) use api::reply::{Answer, Answers};
+pub use api::settings::{PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, ShardLimits};
+pub use api::status::CopyFault;
+pub(crate) use api::status::SharedStatus;
+pub(crate) use api::truncation_watch::CutWatch;
 pub(crate) use context::LogContext;
-pub(crate) use counters::{Counter, LogCounters};
-pub(crate) use cut_watch::CutWatch;
-pub use gate_events::GateEvent;
-pub(crate) use gate_state::GateState;
-pub use gate_state::Renewal;
-pub use grant::{Grant, GrantError, GrantOutcome, SelfElectError};
-pub(crate) use keeping_aside::parse_kept_name;
-pub use lag_meter::ReplicaLag;
-pub(crate) use layout::{STREAMS, list_streams, partition_directory, remove_stream};
-pub use lease::{LeaseState, LeaseTerm};
-pub(crate) use ledger::SHARED_PROMISES_MIN;
+pub use fencing::events::GateEvent;
+pub(crate) use fencing::gate::GateState;
+pub use fencing::gate::Renewal;
+pub use fencing::lease::{LeaseState, LeaseTerm};
+pub use fencing::push_order::PushPoint;
+pub use lifecycle::retention::RetentionLimits;
 pub use log::PartitionSpec;
 pub(crate) use log::{AppendReply, PartitionLog};
-pub(crate) use open_files::FileBudget;
-pub(crate) use opening::{FoundPartition, find_partitions};
-pub(crate) use patience::DESCRIPTOR_RETRY_AFTER;
-pub(crate) use promise_request::FirstPromise;
-pub use promise_request::{HeldTerm, PromiseError, PromiseRequest, Promised, UnknownLog};
-pub use push_order::PushPoint;
-pub(crate) use read::UncheckedAnswer;
-pub use read::{Freshness, Read, ReadAnswer, ReadError, Verification, Wait};
-pub(crate) use read_segments::SegmentHold;
-pub(crate) use reserving::{AppendBatch, ReserveReply, Reserved};
-pub use retention::RetentionLimits;
-pub(crate) use set_aside::SET_ASIDE;
-pub use set_aside::{LostRecords, Recovery, SetAside, SetAsideReason};
-pub use settings::{PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, ShardLimits};
-pub use status::CopyFault;
-pub(crate) use status::SharedStatus;
-pub use watermarks::Watermarks;
+pub use replication::lag_meter::ReplicaLag;
+pub use sequencing::watermarks::Watermarks;
+pub(crate) use shared::counters::{Counter, LogCounters};
+pub(crate) use shared::resource_wait::DESCRIPTOR_RETRY_AFTER;
+pub(crate) use store::checkpoint::file::{CHECKPOINT, OpenLogError, replace_file};
+pub(crate) use store::checkpoint::promise_batch::SHARED_PROMISES_MIN;
+pub(crate) use store::layout::{STREAMS, list_streams, partition_directory, remove_stream};
+pub(crate) use store::read::disk_read::{MapSource, segment_read_error};
+pub(crate) use store::read::open_segments::SegmentHold;
+pub(crate) use store::recovery::open::{FoundPartition, find_partitions};
+pub(crate) use store::segments::file_budget::FileBudget;
+pub(crate) use store::segments::set_aside::parse_kept_name;
+pub(crate) use write::reservation::{AppendBatch, ReserveReply, Reserved};
+
+// The paths of release 0.1.0.
+#[doc(hidden)]
+pub use fencing::admission_clock;
+#[doc(hidden)]
+pub use fencing::authority;
+#[doc(hidden)]
+pub use fencing::lease;
+#[doc(hidden)]
+pub use fencing::promise_rule as promise;
+#[doc(hidden)]
+pub use fencing::push_order;
+#[doc(hidden)]
+pub use lifecycle::retention;
+#[doc(hidden)]
+pub use sequencing::epoch_history;
+#[doc(hidden)]
+pub use sequencing::log_match as judging;
+#[doc(hidden)]
+pub use sequencing::producers;
+#[doc(hidden)]
+pub use sequencing::watermarks;
+#[doc(hidden)]
+pub use store::read::scan_window as scan_rule;
+#[doc(hidden)]
+pub use store::write::group_commit;
+#[doc(hidden)]
+pub use store::write::in_flight;
+#[doc(hidden)]
+pub use store::write::route as way;

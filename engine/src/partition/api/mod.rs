@@ -1,0 +1,12 @@
+//! Requests, replies, errors, settings and status of a partition: plain values, without I/O.
+
+pub(crate) mod append;
+pub(crate) mod change;
+pub(crate) mod grant;
+pub(crate) mod open_report;
+pub(crate) mod promise;
+pub(crate) mod read;
+pub(crate) mod reply;
+pub(crate) mod settings;
+pub(crate) mod status;
+pub(crate) mod truncation_watch;

@@ -1,0 +1,12 @@
+//! Who may write: promises, grants, leases and the role of this replica.
+
+pub mod admission_clock;
+pub mod authority;
+pub(crate) mod events;
+pub(crate) mod gate;
+pub(crate) mod grant;
+pub mod lease;
+pub(crate) mod promise;
+pub mod promise_rule;
+pub mod push_order;
+pub(crate) mod suspect;

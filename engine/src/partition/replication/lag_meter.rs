@@ -1,0 +1,136 @@
+//! Measures how far each replica is behind its owner, by sampling: an append does nothing for it.
+//!
+//! Pure: the caller brings the time. Nothing that could cost a record is decided by these figures.
+
+use std::time::Duration;
+
+use crate::id::NodeId;
+use crate::replica::LogPoint;
+use crate::replica::progress::{Copy, Progress, Stage};
+
+/// A replica is in sync while it has everything that its owner had this long ago.
+const IN_SYNC_WITHIN: Duration = Duration::from_secs(2);
+
+/// A replica that is not in sync with its owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReplicaLag {
+    /// The node of the replica.
+    pub node: NodeId,
+    /// Whether the replica is connected and takes what the owner sends.
+    pub is_reached: bool,
+    /// The owner's durable records that the replica has not confirmed. `None` until the replica
+    /// has confirmed anything in this epoch.
+    pub records: Option<u64>,
+    /// The time since the replica was last known to have everything, or since the epoch began.
+    pub duration: Duration,
+}
+
+/// The history of one member of the replica set.
+#[derive(Clone, Copy, Debug)]
+struct Follower {
+    /// The owner's durable end at an earlier sample, which the replica has not reached yet.
+    target: LogPoint,
+    target_sampled_at: Duration,
+    /// The replica has everything that the owner had at this time.
+    caught_up_at: Option<Duration>,
+}
+
+/// The lag of the replicas in one epoch.
+#[derive(Debug)]
+pub(crate) struct LagMeter {
+    /// The point behind the epoch's marker.
+    marker: LogPoint,
+    began_at: Duration,
+    /// In the order of the members in [`Progress`], which is fixed for an epoch.
+    followers: Vec<Follower>,
+}
+
+impl LagMeter {
+    pub(crate) fn new(progress: &Progress, marker: LogPoint, now: Duration) -> LagMeter {
+        let follower = Follower { target: marker, target_sampled_at: now, caught_up_at: None };
+        LagMeter { marker, began_at: now, followers: vec![follower; members(progress).count()] }
+    }
+
+    /// Takes a sample while the owner's log is durable up to `durable`, and returns the replicas
+    /// that are not in sync.
+    pub(crate) fn sample(
+        &mut self,
+        progress: &Progress,
+        durable: LogPoint,
+        now: Duration,
+    ) -> Vec<ReplicaLag> {
+        let durable = durable.max(self.marker);
+        let mut lagging = Vec::new();
+        for (follower, copy) in self.followers.iter_mut().zip(members(progress)) {
+            let is_reached =
+                matches!(copy.stage, Stage::Following | Stage::CatchingUp | Stage::Resetting);
+            if is_reached && copy.matched >= follower.target.min(durable) {
+                let at = if copy.matched >= durable { now } else { follower.target_sampled_at };
+                *follower =
+                    Follower { target: durable, target_sampled_at: now, caught_up_at: Some(at) };
+            }
+            let duration = now.saturating_sub(follower.caught_up_at.unwrap_or(self.began_at));
+            if !is_reached || follower.caught_up_at.is_none() || duration > IN_SYNC_WITHIN {
+                let records = (copy.matched != LogPoint::START)
+                    .then(|| durable.end.0.saturating_sub(copy.matched.end.0));
+                lagging.push(ReplicaLag { node: copy.member.node, is_reached, records, duration });
+            }
+        }
+        lagging
+    }
+}
+
+/// The other members of the replica set, without learners.
+fn members(progress: &Progress) -> impl Iterator<Item = &Copy> {
+    progress.copies.iter().filter(|copy| copy.is_voter)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::{Member, ReplicaSet};
+    use crate::id::{Epoch, Offset, StorageId};
+    use crate::replica::rules::Rules;
+
+    fn at(end: u64) -> LogPoint {
+        LogPoint::new(Epoch::named(1, NodeId::STANDALONE), Offset(end))
+    }
+
+    /// Samples once a second, with (the replica's end, the owner's end); returns the lag in
+    /// seconds at each sample.
+    fn lags(samples: &[(Option<u64>, u64)]) -> Vec<Option<u64>> {
+        let member = |id| Member { node: NodeId::new(id).unwrap(), storage: StorageId(id.into()) };
+        let set = ReplicaSet { members: vec![member(1), member(2)], ack_quorum: 1 };
+        let mut progress = Progress::new(at(0).epoch, &set, StorageId(1), Rules::default());
+        progress.copies[0].stage = Stage::Following;
+        let mut meter = LagMeter::new(&progress, at(0), Duration::ZERO);
+        let sample = |(second, &(matched, durable)): (u64, &(Option<u64>, u64))| {
+            progress.copies[0].matched = matched.map_or(LogPoint::START, at);
+            let lagging = meter.sample(&progress, at(durable), Duration::from_secs(second));
+            lagging.first().map(|lag| lag.duration.as_secs())
+        };
+        (1..).zip(samples).map(sample).collect()
+    }
+
+    #[test]
+    fn replica_that_is_always_a_moment_behind_is_in_sync() {
+        let samples = [(Some(9), 10), (Some(19), 20), (Some(29), 30), (Some(39), 40)];
+
+        assert_eq!(lags(&samples), [None; 4]);
+    }
+
+    #[test]
+    fn replica_that_is_slower_than_its_owner_lags_although_it_makes_progress() {
+        let samples = [10, 13, 16, 19, 22, 25].map(Some).into_iter().zip([10, 20, 30, 40, 50, 60]);
+
+        let lags = lags(&samples.collect::<Vec<_>>());
+
+        assert_eq!(lags, [None, None, None, Some(3), Some(3), Some(4)]);
+    }
+
+    #[test]
+    fn replica_is_not_in_sync_before_it_has_the_marker() {
+        assert_eq!(lags(&[(None, 0), (Some(0), 0)]), [Some(1), None]);
+    }
+}

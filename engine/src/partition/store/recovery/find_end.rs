@@ -1,0 +1,313 @@
+//! Finds where a log ends after a crash: in the segment that its checkpoint names active, or in the next one. Writes nothing.
+
+use std::cell::RefCell;
+use std::future::Future;
+use std::path::Path;
+
+use futures_util::future::join;
+
+use super::open::failed;
+use crate::format::{
+    ActiveSegment, BATCH_BYTES_MAX, BatchHeader, Chain, Checkpoint, ClosedSegment, DurableMark,
+    FIRST_GROUP_POSITION, GROUP_HEADER_BYTES, NextSegment, SegmentPoint, SegmentState,
+};
+use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
+use crate::io::clock::WallTime;
+use crate::io::disk::{Disk, DiskFile, OpenMode};
+use crate::partition::api::open_report::SetAsideReason;
+use crate::partition::context::LogContext;
+use crate::partition::sequencing::producers::Producers;
+use crate::partition::store::checkpoint::file::OpenLogError;
+use crate::segment::{
+    DurableClaim, ScanError, ScanRange, ScanReport, Tail, durable_claim, missing_bytes,
+    scan_segment, segment_path,
+};
+
+/// What is looked at of the segment made in advance, to see whether the run had come to it. All of it is read only where
+/// the one before it may have been full, or its end is in doubt.
+const PEEK_BYTES: u64 = 128 << 10;
+
+/// A segment with more room than this left behind its last group has not been rolled.
+const GROUP_PADDED_BYTES_MAX: u64 =
+    (GROUP_HEADER_BYTES + BATCH_BYTES_MAX).next_multiple_of(BLOCK_BYTES) as u64;
+
+/// A segment of the run that crashed, walked to its valid end.
+pub(crate) struct Walked<D: Disk> {
+    pub(crate) file: D::File,
+    pub(crate) closed: ClosedSegment,
+    /// Where the walk began: everything below was known to be durable.
+    pub(crate) start: Position,
+    pub(crate) report: ScanReport,
+    /// What was cut off the file behind the engine's back.
+    pub(crate) missing_bytes: u64,
+}
+
+/// Walks the segments while the journal is read, which all its partitions wait for in the end.
+pub(crate) async fn walk_beside_journals<D: Disk>(
+    context: &LogContext<D>,
+    directory: &Path,
+    checkpoint: &Checkpoint,
+    producers: &RefCell<Producers>,
+) -> Result<Vec<Walked<D>>, OpenLogError> {
+    let journals = async {
+        if let Some(mark) = checkpoint.journal {
+            // An error is met again where it is needed.
+            drop(context.replay(mark.journal).await);
+        }
+    };
+    join(walk_landed(context, directory, checkpoint, producers), journals).await.0
+}
+
+/// Tells whether the machine has run ever since a checkpoint, so that no power cut has torn what was written behind it.
+pub(crate) fn is_same_boot<D: Disk>(context: &LogContext<D>, checkpoint: &Checkpoint) -> bool {
+    checkpoint.boot.is_some() && checkpoint.boot == context.disk.boot()
+}
+
+/// Walks the segments, and once more if their last group may only have been half way.
+async fn walk_landed<D: Disk>(
+    context: &LogContext<D>,
+    directory: &Path,
+    checkpoint: &Checkpoint,
+    producers: &RefCell<Producers>,
+) -> Result<Vec<Walked<D>>, OpenLogError> {
+    let known = producers.borrow().clone();
+    let walked = walk(context, directory, checkpoint, producers).await?;
+    let is_broken = walked.last().is_some_and(|last| last.report.has_broken_end);
+    if !is_broken || !is_same_boot(context, checkpoint) {
+        return Ok(walked);
+    }
+    drop(walked);
+    let active = checkpoint.active.map(|active| active.segment);
+    for segment in active.into_iter().chain(checkpoint.next.map(|next| next.segment)) {
+        let path = segment_path(directory, segment);
+        match context.with_descriptor(async || context.disk.wait_for_writes(&path).await).await {
+            Err(error) if !error.is_missing() => return Err(failed(directory, error)),
+            _ => {}
+        }
+    }
+    *producers.borrow_mut() = known;
+    walk(context, directory, checkpoint, producers).await
+}
+
+/// Walks the active segment and, if the crashed run had rolled, the next one.
+async fn walk<D: Disk>(
+    context: &LogContext<D>,
+    directory: &Path,
+    checkpoint: &Checkpoint,
+    producers: &RefCell<Producers>,
+) -> Result<Vec<Walked<D>>, OpenLogError> {
+    let Some(active) = &checkpoint.active else { return Ok(Vec::new()) };
+    let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.last_chain);
+    let open = async |segment: SegmentId| {
+        context.disk.open(&segment_path(directory, segment), OpenMode::Write).await
+    };
+    // Both or none: one that is held while the other is waited for could be what others wait for.
+    let open_both = async || {
+        let file = open(active.segment).await?;
+        let next = match checkpoint.next {
+            Some(next) => match open(next.segment).await {
+                Ok(file) => Some((next, file)),
+                Err(error) if error.is_missing() => None,
+                Err(error) => return Err(error),
+            },
+            None => None,
+        };
+        Ok((file, next))
+    };
+    let opened = context.with_descriptor(open_both).await;
+    let (file, next) = opened.map_err(|error| failed(directory, error))?;
+    let length = file.length().await.map_err(|error| failed(directory, error))?;
+    let is_cut = length < active.durable.position.0;
+    let start = match is_cut {
+        // What is left is found from the beginning.
+        true => first_point(active.segment, active.base_offset, before),
+        false => active.durable,
+    };
+    let is_from_start = start.group == 0;
+    // The segment that the first group was chained to may have been trimmed.
+    let is_chain_known = !is_cut || !checkpoint.closed.is_empty();
+    let full_bytes = if length < active.file_bytes { 0 } else { active.file_bytes };
+    let walk =
+        ActiveWalk { context, directory, active, file: &file, start, is_chain_known, full_bytes };
+    let (report, claim) = walk.scan(next.as_ref(), producers).await?;
+    let closed = closed_of(active, &report, is_from_start);
+    let missing = || missing_bytes(&context.disk, &file, active.file_bytes, report.end.position);
+    let missing_bytes = with_memory(context, directory, missing).await?;
+    let walked = Walked { file, start: start.position, closed, report, missing_bytes };
+    let mut all = vec![walked];
+    let end = all[0].report.end;
+    if let Some((next, file)) = next.filter(|_| !claim.is_empty) {
+        let start = first_point(next.segment, end.offset, end.chain);
+        let range = ScanRange {
+            segment: next.segment,
+            start,
+            is_chain_known: all[0].report.is_chain_known,
+            durable: claim.own,
+            end: None,
+        };
+        let report = scan(context, directory, &file, range, producers).await?;
+        if report.groups == 0 && report.corrupt.is_empty() {
+            all[0].report.has_broken_end |= report.has_broken_end;
+        } else {
+            let closed = closed_of(&as_active(next, start), &report, true);
+            all.push(Walked { file, start: start.position, closed, report, missing_bytes: 0 });
+        }
+    }
+    Ok(all)
+}
+
+fn first_point(segment: SegmentId, offset: Offset, before: Chain) -> SegmentPoint {
+    let position = FIRST_GROUP_POSITION;
+    SegmentPoint { position, offset, chain: Chain::seed(segment, before), group: 0 }
+}
+
+fn as_active(next: NextSegment, start: SegmentPoint) -> ActiveSegment {
+    ActiveSegment {
+        segment: next.segment,
+        file_bytes: next.file_bytes,
+        base_offset: start.offset,
+        first_time: WallTime::UNKNOWN,
+        last_time: WallTime::UNKNOWN,
+        durable: start,
+    }
+}
+
+fn closed_of(active: &ActiveSegment, report: &ScanReport, is_from_start: bool) -> ClosedSegment {
+    let quarantined = !report.corrupt.is_empty();
+    let first_time = match is_from_start || active.first_time == WallTime::UNKNOWN {
+        true => report.first_time,
+        false => active.first_time,
+    };
+    ClosedSegment {
+        segment: active.segment,
+        base_offset: active.base_offset,
+        end_offset: report.end.offset,
+        end_position: report.end.position,
+        last_chain: report.end.chain,
+        first_time,
+        last_time: report.last_time.max(active.last_time),
+        state: if quarantined { SegmentState::Quarantined } else { SegmentState::Healthy },
+    }
+}
+
+/// The walk of the segment that the checkpoint names active.
+struct ActiveWalk<'a, D: Disk> {
+    context: &'a LogContext<D>,
+    directory: &'a Path,
+    active: &'a ActiveSegment,
+    file: &'a D::File,
+    start: SegmentPoint,
+    /// Whether the checkpoint tells what the first group is chained to.
+    is_chain_known: bool,
+    /// The file's length as it was made; 0 if somebody cut it.
+    full_bytes: u64,
+}
+
+impl<D: Disk> ActiveWalk<'_, D> {
+    /// Walks it, and looks at as much of the next one as that takes.
+    async fn scan(
+        &self,
+        next: Option<&(NextSegment, D::File)>,
+        producers: &RefCell<Producers>,
+    ) -> Result<(ScanReport, DurableClaim), OpenLogError> {
+        let Some((next, next_file)) = next else {
+            return Ok((
+                self.scan_with(&DurableClaim::EMPTY, producers).await?,
+                DurableClaim::EMPTY,
+            ));
+        };
+        let claim_of = async |bytes_max| {
+            let (disk, segment) = (&self.context.disk, next.segment);
+            let claim = || durable_claim(disk, next_file, segment, bytes_max);
+            with_memory(self.context, self.directory, claim).await
+        };
+        let peeked = claim_of(PEEK_BYTES).await?;
+        if peeked.is_empty {
+            let known = producers.borrow().clone();
+            let report = self.scan_with(&peeked, producers).await?;
+            if !self.may_have_rolled(&report) {
+                return Ok((report, peeked));
+            }
+            let claim = claim_of(u64::MAX).await?;
+            if claim.is_empty {
+                return Ok((report, claim));
+            }
+            // What is known now may change where the walk ends.
+            *producers.borrow_mut() = known;
+            return Ok((self.scan_with(&claim, producers).await?, claim));
+        }
+        let claim = claim_of(u64::MAX).await?;
+        Ok((self.scan_with(&claim, producers).await?, claim))
+    }
+
+    /// Walks it, knowing what the next one's groups say of it.
+    async fn scan_with(
+        &self,
+        claim: &DurableClaim,
+        producers: &RefCell<Producers>,
+    ) -> Result<ScanReport, OpenLogError> {
+        let active = self.active;
+        let durable = DurableMark {
+            offset: active.durable.offset.max(claim.before),
+            position: active.durable.position,
+        };
+        let range = ScanRange {
+            segment: active.segment,
+            start: self.start,
+            is_chain_known: self.is_chain_known,
+            durable,
+            end: None,
+        };
+        scan(self.context, self.directory, self.file, range, producers).await
+    }
+
+    /// Tells whether groups may lie in the next segment: this one may have been full, or its end is in doubt.
+    fn may_have_rolled(&self, report: &ScanReport) -> bool {
+        report.end.position.0 + GROUP_PADDED_BYTES_MAX > self.full_bytes
+            || report.tail != Tail::Clean
+            || !report.corrupt.is_empty()
+    }
+}
+
+async fn scan<D: Disk>(
+    context: &LogContext<D>,
+    directory: &Path,
+    file: &D::File,
+    range: ScanRange,
+    producers: &RefCell<Producers>,
+) -> Result<ScanReport, OpenLogError> {
+    let note = |header: &BatchHeader| {
+        context.note_recovering();
+        producers.borrow_mut().note_settled(header);
+    };
+    with_memory(context, directory, || scan_segment(&context.disk, file, range, note)).await
+}
+
+/// Tries again while memory is short. Of the walks that found too little one goes at a time, for each may want all there
+/// is.
+async fn with_memory<D: Disk, A, F: Future<Output = Result<A, ScanError>>>(
+    context: &LogContext<D>,
+    directory: &Path,
+    attempt: impl Fn() -> F,
+) -> Result<A, OpenLogError> {
+    let mut turn = None;
+    loop {
+        match attempt().await {
+            Ok(answer) => return Ok(answer),
+            Err(ScanError::Disk(error)) => return Err(failed(directory, error)),
+            Err(ScanError::ArenaFull { bytes }) if !context.disk.arena().could_lend(bytes) => {
+                let reason = SetAsideReason::TooLittleMemory { bytes };
+                return Err(OpenLogError::set_aside(directory, reason));
+            }
+            Err(ScanError::ArenaFull { .. }) => {
+                if turn.is_none() {
+                    turn = Some(context.long_walk.lock().await);
+                }
+                context.wait_for_memory().await;
+            }
+            Err(ScanError::NewerVersion { source, .. }) => {
+                return Err(OpenLogError::NewerData { path: directory.to_owned(), source });
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Reads the closed segments of a shard now and then, slowly, so that damage is found while other copies have what is lost.
+
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use crate::format::ClosedSegment;
+use crate::io::disk::{Disk, OpenMode};
+use crate::partition::context::LogContext;
+use crate::partition::log::PartitionLog;
+use crate::partition::shared::io_queue::Urgency;
+use crate::segment::{
+    PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
+    piece_bytes_for, segment_path,
+};
+
+/// What is read at a time.
+const PIECE_BYTES: usize = 256 << 10;
+
+/// A start leaves the device to those who have waited for it.
+const FIRST_AFTER: Duration = Duration::from_secs(60);
+
+impl<D: Disk> LogContext<D> {
+    /// Scrubs for as long as the shard runs, if its limits say so.
+    pub(crate) fn scrub_in_background(self: &Rc<Self>) {
+        let (rate, every) = (self.limits.scrub_bytes_per_second, self.limits.scrub_every);
+        if rate == 0 {
+            return;
+        }
+        let (context, runtime) = (Rc::downgrade(self), self.runtime.clone());
+        self.runtime.spawn(Box::pin(async move {
+            runtime.sleep(FIRST_AFTER.min(every)).await;
+            while let Some(context) = context.upgrade() {
+                let began = context.clock.now();
+                context.scrub_all().await;
+                let took = context.clock.now().elapsed_for_holder(began);
+                let is_over = context.is_closing();
+                drop(context);
+                if is_over {
+                    return;
+                }
+                runtime.sleep(every.saturating_sub(took).max(PAUSE_MIN)).await;
+            }
+        }));
+    }
+
+    async fn scrub_all(&self) {
+        // Partitions that are deleted meanwhile are not to be kept.
+        let logs: Vec<Weak<PartitionLog<D>>> = self.logs().iter().map(Rc::downgrade).collect();
+        for log in logs {
+            let closed = log.upgrade().map(|log| log.state.borrow().closed.clone());
+            for closed in closed.unwrap_or_default() {
+                let Some(log) = log.upgrade().filter(|_| !self.is_closing()) else { break };
+                if log.is_damaged(&closed).await {
+                    log.note_damage(closed.segment);
+                }
+            }
+        }
+    }
+}
+
+/// The least time between two rounds.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+
+impl<D: Disk> PartitionLog<D> {
+    /// Reads a whole segment; `false` also when it is no part of the log any more.
+    async fn is_damaged(&self, closed: &ClosedSegment) -> bool {
+        let _hold = {
+            let state = self.state.borrow();
+            if !state.closed.contains(closed) {
+                return false;
+            }
+            self.read_segments.hold(closed.segment)
+        };
+        let path = segment_path(&self.directory, closed.segment);
+        let open = async || self.context.disk.open(&path, OpenMode::Read).await;
+        let file = match self.context.with_descriptor(open).await {
+            Ok(file) => file,
+            Err(error) => return error.is_missing() && self.state.borrow().closed.contains(closed),
+        };
+        let reader = SegmentReader::new(self.context.disk.clone(), file, closed.segment);
+        let mut read = SegmentRead {
+            from: closed.base_offset,
+            cursor: SegmentCursor::first(closed.base_offset),
+            end: SegmentEnd { position: closed.end_position, offset: closed.end_offset },
+            bytes_max: PIECE_BYTES,
+            markers: false,
+            payloads: PayloadCheck::Now,
+            sharing: Sharing::Lend,
+        };
+        while read.from < closed.end_offset && !self.context.is_closing() {
+            let passage =
+                self.context.cold_lane.enter(piece_bytes_for(&read), Urgency::Ahead).await;
+            let answer = reader.read(read).await;
+            drop(passage);
+            match answer {
+                Ok(answer) if answer.batches.is_empty() => return true,
+                Ok(answer) => {
+                    let bytes = answer.cursor.position.0 - read.cursor.position.0;
+                    (read.from, read.cursor) = (answer.next_offset, answer.cursor);
+                    drop(answer);
+                    self.context.counters.scrubbed_bytes.add(bytes);
+                    self.rest_after_scrubbing(bytes).await;
+                }
+                Err(SegmentReadError::ArenaFull { bytes })
+                    if !self.context.disk.arena().could_lend(bytes) =>
+                {
+                    tracing::warn!(partition = %self.id, segment = %closed.segment, bytes,
+                        "a segment is not scrubbed: its groups are longer than the shard's memory");
+                    return false;
+                }
+                Err(SegmentReadError::ArenaFull { .. }) => self.context.wait_for_memory().await,
+                Err(SegmentReadError::NewerVersion { .. }) => return false,
+                Err(error) => {
+                    tracing::error!(partition = %self.id, %error, "scrubbing found damage");
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    async fn rest_after_scrubbing(&self, bytes: u64) {
+        let rate = self.context.limits.scrub_bytes_per_second.max(1) as u64;
+        self.context.runtime.sleep(Duration::from_micros(bytes * 1_000_000 / rate)).await;
+    }
+}

@@ -1,0 +1,94 @@
+//! Writes a segment that takes no appends, group by group, and closes it: for what recovery finds in the journal, and for
+//! what takes the place of a damaged segment.
+
+use std::time::Duration;
+
+use crate::format::{
+    Chain, ClosedSegment, DurableMark, Footer, NextSegment, QuarantinedRange, SegmentHeader,
+    SegmentState,
+};
+use crate::id::{BLOCK_BYTES, Offset, Position};
+use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
+use crate::partition::context::LogContext;
+use crate::segment::{CloseSegmentError, SegmentWriter, close_segment};
+
+/// How long to wait for memory before trying again.
+const RETRY_AFTER: Duration = Duration::from_millis(2);
+
+/// A segment on its way.
+pub(crate) struct ClosedWriter<'a, D: Disk> {
+    context: &'a LogContext<D>,
+    file: D::File,
+    writer: SegmentWriter,
+    quarantined: Vec<QuarantinedRange>,
+}
+
+impl<'a, D: Disk> ClosedWriter<'a, D> {
+    /// Begins the segment of `header` in an empty file, at `base_offset` and chained to `before`.
+    pub(crate) async fn begin(
+        context: &'a LogContext<D>,
+        file: D::File,
+        header: &SegmentHeader,
+        base_offset: Offset,
+        before: Chain,
+    ) -> Result<ClosedWriter<'a, D>, DiskError> {
+        let mut block = context.allocate_waiting(BLOCK_BYTES).await;
+        header.write(block.as_mut_slice());
+        // Durable before anything else: the next open takes a file with groups and no header for somebody else's.
+        file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await?;
+        let made = NextSegment { segment: header.segment, file_bytes: header.file_bytes };
+        let writer = SegmentWriter::begin(made, base_offset, before);
+        Ok(ClosedWriter { context, file, writer, quarantined: Vec::new() })
+    }
+
+    /// Writes a group: whole batches, with room for the group's header in front.
+    pub(crate) async fn push(&mut self, group: &[u8]) -> Result<(), DiskError> {
+        let padded_bytes = group.len().next_multiple_of(BLOCK_BYTES);
+        let mut extent = self.context.allocate_waiting(padded_bytes).await;
+        extent.as_mut_slice()[..group.len()].copy_from_slice(group);
+        let durable = DurableMark { offset: self.writer.base_offset(), position: Position::ZERO };
+        let reserved = self.writer.frame(&mut extent, group.len(), durable);
+        let position = reserved.expect("the file was to be long enough").position;
+        self.file.write(extent.freeze(), position, WriteMode::Written).await
+    }
+
+    /// Leaves a hole for records up to `until` that are lost.
+    pub(crate) fn leave_out(&mut self, until: Offset) {
+        let offsets = self.writer.point().offset..until;
+        let positions = self.writer.leave_out(until);
+        let segment = self.writer.segment();
+        self.quarantined.push(QuarantinedRange { segment, positions, offsets });
+    }
+
+    /// Makes the segment durable; its name is left to the caller. `last_chain` is what the segment behind it is chained to
+    /// already, if there is one.
+    pub(crate) async fn close(
+        self,
+        last_chain: Option<Chain>,
+    ) -> Result<(ClosedSegment, Vec<QuarantinedRange>), DiskError> {
+        let footer = self.writer.footer();
+        let footer = Footer { last_chain: last_chain.unwrap_or(footer.last_chain), ..footer };
+        loop {
+            let sync = async |file: &D::File| self.context.sync_file(file).await;
+            match close_segment(&self.context.disk, &self.file, &footer, sync).await {
+                Ok(()) => break,
+                Err(CloseSegmentError::Disk(error)) => return Err(error),
+                Err(_) => self.context.runtime.sleep(RETRY_AFTER).await,
+            }
+        }
+        let closed = ClosedSegment {
+            segment: footer.segment,
+            base_offset: footer.base_offset,
+            end_offset: footer.end_offset,
+            end_position: footer.end_position,
+            last_chain: footer.last_chain,
+            first_time: footer.first_time,
+            last_time: footer.last_time,
+            state: match self.quarantined.is_empty() {
+                true => SegmentState::Healthy,
+                false => SegmentState::Quarantined,
+            },
+        };
+        Ok((closed, self.quarantined))
+    }
+}

@@ -1,0 +1,235 @@
+//! Copies records to `set-aside/` before a replica drops them after an accepted loss: they may have
+//! been acknowledged, and no other replica may have them (`PROTOCOL.md` 34). Never lets the drop go
+//! ahead before the copy is durable. The file is never read or removed by the engine.
+//!
+//! | bytes | content |
+//! |---|---|
+//! | any | the batches of records as the log stores them, back to back, without markers |
+//! | below 4096 | zeros to the end of the block |
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::format::ClosedSegment;
+use crate::id::{BLOCK_BYTES, Offset, PartitionName, Position, StreamId};
+use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
+use crate::partition::api::change::ChangeError;
+use crate::partition::api::open_report::SET_ASIDE;
+use crate::partition::api::read::ReadError;
+use crate::partition::context::LogContext;
+use crate::partition::log::{NoRoom, PartitionLog};
+use crate::partition::write::admission::LIMIT_RETRY_AFTER;
+use crate::replica::LogPoint;
+
+/// What is read, and written, at a time.
+const PIECE_BYTES: usize = 64 << 10;
+const _: () = assert!(PIECE_BYTES.is_multiple_of(BLOCK_BYTES));
+
+/// The pause after a failure. Callers try again at once, and each failure is logged.
+const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+
+/// Names a file `<stream>.<index>.<first offset>.<tag>.records`. The tag tells logs of one name
+/// apart, and is the same when a crash makes the replica copy the same records again.
+fn file_name(name: &PartitionName, stream: StreamId, start: Offset, last: LogPoint) -> String {
+    let mut tag = crc32fast::Hasher::new();
+    tag.update(&stream.0.to_le_bytes());
+    tag.update(&last.epoch.packed().to_le_bytes());
+    tag.update(&last.end.0.to_le_bytes());
+    format!("{}.{}.{}.{:08x}.records", name.stream, name.index, start.0, tag.finalize())
+}
+
+/// Reads the partition and the first offset from the name of a file of kept records.
+pub(crate) fn parse_kept_name(file_name: &str) -> Option<(PartitionName, Offset)> {
+    let (rest, _tag) = file_name.strip_suffix(".records")?.rsplit_once('.')?;
+    let (rest, start) = rest.rsplit_once('.')?;
+    let (stream, index) = rest.rsplit_once('.')?;
+    Some((format!("{stream}/{index}").parse().ok()?, Offset(start.parse().ok()?)))
+}
+
+/// Estimates the bytes of the records from `start` on, as if a segment's records had one size.
+fn bytes_from(closed: &[ClosedSegment], start: Offset) -> u64 {
+    let share = |segment: &ClosedSegment| {
+        let records = (segment.end_offset.0 - segment.base_offset.0).max(1);
+        let wanted = segment.end_offset.0.saturating_sub(start.max(segment.base_offset).0);
+        segment.end_position.0.div_ceil(records).saturating_mul(wanted)
+    };
+    closed.iter().map(share).sum()
+}
+
+/// Why records were not copied. The log is unchanged.
+#[derive(Debug, thiserror::Error)]
+enum KeepError {
+    #[error("the disk has {} bytes free, and they take about {}", .0.available_bytes, .0.needed_bytes)]
+    NoRoom(NoRoom),
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
+impl<D: Disk> PartitionLog<D> {
+    /// Copies the records from `from` on, if a loss has been accepted that this log has not caught
+    /// up with. Otherwise an election has proved that nobody acknowledged them, or they were
+    /// trimmed. The caller holds `changing`, and all of the log lies in closed segments.
+    pub(crate) async fn keep_aside(self: &Rc<Self>, from: Offset) -> Result<(), ChangeError> {
+        let (offsets, last) = {
+            let state = self.state.borrow();
+            let offsets = from.max(state.watermarks.log_start)..state.watermarks.log_end;
+            if state.is_confirmed() || offsets.is_empty() {
+                return Ok(());
+            }
+            (offsets, state.points().last())
+        };
+        let name = file_name(&self.name, self.id.stream, offsets.start, last);
+        let path = self.context.directory.join(SET_ASIDE).join(name);
+        let (partition, Range { start, end }) = (&self.name, offsets.clone());
+        let error = match Box::pin(self.copy_records(offsets, &path)).await {
+            Ok(()) => {
+                tracing::error!(%partition, %start, %end, path = %path.display(),
+                    "records that may have been acknowledged leave the log after an accepted loss; \
+                     they are kept aside, and `palisade log kept` prints them");
+                return Ok(());
+            }
+            Err(KeepError::Read(ReadError::Closed)) => return Err(ChangeError::Closed),
+            Err(error) => error,
+        };
+        tracing::error!(%partition, %start, %end, %error,
+            "records cannot be kept aside; the replica keeps its log and follows no owner until they can");
+        self.context.runtime.sleep(FAILURE_PAUSE).await;
+        Err(match error {
+            KeepError::NoRoom(NoRoom { path, available_bytes, needed_bytes }) => {
+                ChangeError::DiskFull { path, available_bytes, needed_bytes }
+            }
+            KeepError::Disk(error) => self.failed(error).await,
+            KeepError::Read(_) => ChangeError::Busy { retry_after: LIMIT_RETRY_AFTER },
+        })
+    }
+
+    /// Makes the records durable under `path`, all of them or none.
+    async fn copy_records(
+        self: &Rc<Self>,
+        offsets: Range<Offset>,
+        path: &Path,
+    ) -> Result<(), KeepError> {
+        // A copy that fails half way would have taken the last room from the other partitions.
+        let needed_bytes = bytes_from(&self.state.borrow().closed, offsets.start);
+        let room = self.measure_room(needed_bytes).await;
+        if room.available_bytes < needed_bytes {
+            return Err(KeepError::NoRoom(room));
+        }
+        let mut writer = KeptWriter::create(&self.context, path).await?;
+        let copied = match self.read_into(offsets, &mut writer).await {
+            Ok(()) => writer.finish().await.map_err(KeepError::from),
+            unread => unread,
+        };
+        if copied.is_err() {
+            remove_if_there(&self.context.disk, &path.with_extension("new")).await?;
+        }
+        copied
+    }
+
+    async fn read_into(
+        self: &Rc<Self>,
+        Range { start: mut from, end }: Range<Offset>,
+        writer: &mut KeptWriter<'_, D>,
+    ) -> Result<(), KeepError> {
+        while from < end {
+            if self.context.is_closing() {
+                return Err(ReadError::Closed.into());
+            }
+            let before = from;
+            match self.read_for_replica(from, PIECE_BYTES).await {
+                Ok(batches) => {
+                    for batch in batches.into_iter().filter(|batch| !batch.is_marker()) {
+                        writer.pending.extend_from_slice(batch.bytes());
+                        from = batch.next_offset();
+                    }
+                }
+                Err(ReadError::Corrupt { offsets, .. }) => {
+                    tracing::error!(partition = %self.name, start = %offsets.start, end = %offsets.end,
+                        "damaged records cannot be kept aside");
+                    from = offsets.end;
+                }
+                Err(error) => return Err(error.into()),
+            }
+            if from <= before {
+                return Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER }.into());
+            }
+            writer.write_whole_blocks().await?;
+        }
+        Ok(())
+    }
+}
+
+/// A file of kept records on its way. Until it is finished its name ends in `.new`.
+struct KeptWriter<'a, D: Disk> {
+    context: &'a LogContext<D>,
+    path: PathBuf,
+    file: D::File,
+    position: Position,
+    /// The bytes from `position` on.
+    pending: Vec<u8>,
+}
+
+impl<'a, D: Disk> KeptWriter<'a, D> {
+    async fn create(context: &'a LogContext<D>, path: &Path) -> Result<Self, DiskError> {
+        let (disk, unfinished) = (&context.disk, path.with_extension("new"));
+        disk.create_directory(&context.directory.join(SET_ASIDE)).await?;
+        remove_if_there(disk, &unfinished).await?;
+        let open = async || disk.open(&unfinished, OpenMode::CreateNew).await;
+        let file = context.with_descriptor(open).await?;
+        let (path, position) = (path.to_owned(), Position::ZERO);
+        Ok(KeptWriter { context, path, file, position, pending: Vec::new() })
+    }
+
+    async fn write_whole_blocks(&mut self) -> Result<(), DiskError> {
+        let whole_bytes = self.pending.len() / BLOCK_BYTES * BLOCK_BYTES;
+        for piece in self.pending[..whole_bytes].chunks(PIECE_BYTES) {
+            let mut extent = self.context.allocate_waiting(piece.len()).await;
+            extent.as_mut_slice().copy_from_slice(piece);
+            self.file.write(extent.freeze(), self.position, WriteMode::Written).await?;
+            self.position = self.position.plus(piece.len() as u64);
+        }
+        self.pending.drain(..whole_bytes);
+        Ok(())
+    }
+
+    async fn finish(mut self) -> Result<(), DiskError> {
+        self.pending.resize(self.pending.len().next_multiple_of(BLOCK_BYTES), 0);
+        self.write_whole_blocks().await?;
+        self.file.sync().await?;
+        let KeptWriter { context, path, file, .. } = self;
+        drop(file);
+        context.disk.rename(&path.with_extension("new"), &path).await?;
+        // The file's name, and that of its directory, which may be new.
+        for directory in path.ancestors().skip(1).take(2) {
+            context.with_descriptor(async || context.disk.sync_directory(directory).await).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn remove_if_there<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
+    match disk.remove(path).await {
+        Err(error) if error.is_missing() => Ok(()),
+        removed => removed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longest_name_fits_a_file_name_and_is_read_back() {
+        let name: PartitionName = format!("a.1.{}/{}", "x".repeat(196), u32::MAX).parse().unwrap();
+
+        let file = file_name(&name, StreamId(7), Offset(u64::MAX), LogPoint::START);
+
+        assert!(file.len() <= 255, "{}", file.len());
+        assert_eq!(parse_kept_name(&file), Some((name, Offset(u64::MAX))));
+        assert_eq!(parse_kept_name("orders.0.80.0badcafe.new"), None);
+    }
+}

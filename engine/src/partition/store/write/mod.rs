@@ -1,0 +1,8 @@
+//! Group commit: buffers batches, chooses between journal and segment, and submits the writes.
+
+pub(crate) mod background_sync;
+pub(crate) mod buffer;
+pub mod group_commit;
+pub mod in_flight;
+pub mod route;
+pub(crate) mod tasks;

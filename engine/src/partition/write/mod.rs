@@ -1,0 +1,7 @@
+//! The append path above the store: admission, offset assignment and acknowledgement.
+
+pub(crate) mod acknowledge;
+pub(crate) mod admission;
+pub(crate) mod append;
+pub(crate) mod linger;
+pub(crate) mod reservation;
