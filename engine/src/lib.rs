@@ -81,6 +81,7 @@ mod journal;
 pub mod partition;
 #[doc(hidden)]
 pub mod replica;
+mod resources;
 #[doc(hidden)]
 pub mod segment;
 #[doc(hidden)]

@@ -249,7 +249,7 @@ impl<D: Disk> Shard<D> {
             if is_last {
                 break;
             }
-            let is_idle = !self.has_requests() && !self.context.is_expecting();
+            let is_idle = !self.has_requests() && !self.context.run_queue.has_lingering();
             if is_idle && !self.context.stays_awake() {
                 self.park().await;
             } else if self.intake.has_deferred() {
@@ -267,7 +267,7 @@ impl<D: Disk> Shard<D> {
     /// asked before the close.
     fn turn(self: &Rc<Self>, is_last: bool) {
         self.setup.counters.turns.add(1);
-        self.context.end_expecting();
+        self.context.run_queue.end_linger(PartitionLog::mark_dirty);
         for _ in 0..self.setup.limits.mailbox_slots {
             match self.setup.mailbox.receive() {
                 Some(request) => self.clone().dispatch(request),
@@ -280,7 +280,7 @@ impl<D: Disk> Shard<D> {
             self.clone().handle(request);
         }
         self.intake.end_turn();
-        while let Some(log) = self.context.take_dirty() {
+        while let Some(log) = self.context.run_queue.pop() {
             log.submit();
         }
         self.context.pump_journal();
@@ -296,7 +296,8 @@ impl<D: Disk> Shard<D> {
         std::future::poll_fn(|task| {
             self.setup.mailbox.register(task.waker());
             let is_idle = !self.has_requests()
-                && !self.context.has_dirty()
+                && !self.context.run_queue.has_work()
+                && !self.context.connections.has_senders()
                 && !self.setup.mailbox.is_close_asked();
             if is_idle { Poll::Pending } else { Poll::Ready(()) }
         })
@@ -311,9 +312,9 @@ impl<D: Disk> Shard<D> {
         // An idle shard parks and would not be told from one that is stuck.
         self.setup.counters.turns.add(1);
         self.setup.counters.note_turn(before, clock.now());
-        self.context.age_tail();
+        self.context.memory.age_tail();
         let logs = self.logs();
-        self.context.note_oldest_write(logs.iter());
+        self.publish_oldest_write(&logs);
         self.context.note_preallocated(logs.iter());
         if round.is_multiple_of(LAG_EVERY) {
             let now = clock.now().boottime;
@@ -327,10 +328,19 @@ impl<D: Disk> Shard<D> {
         }
     }
 
+    /// Publishes when the oldest write in flight was submitted. Lease renewals report a stalled disk by it.
+    fn publish_oldest_write(&self, logs: &[Rc<PartitionLog<D>>]) {
+        let oldest = logs.iter().filter_map(|log| log.oldest_write());
+        let oldest = oldest.chain(self.context.store.oldest_write()).min();
+        let micros =
+            oldest.map_or(0, |at| u64::try_from(at.as_micros()).unwrap_or(u64::MAX).max(1));
+        self.context.counters.oldest_write_us.set(micros);
+    }
+
     /// Refuses what comes, drains every partition and marks it clean.
     async fn close(&self) {
         self.is_closing.set(true);
-        self.context.begin_closing();
+        self.context.waits.begin_closing(self.context.clock.now().boottime);
         self.setup.mailbox.end();
         // One that is being created may be promised something before it is there; from here on none is created.
         self.claims.all_freed().await;
@@ -348,8 +358,8 @@ impl<D: Disk> Shard<D> {
                 Err(_) => report.unclean.push(id),
             }
         }
-        self.context.close_links();
-        self.context.all_cleared().await;
+        self.context.connections.close();
+        self.context.store.cleaner().finished().await;
         if report.unclean.is_empty() {
             self.context.remove_journal().await;
             self.context.remove_own_ledgers().await;
@@ -405,7 +415,7 @@ impl<D: Disk> LocalShard for Shard<D> {
     fn dispatch(self: Rc<Self>, request: Request) {
         match self.intake.pass(request, self.setup.limits.mailbox_slots) {
             Some(request) => self.handle(request),
-            None => self.context.wake(),
+            None => self.context.run_queue.wake(),
         }
     }
 }

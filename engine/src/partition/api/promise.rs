@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::settings::PartitionSettings;
+use super::settings::{PartitionSettings, PartitionSpec};
 use crate::format::Descriptor;
 use crate::id::{Epoch, Offset, PartitionId, PartitionName, StorageId};
 use crate::io::disk::DiskError;
-use crate::partition::log::PartitionSpec;
 use crate::replica::LogPoint;
 
 /// The wish that a replica refuse every epoch below one, for ever (`PROTOCOL.md` 5).

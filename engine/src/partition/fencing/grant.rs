@@ -10,19 +10,20 @@ use tokio::sync::oneshot;
 
 use super::authority::LeaseRule;
 use super::promise_rule::{PromiseVerdict, judge_take_up};
+use super::role::StepDown;
 use crate::id::{Epoch, Offset};
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::api::append::{AppendError, UnknownReason};
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::grant::{Grant, GrantError, GrantOutcome};
-use crate::partition::lifecycle::change::Paused;
+use crate::partition::lifecycle::pause::Paused;
 use crate::partition::lifecycle::start::TakeUp;
-use crate::partition::log::{PartitionLog, Phase};
-use crate::partition::replication::reconcile::TakingOver;
-use crate::partition::shared::resource_wait::DESCRIPTOR_RETRY_AFTER;
-use crate::partition::store::checkpoint::snapshot::Intent;
+use crate::partition::log::PartitionLog;
+use crate::partition::replication::reconciliation::TakingOver;
+use crate::partition::write::pipeline::AckAt;
 use crate::replica::LogPoint;
 use crate::replica::rules::Rule;
+use crate::resources::DESCRIPTOR_RETRY_AFTER;
 
 /// How long an owner that gives its epoch back waits for its disk and its replicas to confirm what it has admitted.
 const HANDOVER_WAIT: Duration = Duration::from_secs(1);
@@ -34,30 +35,31 @@ impl<D: Disk> PartitionLog<D> {
         self.check_grant(&grant)?;
         let start = {
             let state = self.state.borrow();
-            let owned = state.owned.map(|owned| owned.epoch);
-            let owned = state.taking_over.as_ref().map(|taking| taking.epoch).or(owned);
-            match self.judge_grant(state.promised, owned, grant.epoch) {
+            let owned = state.role.owned().map(|owned| owned.epoch);
+            let owned = state.role.reconciliation().map(TakingOver::epoch).or(owned);
+            match self.judge_grant(state.fence.promised(), owned, grant.epoch) {
                 PromiseVerdict::Refuse { promised } => return Err(GrantError::Fenced { promised }),
                 PromiseVerdict::Repeat => {
-                    let start = state.epochs.last().map_or(Offset::ZERO, |last| last.start);
-                    let ready = state.taking_over.is_none()
-                        && state.leading.as_ref().is_none_or(|leading| leading.is_ready);
+                    let start =
+                        state.sequencer.epochs().last().map_or(Offset::ZERO, |last| last.start);
+                    let ready =
+                        state.role.reconciliation().is_none() && !state.role.awaits_quorum();
                     return Ok(GrantOutcome { epoch: grant.epoch, start, repeated: true, ready });
                 }
                 PromiseVerdict::Raise => {}
             }
-            state.watermarks.log_end
+            state.sequencer.watermarks().log_end
         };
         // What an earlier epoch of this run admitted is acknowledged in it or not at all.
         let _paused = self.pause();
         self.drain().await.map_err(grant_error)?;
-        let start = start.max(self.state.borrow().watermarks.log_end);
+        let start = start.max(self.state.borrow().sequencer.watermarks().log_end);
         let take_up = TakeUp {
             epoch: grant.epoch,
             descriptor: grant.descriptor,
             rule: LeaseRule::of(grant.policy),
         };
-        let last = self.state.borrow().points().last();
+        let last = self.state.borrow().sequencer.points().last();
         let is_sole = take_up.descriptor.set.members.len() == 1;
         if !is_sole || grant.start.is_some_and(|start| start != last) {
             let start = match grant.start {
@@ -90,7 +92,7 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<GrantOutcome, GrantError> {
         let epoch = take_up.epoch;
         let outcome = GrantOutcome { epoch, start: start.end, repeated: false, ready: false };
-        let is_there = self.state.borrow().points().last() == start;
+        let is_there = self.state.borrow().sequencer.points().last() == start;
         if is_there {
             if let Err(error) = self.begin_changes(Some(take_up)).await {
                 return Err(self.fail_grant(error));
@@ -98,13 +100,11 @@ impl<D: Disk> PartitionLog<D> {
             self.lead(start.end, elected_itself);
             return Ok(outcome);
         }
-        let promise = Some((epoch, take_up.descriptor.clone()));
-        let promised = self.write_checkpoint(Intent { promise, ..Intent::default() }).await;
-        if let Err(error) = promised {
+        if let Err(error) = self.write_promise(epoch, take_up.descriptor.clone()).await {
             return Err(self.fail_grant(error));
         }
         let taking_over = TakingOver::new(epoch, &take_up.descriptor);
-        self.state.borrow_mut().taking_over = Some(taking_over);
+        self.state.borrow_mut().role.begin_reconciliation(taking_over);
         self.take_over_in_background(take_up, start, elected_itself);
         Ok(outcome)
     }
@@ -122,44 +122,30 @@ impl<D: Disk> PartitionLog<D> {
 
     fn check_grant(&self, grant: &Grant) -> Result<(), GrantError> {
         let mut state = self.state.borrow_mut();
-        if let Some(error) = &state.stopped {
-            return Err(GrantError::Stopped { error: error.clone() });
-        }
-        if state.phase == Phase::Closed {
-            return Err(GrantError::Closed);
-        }
-        if state.doubt_in(grant.descriptor.loss_generation).is_halted {
+        state.lifecycle.check_open()?;
+        if state.fence.doubt_in(grant.descriptor.loss_generation).is_halted {
             return Err(GrantError::LogUnknown);
         }
         let storage = self.context.identity.storage;
         if grant.descriptor.set.members.iter().all(|member| member.storage != storage) {
             return Err(GrantError::NotMember { storage });
         }
-        let (push, applied) = (grant.point(), state.pushes.applied());
-        if !state.pushes.accept(push) {
-            self.context.gate.count_dropped();
-            return Err(GrantError::Older { push, applied });
-        }
-        Ok(())
+        state.fence.accept_push(grant.point()).inspect_err(|_| self.context.gate.count_dropped())
     }
 
     pub(crate) fn fail_grant(self: &Rc<Self>, error: DiskError) -> GrantError {
         if error.is_out_of_files() {
-            if self.state.borrow().phase == Phase::Starting {
-                self.state.borrow_mut().phase = Phase::Idle;
+            if self.state.borrow_mut().lifecycle.abort_start() {
                 self.release_files();
             }
             return GrantError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER };
         }
         if error.is_full() {
-            let mut state = self.state.borrow_mut();
-            if state.phase == Phase::Starting {
-                state.phase = Phase::Idle;
-            }
+            self.state.borrow_mut().lifecycle.abort_start();
             return GrantError::DiskFull;
         }
         self.stop(std::sync::Arc::new(error));
-        let stopped = self.state.borrow().stopped.clone();
+        let stopped = self.state.borrow().lifecycle.stopped().cloned();
         GrantError::Stopped { error: stopped.expect("it was just stopped") }
     }
 
@@ -180,29 +166,17 @@ impl<D: Disk> PartitionLog<D> {
             }
         };
         if self.give_up_taking_over(epoch) {
-            return Ok(self.state.borrow().watermarks.log_end);
+            return Ok(self.state.borrow().sequencer.watermarks().log_end);
         }
-        let (log_end, leading, promised, acks) = {
-            let mut state = self.state.borrow_mut();
-            if state.owned.is_none_or(|owned| owned.epoch != epoch) {
+        let (log_end, promised) = {
+            let state = self.state.borrow();
+            if !state.role.owns(epoch) {
                 return Err(GrantError::NotOwner { epoch });
             }
-            state.owned = None;
-            self.publish(&state);
-            let state = &mut *state;
-            let mut acks = std::mem::take(&mut state.acks);
-            acks.append(&mut state.accepted);
-            (state.watermarks.log_end, state.leading.take(), state.promised, acks)
+            (state.sequencer.watermarks().log_end, state.fence.promised())
         };
-        let reason = UnknownReason::EpochEnded { promised };
-        if let Some(leading) = leading {
-            self.end_leading(*leading, &reason);
-        }
-        self.uncount_appends(acks.len());
-        for ack in acks {
-            let base_offset = Some(ack.appended.base_offset);
-            ack.reply.send(Err(AppendError::Unknown { base_offset, reason: reason.clone() }));
-        }
+        self.resign();
+        self.fail_acks(&[AckAt::Durable, AckAt::Accepted], &UnknownReason::EpochEnded { promised });
         self.refuse_waiting(&AppendError::NotOwner);
         drop(paused);
         settled.map_err(grant_error)?;
@@ -217,7 +191,7 @@ impl<D: Disk> PartitionLog<D> {
         paused: &mut Option<Paused<D>>,
     ) -> Result<(), ChangeError> {
         let _changing = self.changing.lock().await;
-        if self.state.borrow().owned.is_none_or(|owned| owned.epoch != epoch) {
+        if !self.state.borrow().role.owns(epoch) {
             return Ok(());
         }
         *paused = Some(self.pause());
@@ -233,32 +207,28 @@ impl<D: Disk> PartitionLog<D> {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             let _changing = log.changing.lock().await;
-            let is_open = log.check_open(&log.state.borrow()).is_ok();
-            if is_open && let Err(error) = log.checkpoint_change(Intent::default()).await {
-                tracing::warn!(partition = %log.id, %error, "a revocation left no checkpoint");
+            let is_open = log.state.borrow().lifecycle.check_open().is_ok();
+            if is_open && let Err(error) = log.persist_state().await {
+                tracing::warn!(partition = %log.id, %error, "the state after a revocation was not saved");
             }
             // Whoever asked may have gone on.
             let _ = written.send(());
         }));
         select(answer, self.context.runtime.sleep(HANDOVER_WAIT)).await;
     }
-}
-
-impl<D: Disk> PartitionLog<D> {
     /// Has an epoch that has not begun here yet never begin. The caller holds `changing`.
     fn give_up_taking_over(&self, epoch: Epoch) -> bool {
-        let given_up = self.state.borrow_mut().taking_over.take_if(|own| own.epoch == epoch);
+        let was_reconciling = self.state.borrow().role.is_reconciling(epoch);
+        self.step_down(&StepDown::Reconciled { epoch, has_failed: false });
         self.progress.notify_waiters();
-        given_up.is_some()
+        was_reconciling
     }
 
     /// Lets appends that are durable here become committed before the epoch is given back.
     async fn wait_for_replicas(&self) {
         loop {
             let progress = self.progress.notified();
-            let is_waiting =
-                self.state.borrow().leading.as_ref().is_some_and(|own| !own.acks.is_empty());
-            if !is_waiting {
+            if self.state.borrow().pipeline.acks(AckAt::Quorum) == 0 {
                 return;
             }
             progress.await;

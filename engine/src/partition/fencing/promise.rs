@@ -8,19 +8,17 @@ use futures_util::future::{Either, select};
 
 use super::events::GateEvent;
 use super::promise_rule::{PromiseVerdict, judge_promise};
+use super::role::StepDown;
 use crate::format::Descriptor;
 use crate::id::Epoch;
 use crate::io::disk::Disk;
-use crate::partition::api::append::UnknownReason;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::promise::{
     HeldTerm, PromiseError, PromiseRequest, Promised, UnknownLog,
 };
-use crate::partition::log::{LogState, PartitionLog, Phase};
-use crate::partition::replication::lead::Leading;
-use crate::partition::store::checkpoint::snapshot::Intent;
-use crate::partition::write::admission::LIMIT_RETRY_AFTER;
+use crate::partition::log::{LogState, PartitionLog};
 use crate::replica::rules::Rule;
+use crate::resources::LIMIT_RETRY_AFTER;
 
 /// How long a promise waits for another change of the log.
 const CHANGE_WAIT: Duration = Duration::from_millis(100);
@@ -49,28 +47,21 @@ impl<D: Disk> PartitionLog<D> {
         {
             let mut state = self.state.borrow_mut();
             self.check_promise(&state, descriptor.loss_generation)?;
-            match judge_promise(state.promised, epoch) {
+            match judge_promise(state.fence.promised(), epoch) {
                 PromiseVerdict::Raise => state.settings = settings.bounded(),
                 PromiseVerdict::Repeat => return Ok(self.promised(&state)),
-                PromiseVerdict::Refuse { promised } => {
-                    let descriptor = state.descriptor.clone().map(Box::new);
-                    return Err(PromiseError::Refused { promised, descriptor });
-                }
+                PromiseVerdict::Refuse { .. } => return Err(state.fence.promise_refusal()),
             }
         }
-        if self.is_durable_already(epoch) || !self.context.gate.rules.keeps(Rule::PromiseDurable) {
-            self.note_promise(epoch, descriptor);
-        } else if is_shared && self.share_promise(epoch, &descriptor).await {
-            self.state.borrow_mut().shared_promise = Some(epoch);
+        let is_durable = self.state.borrow().fence.is_durable_already(epoch);
+        if is_durable || !self.context.gate.rules.keeps(Rule::PromiseDurable) {
             self.note_promise(epoch, descriptor);
         } else {
-            let intent = Intent { promise: Some((epoch, descriptor)), ..Intent::default() };
-            // Boxed, or each of thousands of promises would carry the room for it.
-            Box::pin(self.checkpoint_change(intent)).await.map_err(promise_error)?;
+            self.persist_promise(epoch, descriptor, is_shared).await.map_err(promise_error)?;
         }
         let state = self.state.borrow();
         // The device may have failed while the promise was written.
-        self.check_promise(&state, state.loss_generation)?;
+        self.check_promise(&state, state.fence.loss_generation())?;
         Ok(self.promised(&state))
     }
 
@@ -79,33 +70,16 @@ impl<D: Disk> PartitionLog<D> {
         self.context.runtime.sleep(CHANGE_WAIT).await;
     }
 
-    /// Makes a promise durable with others. One that accepts a loss changes more than that.
-    pub(crate) async fn share_promise(
-        self: &Rc<Self>,
-        epoch: Epoch,
-        descriptor: &Descriptor,
-    ) -> bool {
-        let accepts_loss = descriptor.loss_generation > self.state.borrow().loss_generation;
-        !accepts_loss && self.context.share_promise(self, epoch, descriptor).await
-    }
-
     /// What is promised, if that is certain now: not while the log is being changed, which may bring a promise, nor
     /// after the device has failed.
     pub(crate) fn held_term(&self) -> Option<HeldTerm> {
-        let _settled = (self.changing.try_lock().ok()?, self.checkpoints.try_lock().ok()?);
+        let _settled = self.changing.try_lock().ok()?;
         let state = self.state.borrow();
-        if state.stopped.is_some() || state.phase == Phase::Closed {
+        if self.files.is_persisting() || state.lifecycle.has_ended() {
             return None;
         }
-        let (promised, descriptor) = (state.promised, state.descriptor.clone());
+        let (promised, descriptor) = (state.fence.promised(), state.fence.descriptor().cloned());
         Some(HeldTerm { storage: self.context.identity.storage, promised, descriptor })
-    }
-
-    /// Tells whether a crash would leave a promise that refuses as much. Between `(t, 0, 0)`, which is on disk with the
-    /// descriptor of `t`, and the owner that the coordinator names for `t` there is no epoch anybody could have.
-    fn is_durable_already(&self, epoch: Epoch) -> bool {
-        let promised = self.state.borrow().promised;
-        epoch.ballot() == 0 && promised == Epoch::promise_of(epoch.term())
     }
 
     pub(crate) fn check_promise(
@@ -113,13 +87,8 @@ impl<D: Disk> PartitionLog<D> {
         state: &LogState<D>,
         loss_generation: u64,
     ) -> Result<(), PromiseError> {
-        if let Some(error) = &state.stopped {
-            return Err(PromiseError::Stopped { error: error.clone() });
-        }
-        if state.phase == Phase::Closed {
-            return Err(PromiseError::Closed);
-        }
-        if state.doubt_in(loss_generation).is_halted {
+        state.lifecycle.check_open()?;
+        if state.fence.doubt_in(loss_generation).is_halted {
             return Err(PromiseError::Unknown { reason: UnknownLog::Halted });
         }
         Ok(())
@@ -128,45 +97,29 @@ impl<D: Disk> PartitionLog<D> {
     fn promised(&self, state: &LogState<D>) -> Promised {
         Promised {
             partition: self.id,
-            epoch: state.promised,
+            epoch: state.fence.promised(),
             storage: self.context.identity.storage,
-            last: state.durable_point(),
-            committed: state.committed_point(),
-            log_start: state.watermarks.log_start,
-            has_lost_end: state.doubt.lost_end.is_some(),
+            last: state.sequencer.durable_point(),
+            committed: state.sequencer.committed_point(),
+            log_start: state.sequencer.watermarks().log_start,
+            has_lost_end: state.fence.doubt().lost_end.is_some(),
         }
     }
 
     /// Takes note of a promise that has just become durable. The gate of every lower epoch is shut from here on.
     pub(crate) fn note_promise(&self, epoch: Epoch, descriptor: Descriptor) {
         let mut state = self.state.borrow_mut();
-        assert!(epoch >= state.promised, "a promise never falls");
-        let ended = state.owned.filter(|owned| owned.epoch < epoch);
+
+        let ended = state.role.owned().filter(|owned| owned.epoch < epoch);
         if let Some(ended) = ended.filter(|ended| ended.epoch.node() != epoch.node()) {
             let (partition, epoch, promised) = (self.id, ended.epoch, epoch);
             self.context.gate.events.post(GateEvent::Fenced { partition, epoch, promised });
         }
-        state.promised = epoch;
-        state.doubt = state.doubt_in(descriptor.loss_generation);
-        self.status.set_halted(state.doubt.is_halted);
-        state.loss_generation = state.loss_generation.max(descriptor.loss_generation);
-        state.descriptor = Some(descriptor);
-        self.publish(&state);
-        let is_over = |own: &mut Box<Leading>| {
-            own.epoch < epoch && self.context.gate.rules.keeps(Rule::LateWritesIgnored)
-        };
-        let leading = state.leading.take_if(is_over);
-        let following = state.following.take_if(|known| known.epoch < epoch);
-        state.taking_over.take_if(|own| own.epoch < epoch);
-        state.electing.take_if(|own| own.epoch < epoch);
-        let refusal = state.refusal();
+        state.fence.record_promise(epoch, descriptor);
+        self.status.set_halted(state.fence.doubt().is_halted);
         drop(state);
-        if let Some(leading) = leading {
-            self.end_leading(*leading, &UnknownReason::EpochEnded { promised: epoch });
-        }
-        if let Some(following) = following {
-            following.leave(self, refusal);
-        }
+        let keeps_leader = !self.context.gate.rules.keeps(Rule::LateWritesIgnored);
+        self.step_down(&StepDown::Promised { epoch, keeps_leader });
         self.progress.notify_waiters();
     }
 }

@@ -5,11 +5,9 @@ use std::rc::Rc;
 
 use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
-use crate::partition::api::open_report::{Removal, remove_or_set_aside};
 use crate::partition::api::promise::{PromiseError, PromiseRequest};
 use crate::partition::fencing::promise::promise_error;
 use crate::partition::log::PartitionLog;
-use crate::partition::store::checkpoint::snapshot::Intent;
 use crate::replica::message::Reset;
 
 impl<D: Disk> PartitionLog<D> {
@@ -28,10 +26,9 @@ impl<D: Disk> PartitionLog<D> {
         self.drain().await.map_err(promise_error)?;
         {
             let state = self.state.borrow();
-            self.check_promise(&state, state.loss_generation)?;
-            if state.promised != epoch {
-                let descriptor = state.descriptor.clone().map(Box::new);
-                return Err(PromiseError::Refused { promised: state.promised, descriptor });
+            self.check_promise(&state, state.fence.loss_generation())?;
+            if state.fence.promised() != epoch {
+                return Err(state.fence.promise_refusal());
             }
         }
         self.drop_everything().await.map_err(promise_error)
@@ -39,23 +36,8 @@ impl<D: Disk> PartitionLog<D> {
 
     async fn drop_everything(self: &Rc<Self>) -> Result<(), ChangeError> {
         self.begin_anew(Reset::default()).await?;
-        // What was made ahead is of no use here either. Until a checkpoint names it no more it stays.
-        let made_ahead = self.state.borrow_mut().next.take();
-        if let Err(error) = self.checkpoint_change(Intent::default()).await {
-            self.state.borrow_mut().next = made_ahead;
-            return Err(error);
-        }
-        if let Some(next) = made_ahead {
-            let segment = next.made.segment;
-            drop(next);
-            let removed =
-                remove_or_set_aside(&self.context, &self.directory, self.id, segment, Removal::Now);
-            if let Err(error) = removed.await {
-                tracing::warn!(%error, "a segment made ahead is left to the next open");
-            }
-        }
-        self.release_recycled().await;
-        self.read_segments.clear();
+        self.free_preallocated().await?;
+        self.files.close_readers();
         tracing::info!(partition = %self.id, "the records of a copy that was moved away are gone");
         Ok(())
     }

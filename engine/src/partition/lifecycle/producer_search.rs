@@ -14,7 +14,7 @@ use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::{Read, ReadAnswer, ReadError};
 use crate::partition::log::PartitionLog;
 use crate::partition::sequencing::producers::{BATCHES_KEPT, Producers};
-use crate::partition::shared::resource_wait::DESCRIPTOR_RETRY_AFTER;
+use crate::resources::DESCRIPTOR_RETRY_AFTER;
 use crate::segment::PayloadCheck;
 
 /// How often one read of the search is tried while the shard is at a limit: for about a second.
@@ -33,7 +33,7 @@ struct Wanted {
     /// Its batches below the cut in the segments that have been searched.
     found: Vec<ProducerEntry>,
     /// Its last batches below the cut in the segment that is being searched.
-    in_segment: VecDeque<ProducerEntry>,
+    in_range: VecDeque<ProducerEntry>,
     /// The lowest epoch and sequence that has been seen of it, on either side of the cut.
     earliest: Option<(u32, u64)>,
 }
@@ -72,19 +72,19 @@ impl ProducerSearch {
         let seen = (epoch, sequence);
         wanted.earliest = Some(wanted.earliest.map_or(seen, |earliest| earliest.min(seen)));
         if entry.base_offset < self.to {
-            if wanted.in_segment.len() == BATCHES_KEPT {
-                wanted.in_segment.pop_front();
+            if wanted.in_range.len() == BATCHES_KEPT {
+                wanted.in_range.pop_front();
             }
-            wanted.in_segment.push_back(entry);
+            wanted.in_range.push_back(entry);
         }
     }
 
-    fn end_segment(&mut self) {
+    fn end_range(&mut self) {
         for wanted in self.wanted.values_mut() {
             if wanted.found.len() < BATCHES_KEPT {
-                wanted.found.extend(&wanted.in_segment);
+                wanted.found.extend(&wanted.in_range);
             }
-            wanted.in_segment.clear();
+            wanted.in_range.clear();
         }
     }
 
@@ -116,26 +116,28 @@ impl<D: Disk> PartitionLog<D> {
         self: &Rc<Self>,
         to: Offset,
     ) -> Result<Vec<ProducerEntry>, ChangeError> {
-        let (mut search, left, segments) = {
+        let (mut search, left, ranges) = {
             let state = self.state.borrow();
-            let (start, committed) = (state.watermarks.log_start, state.watermarks.committed);
-            let ranges = state.closed.iter().map(|it| it.base_offset.max(start)..it.end_offset);
-            let search = ProducerSearch::new(&state.producers.entries_below(committed), to);
-            (search, state.producers.entries_below(to), ranges.collect::<Vec<_>>())
+            let (start, committed) =
+                (state.sequencer.watermarks().log_start, state.sequencer.watermarks().committed);
+            let ranges = state.store.ranges().map(|range| range.start.max(start)..range.end);
+            let search =
+                ProducerSearch::new(&state.sequencer.producers().entries_below(committed), to);
+            (search, state.sequencer.producers().entries_below(to), ranges.collect::<Vec<_>>())
         };
-        for offsets in segments.into_iter().rev() {
+        for offsets in ranges.into_iter().rev() {
             if search.is_complete() {
                 break;
             }
-            self.search_segment(offsets, &mut search).await?;
-            search.end_segment();
+            self.search_range(offsets, &mut search).await?;
+            search.end_range();
         }
         let producers_max = self.context.limits.producers_max;
         Ok(Producers::from_entries(&search.finish(left), producers_max).entries_below(to))
     }
 
     /// Damage does not end the search: a truncation is how a caller gets rid of a damaged end.
-    async fn search_segment(
+    async fn search_range(
         self: &Rc<Self>,
         offsets: Range<Offset>,
         search: &mut ProducerSearch,

@@ -1,24 +1,20 @@
-//! Cuts a log to an offset: one checkpoint that ends the log there, then the stale files go.
+//! Truncates a log, or resets it to a later start (`PROTOCOL.md` 16).
 //!
-//! The segment that holds the cut is closed at it, so what lies behind can never be read again, whatever
-//! happens to the bytes; the next append begins a new segment. Source: `PROTOCOL.md` 16.
+//! The store makes the new end durable first. Only then does the state in memory change, and only then is space freed.
 
 use std::rc::Rc;
 
-use crate::format::{ClosedSegment, GroupHeader, SegmentState};
-use crate::id::{BLOCK_BYTES, Epoch, Offset};
-use crate::io::disk::{Disk, DiskFile, OpenMode};
+use crate::format::ProducerEntry;
+use crate::id::{Epoch, Offset};
+use crate::io::disk::{Disk, DiskFile};
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::{Read, ReadError};
-use crate::partition::log::{LogState, PartitionLog, Phase};
+use crate::partition::log::PartitionLog;
 use crate::partition::sequencing::producers::Producers;
-use crate::partition::sequencing::watermarks::Watermarks;
-use crate::partition::store::checkpoint::snapshot::Intent;
-use crate::partition::store::segments::drop_plan::Shortening;
-use crate::partition::write::admission::LIMIT_RETRY_AFTER;
 use crate::replica::LogPoint;
 use crate::replica::message::Reset;
-use crate::segment::{PayloadCheck, SegmentCursor, load_index, segment_path};
+use crate::resources::LIMIT_RETRY_AFTER;
+use crate::segment::PayloadCheck;
 
 /// A cut that is due, as the log was when it was compared with its owner's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,17 +33,13 @@ impl<D: Disk> PartitionLog<D> {
         let _paused = self.pause();
         self.drain().await?;
         self.check_cut(to)?;
-        if to == self.state.borrow().watermarks.log_end {
+        if to == self.state.borrow().sequencer.watermarks().log_end {
             // Nothing to take away but epochs that wrote nothing (SCENARIOS L12).
-            let before = {
-                let state = self.state.borrow();
-                (state.epochs.clone(), state.durable_epoch, state.committed_epoch)
-            };
-            self.state.borrow_mut().truncate_epochs(to);
-            let written = self.checkpoint_change(Intent::default()).await;
+            let before = self.state.borrow().sequencer.save_epochs();
+            self.state.borrow_mut().sequencer.truncate_epochs(to, None);
+            let written = self.persist_state().await;
             if written.is_err() {
-                let mut state = self.state.borrow_mut();
-                (state.epochs, state.durable_epoch, state.committed_epoch) = before;
+                self.state.borrow_mut().sequencer.restore_epochs(before);
             }
             return written.map(|()| to);
         }
@@ -55,13 +47,7 @@ impl<D: Disk> PartitionLog<D> {
         // From here on all of the log lies in closed segments; one without groups may begin behind the cut.
         self.roll_locked().await?;
         let producers = self.producers_below(to).await?;
-        let unused = self.put_back_unused();
-        let cut = Shortening::Cut { to, kept: self.find_cut(to).await?, at: None, producers };
-        let intent = Intent { shortening: Some(cut.clone()), ..Intent::default() };
-        self.checkpoint_change(intent).await?;
-        let mut removed = self.apply_cut(to, &cut, |state| state.truncate_epochs(to));
-        removed.extend(unused);
-        self.remove_segments(&removed).await;
+        self.drop_suffix(to, None, &producers).await?;
         Ok(to)
     }
 
@@ -73,50 +59,41 @@ impl<D: Disk> PartitionLog<D> {
         DueCut { last, at }: DueCut,
     ) -> Result<(), ChangeError> {
         let _changing = self.changing.lock().await;
-        if self.state.borrow().points().last() != last {
+        if self.state.borrow().sequencer.points().last() != last {
             return Ok(());
         }
         self.check_cut_by(epoch, at)?;
         let _paused = self.pause();
         self.drain().await?;
         self.check_cut_by(epoch, at)?;
-        let log_end = self.state.borrow().watermarks.log_end;
+        let log_end = self.state.borrow().sequencer.watermarks().log_end;
         tracing::info!(partition = %self.id, %at, %log_end, %epoch, "the log is cut to what was elected");
         if at.end == log_end {
             // Only markers go.
             {
                 let mut state = self.state.borrow_mut();
-                state.cut_epochs(at);
-                state.tail.restart(at);
+                state.sequencer.truncate_epochs(at.end, Some(at));
+                state.store.restart_cache(at);
             }
-            return self.checkpoint_change(Intent::default()).await;
+            return self.persist_state().await;
         }
         self.roll_locked().await?;
         self.keep_aside(at.end).await?;
-        let unused = self.put_back_unused();
-        let kept = self.find_cut(at.end).await?;
+
         // Nothing above `committed` has driven anything out of the table.
-        let producers = self.state.borrow().producers.entries_below(at.end);
-        let cut = Shortening::Cut { to: at.end, kept, at: Some(at), producers };
-        let intent = Intent { shortening: Some(cut.clone()), ..Intent::default() };
-        self.checkpoint_change(intent).await?;
-        let mut removed = self.apply_cut(at.end, &cut, |state| state.cut_epochs(at));
-        removed.extend(unused);
-        self.remove_segments(&removed).await;
-        Ok(())
+        let producers = self.state.borrow().sequencer.producers().entries_below(at.end);
+        self.drop_suffix(at.end, Some(at), &producers).await
     }
 
     /// Refuses a cut of an epoch that is over; one below what is committed ends this replica's part.
     fn check_cut_by(self: &Rc<Self>, epoch: Epoch, at: LogPoint) -> Result<(), ChangeError> {
         let (promised, guarded, log_start) = {
             let state = self.state.borrow();
-            if let Some(error) = &state.stopped {
-                return Err(ChangeError::Stopped { error: error.clone() });
-            }
-            if state.phase == Phase::Closed || state.doubt.is_halted {
+            state.lifecycle.check_open()?;
+            if state.fence.doubt().is_halted {
                 return Err(ChangeError::Closed);
             }
-            (state.promised, state.guarded_point(), state.watermarks.log_start)
+            (state.fence.promised(), state.guarded_point(), state.sequencer.watermarks().log_start)
         };
         if promised != epoch {
             return Err(ChangeError::Fenced { promised });
@@ -140,13 +117,13 @@ impl<D: Disk> PartitionLog<D> {
         self.drain().await?;
         let (last, guarded) = {
             let state = self.state.borrow();
-            (state.points().last(), state.guarded_point())
+            (state.sequencer.points().last(), state.guarded_point())
         };
         self.check_cut_by(epoch, last)?;
         {
             let state = self.state.borrow();
             // What came meanwhile, on a connection that is gone, may have brought the log further than its owner knew.
-            if state.points().has(to) && !state.must_begin_anew(to) {
+            if state.sequencer.points().has(to) && !state.must_begin_anew(to) {
                 return Ok(());
             }
         }
@@ -162,30 +139,17 @@ impl<D: Disk> PartitionLog<D> {
         let to = reset.to;
         self.roll_locked().await?;
         self.keep_aside(Offset::ZERO).await?;
-        let unused = self.put_back_unused();
         let producers =
             Producers::from_entries(&reset.producers, self.context.limits.producers_max);
-        let reset = Shortening::Reset(reset);
-        let intent = Intent { shortening: Some(reset.clone()), ..Intent::default() };
-        self.checkpoint_change(intent).await?;
-        let mut removed = {
+        let dropped = self.persist_reset(reset).await?;
+        {
             let mut state = self.state.borrow_mut();
-            let state = &mut *state;
-            let removed = reset.drop_segments(&mut state.closed, &mut state.quarantined);
-            reset.drop_epochs(&mut state.epochs);
-            state.watermarks = Watermarks::recovered(to.end, to.end, to.end);
-            (state.durable_epoch, state.committed_epoch) = (to.epoch, to.epoch);
-            state.producers = producers;
-            state.tail.restart(to);
-            state.stored = to.end;
-            state.cuts += 1;
-            state.phase = Phase::Idle;
-            self.publish(state);
-            self.publish_segments(state);
-            removed
-        };
-        removed.extend(unused);
-        self.remove_segments(&removed).await;
+            state.sequencer.reset(to, producers);
+            state.store.restart_cache(to);
+            state.lifecycle.make_idle();
+            self.publish(&state);
+        }
+        self.free(dropped).await;
         Ok(())
     }
 
@@ -193,12 +157,12 @@ impl<D: Disk> PartitionLog<D> {
         let state = self.state.borrow();
         self.check_change(&state)?;
         // No cut goes below `committed`, but for the one who has no replicas and no coordinator.
-        let end = state.watermarks.log_end;
+        let end = state.sequencer.watermarks().log_end;
         let start = match self.context.is_standalone() {
-            true => state.watermarks.log_start,
+            true => state.sequencer.watermarks().log_start,
             // Other replicas have, or will have, what this one has admitted.
-            false if state.leading.is_some() => end,
-            false => state.watermarks.committed,
+            false if state.role.is_leader() => end,
+            false => state.sequencer.watermarks().committed,
         };
         if to < start || to > end {
             return Err(ChangeError::OutOfRange { offset: to, start, end });
@@ -225,107 +189,35 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Finds what is kept of the closed segment that holds the last record before `to`; `None` when the cut
-    /// falls between two segments.
-    async fn find_cut(&self, to: Offset) -> Result<Option<ClosedSegment>, ChangeError> {
-        let holder = {
-            let state = self.state.borrow();
-            let place = state.closed.partition_point(|closed| closed.end_offset < to);
-            let holder = state.closed.get(place).copied();
-            holder.filter(|closed| closed.base_offset < to && closed.end_offset > to)
-        };
-        let Some(closed) = holder else { return Ok(None) };
-        let path = segment_path(&self.directory, closed.segment);
-        let disk = &self.context.disk;
-        let open = async || disk.open(&path, OpenMode::Read).await;
-        let file = match self.context.with_descriptor(open).await {
-            Ok(file) => file,
-            Err(error) => return Err(self.failed(error).await),
-        };
-        let last = Offset(to.0 - 1);
-        let index = load_index(disk, &file, &closed, last).await;
-        let entry = index.ok().and_then(|index| index.locate(last));
-        let first = SegmentCursor::first(closed.base_offset);
-        let mut position = entry.map_or(first, SegmentCursor::from).position;
-        let mut kept = ClosedSegment { end_offset: to, ..closed };
-        // Hops from header to header; the next header carries the chain behind the last group kept.
-        let mut is_behind = false;
-        while position < closed.end_position {
-            let block = self.context.allocate_waiting(BLOCK_BYTES).await;
-            let block = match file.read(block, position).await {
-                Ok(block) => block,
-                Err(error) => return Err(self.failed(error).await),
-            };
-            let header = GroupHeader::decode(block.as_slice()).ok();
-            let header = header.filter(|(header, _)| header.segment == closed.segment);
-            let Some((header, _)) = header else {
-                // Damage around the cut: keep the bytes, end the log by the offset alone.
-                return Ok(Some(ClosedSegment { state: SegmentState::Quarantined, ..kept }));
-            };
-            if is_behind {
-                kept.last_chain = header.chain;
-                return Ok(Some(kept));
-            }
-            if header.next_offset >= to {
-                kept.end_position = header.end_position();
-                is_behind = true;
-            }
-            position = header.end_position();
-        }
-        Ok(Some(kept))
-    }
-
-    /// Ends the log at `to` in memory, as its checkpoint does already. Returns the segments that hold nothing of it any
-    /// more.
-    fn apply_cut(
+    /// Drops the records from `to` on; `last` is the last entry that stays, if an epoch names it. The caller holds `changing`, and has drained and rolled the log.
+    async fn drop_suffix(
         &self,
         to: Offset,
-        cut: &Shortening,
-        cut_epochs: impl FnOnce(&mut LogState<D>),
-    ) -> Vec<ClosedSegment> {
-        let mut state = self.state.borrow_mut();
-        let state = &mut *state;
-        let removed = cut.drop_segments(&mut state.closed, &mut state.quarantined);
-        if let Shortening::Cut { kept, producers, .. } = cut {
-            kept.iter().for_each(|kept| self.read_segments.forget(kept.segment));
-            if to < state.watermarks.committed {
-                state.producers =
-                    Producers::from_entries(producers, self.context.limits.producers_max);
+        last: Option<LogPoint>,
+        producers: &[ProducerEntry],
+    ) -> Result<(), ChangeError> {
+        let dropped = self.persist_truncation(to, last, producers).await?;
+        {
+            let mut state = self.state.borrow_mut();
+            if to < state.sequencer.watermarks().committed {
                 self.status.cuts.note(to);
             }
+            let producers_max = self.context.limits.producers_max;
+            state
+                .sequencer
+                .truncate(to, last, || Producers::from_entries(producers, producers_max));
+            let end = state.sequencer.durable_point();
+            state.store.restart_cache(end);
+            state.lifecycle.make_idle();
         }
-        state.producers.truncate(to);
         if self.context.is_standalone() {
-            // The next append takes a new epoch, so that an epoch and an offset never name two
-            // records.
-            state.owned = None;
+            // The next append takes a new epoch, so that an epoch and an offset never name two records.
+            self.resign();
         }
-        cut_epochs(state);
-        state.watermarks.truncate(to);
-        state.stored = to;
-        let end = LogPoint::new(state.durable_epoch, to);
-        state.tail.restart(end);
-        state.cuts += 1;
-        state.phase = Phase::Idle;
-        self.publish(state);
-        self.publish_segments(state);
-        // Who waits at an end that is no more hears of it now: later the log may have grown past it again, with other records.
+        self.publish(&self.state.borrow());
+        // Readers at the old end learn of it now: later the log may have grown past that offset again, with other records.
         self.tail_moved.notify_waiters();
-        removed
-    }
-}
-
-impl<D: Disk> LogState<D> {
-    /// Forgets the markers behind `at`; the log is drained.
-    fn cut_epochs(&mut self, at: LogPoint) {
-        self.epochs.cut(at);
-        self.durable_epoch = at.epoch;
-    }
-
-    /// Forgets the epochs that a cut to `to` takes away; the log is drained.
-    fn truncate_epochs(&mut self, to: Offset) {
-        self.epochs.truncate(to);
-        self.durable_epoch = self.epochs.last().map_or(Epoch::NONE, |last| last.epoch);
-        self.committed_epoch = self.committed_epoch.min(self.durable_epoch);
+        self.free(dropped).await;
+        Ok(())
     }
 }

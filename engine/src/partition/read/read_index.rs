@@ -26,11 +26,11 @@ impl<D: Disk> PartitionLog<D> {
         let (epoch, ask) = {
             let mut state = self.state.borrow_mut();
             let epoch = self.owned_epoch(&state)?;
-            let Some(leading) = &mut state.leading else { return Ok(()) };
-            if !leading.is_ready {
+            let Some(leading) = state.role.leader_mut() else { return Ok(()) };
+            if !leading.is_ready() {
                 return Err(ReadError::Busy { retry_after: ROUND_RETRY_AFTER });
             }
-            (epoch, leading.progress.ask_all())
+            (epoch, leading.ask_all())
         };
         self.context.note_news(self);
         let round = self.confirmed(epoch, &ask);
@@ -49,8 +49,8 @@ impl<D: Disk> PartitionLog<D> {
                 if self.owned_epoch(&state)? != epoch {
                     return Err(ReadError::NotOwner);
                 }
-                let leading = state.leading.as_ref().ok_or(ReadError::NotOwner)?;
-                if leading.progress.is_answered(ask, needs_quorum) {
+                let leading = state.role.leader().ok_or(ReadError::NotOwner)?;
+                if leading.progress().is_answered(ask, needs_quorum) {
                     return Ok(());
                 }
             }

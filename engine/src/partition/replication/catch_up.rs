@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::select;
 
-use super::entry_source::{NoEntries, Piece};
+use super::entries::Piece;
+use super::entry_source::NoEntries;
 use crate::format::Member;
 use crate::id::Offset;
 use crate::io::disk::Disk;
@@ -96,17 +97,17 @@ impl<D: Disk> PartitionLog<D> {
         let link = self.context.link(member.node);
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
-        let Some(leading) = &mut state.leading else { return Next::Over };
-        let copy = leading.progress.copy(member);
+        let Some(leading) = state.role.leader_mut() else { return Next::Over };
+        let copy = leading.replica(member);
         let Some(copy) = copy.filter(|copy| copy.stage == Stage::CatchingUp) else {
             return Next::Over;
         };
-        if state.tail.reaches(copy.sent) {
-            copy.stage = Stage::Following;
+        if state.store.cache().reaches(copy.sent) {
+            copy.resume_streaming();
             self.context.note_news(self);
             return Next::Over;
         }
-        match copy.has_room() && !self.context.is_link_full(&link) {
+        match copy.has_room() && !self.context.connections.is_full(&link) {
             true => Next::Send(Sent { member, number: copy.number, to: copy.sent }),
             false => Next::Wait,
         }
@@ -128,7 +129,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let offsets = sent.to.end..piece.after.end;
         if let Some(bytes) = self.hand_over(sent, piece) {
-            let log_end = self.state.borrow().watermarks.log_end;
+            let log_end = self.state.borrow().sequencer.watermarks().log_end;
             self.rest_after(lag.gained_bytes(offsets, bytes, log_end)).await;
         }
         Ok(())
@@ -137,10 +138,11 @@ impl<D: Disk> PartitionLog<D> {
     /// Puts a piece on the link, unless the copy was sent something else while it was read.
     fn hand_over(&self, sent: Sent, piece: Piece) -> Option<usize> {
         let mut state = self.state.borrow_mut();
-        let (committed, log_start) = (state.committed_point(), state.watermarks.log_start);
-        let leading = state.leading.as_mut()?;
-        let epoch = leading.epoch;
-        let copy = leading.progress.copy(sent.member)?;
+        let (committed, log_start) =
+            (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
+        let leading = state.role.leader_mut()?;
+        let epoch = leading.epoch();
+        let copy = leading.replica(sent.member)?;
         if !sent.is_current(copy) {
             return None;
         }
@@ -165,14 +167,12 @@ impl<D: Disk> PartitionLog<D> {
     fn reset_copy(self: &Rc<Self>, sent: Sent, to: LogPoint) {
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
-        let Some(leading) = &mut state.leading else { return };
-        let epoch = leading.epoch;
-        let copy = leading.progress.copy(sent.member);
+        let Some(leading) = state.role.leader_mut() else { return };
+        let epoch = leading.epoch();
+        let copy = leading.replica(sent.member);
         let Some(copy) = copy.filter(|copy| sent.is_current(copy)) else { return };
-        copy.stage = Stage::Resetting;
-        copy.send_from(to);
-        let number = copy.note_sent(to, 0);
-        let producers = state.producers.entries_below(to.end);
+        let number = copy.begin_reset(to);
+        let producers = state.sequencer.producers().entries_below(to.end);
         let body = Body::Reset { number, reset: Reset { to, producers } };
         self.context.link(sent.member.node).send(self.message(epoch, body));
     }

@@ -4,23 +4,14 @@ use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
 
+use super::entries::Piece;
 use crate::format::{BATCH_HEADER_BYTES, BatchHeader, BatchStamp, StoredBatch};
 use crate::id::Offset;
 use crate::io::disk::Disk;
 use crate::partition::api::read::ReadError;
 use crate::partition::log::PartitionLog;
-use crate::partition::store::read::disk_read::{Part, Patience, Reach};
-use crate::partition::write::admission::LIMIT_RETRY_AFTER;
 use crate::replica::LogPoint;
 use crate::replica::message::Entries;
-use crate::segment::{PayloadCheck, SegmentReadAnswer};
-
-/// Entries that follow each other, and the point behind them.
-#[derive(Debug)]
-pub(crate) struct Piece {
-    pub(crate) entries: Entries,
-    pub(crate) after: LogPoint,
-}
 
 /// Why there are no entries behind a point.
 #[derive(Debug, thiserror::Error)]
@@ -30,19 +21,6 @@ pub(crate) enum NoEntries {
     Trimmed { first: LogPoint },
     #[error(transparent)]
     Read(#[from] ReadError),
-}
-
-/// Finds where in `bytes`, whole batches that follow each other, the first one begins that ends behind `point`.
-pub(crate) fn position_behind(bytes: &[u8], point: LogPoint) -> usize {
-    let mut at = 0;
-    while at < bytes.len() {
-        let header = BatchHeader::decode(&bytes[at..]).expect("we wrote these batches");
-        if LogPoint::new(header.stamp.epoch, header.next_offset()) > point {
-            break;
-        }
-        at += header.total_bytes();
-    }
-    at
 }
 
 impl<D: Disk> PartitionLog<D> {
@@ -61,20 +39,22 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<Piece, NoEntries> {
         let first = {
             let state = self.state.borrow();
-            if let Some(piece) = state.tail.after(point, until, bytes_max) {
+            if let Some(piece) = state.store.cache().after(point, until, bytes_max) {
                 return Ok(piece);
             }
-            (point.end < state.watermarks.log_start).then(|| state.points().first())
+            (point.end < state.sequencer.watermarks().log_start)
+                .then(|| state.sequencer.points().first())
         };
         let Some(first) = first else {
             return Ok(self.stored_entries(point, until, bytes_max).await?);
         };
-        let in_memory = self.state.borrow().tail.after(first, until, bytes_max);
+        let in_memory = self.state.borrow().store.cache().after(first, until, bytes_max);
         let piece = match in_memory {
             Some(piece) => piece,
             None => self.stored_entries(first, until, bytes_max).await?,
         };
-        if piece.entries.parts.is_empty() && self.state.borrow().points().last() != first {
+        if piece.entries.parts.is_empty() && self.state.borrow().sequencer.points().last() != first
+        {
             // On their way from memory to a segment: where the first of them begins is seen there.
             return Ok(Piece {
                 entries: Entries { before: point, parts: Vec::new() },
@@ -100,7 +80,7 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<Piece, ReadError> {
         let (marker, records_end) = {
             let state = self.state.borrow();
-            let points = state.points();
+            let points = state.sequencer.points();
             (points.marker_after(point), points.records_end(point))
         };
         let is_wanted = |after: &LogPoint| until.is_none_or(|until| *after <= until);
@@ -123,30 +103,6 @@ impl<D: Disk> PartitionLog<D> {
             piece.entries.parts.push(StoredBatch::bytes(batch).clone());
         }
         Ok(piece)
-    }
-
-    /// Reads batches from a segment for another replica: above `committed`, too, and never damaged ones.
-    pub(crate) async fn read_for_replica(
-        self: &Rc<Self>,
-        from: Offset,
-        bytes_max: usize,
-    ) -> Result<Vec<StoredBatch>, ReadError> {
-        let cuts = self.state.borrow().cuts;
-        let (payloads, patience, reach) = (PayloadCheck::Later, Patience::Waits, Reach::Durable);
-        let part = Part { from, bytes_max, payloads, patience, reach, cuts };
-        let mut answer = self.read_segment(part).await?;
-        let is_whole = |found: &SegmentReadAnswer| {
-            found.batches.iter().all(|batch| batch.check_payload().is_ok())
-        };
-        if !answer.as_ref().is_none_or(is_whole) {
-            // The disk is to say once more what is there, and where the damage is.
-            let part = Part { payloads: PayloadCheck::Now, ..part };
-            answer = self.read_segment(part).await?;
-        }
-        if self.state.borrow().cuts != cuts {
-            return Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER });
-        }
-        Ok(answer.map(|found| found.batches).unwrap_or_default())
     }
 }
 

@@ -9,15 +9,15 @@ use std::time::Duration;
 use futures_util::future::select;
 
 use super::entry_source::NoEntries;
-use crate::format::Descriptor;
 use crate::id::{Epoch, NodeId, Offset};
 use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::grant::GrantError;
 use crate::partition::fencing::events::GateEvent;
+use crate::partition::fencing::role::StepDown;
 use crate::partition::lifecycle::start::TakeUp;
 use crate::partition::lifecycle::truncate::DueCut;
-use crate::partition::log::{PartitionLog, Phase};
+use crate::partition::log::PartitionLog;
 use crate::replica::LogPoint;
 use crate::replica::message::{Append, Body, Entries, Reset, Unable};
 use crate::replica::outbox::Outbox;
@@ -31,17 +31,6 @@ const FETCH_WAIT: Duration = Duration::from_secs(1);
 /// How often all replicas are asked, and the pause in between, before nobody can supply the point.
 const ROUNDS_MAX: u32 = 40;
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
-
-/// An epoch that is promised here, and whose owner this node will be.
-#[derive(Debug)]
-pub(crate) struct TakingOver {
-    pub(crate) epoch: Epoch,
-    /// Who may have what is missing.
-    sources: Vec<NodeId>,
-    /// Who was asked, and the answer once there is one.
-    asked: Option<NodeId>,
-    answer: Option<Body>,
-}
 
 /// Why the log does not end at the point that won.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,13 +64,6 @@ enum Gap {
     },
 }
 
-impl TakingOver {
-    pub(crate) fn new(epoch: Epoch, descriptor: &Descriptor) -> TakingOver {
-        let sources = descriptor.nodes_beside(epoch.node());
-        TakingOver { epoch, sources, asked: None, answer: None }
-    }
-}
-
 impl<D: Disk> PartitionLog<D> {
     /// Brings the log to `start`, then writes the marker and leads.
     pub(crate) fn take_over_in_background(
@@ -90,7 +72,7 @@ impl<D: Disk> PartitionLog<D> {
         start: LogPoint,
         elected_itself: bool,
     ) {
-        self.context.use_links(self);
+        self.context.connections.subscribe(self.id, self);
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             let epoch = take_up.epoch;
@@ -103,13 +85,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn end_taking_over(&self, epoch: Epoch, begun: Result<(), Unreached>) {
-        {
-            let mut state = self.state.borrow_mut();
-            state.taking_over.take_if(|own| own.epoch == epoch);
-            if begun.is_err() {
-                state.following.take_if(|own| own.epoch == epoch);
-            }
-        }
+        self.step_down(&StepDown::Reconciled { epoch, has_failed: begun.is_err() });
         let partition = self.id;
         let event = match begun {
             Ok(()) | Err(Unreached::Ended) => return,
@@ -149,9 +125,9 @@ impl<D: Disk> PartitionLog<D> {
         }
         if !self.is_taking_over(epoch) {
             // It was given back while the disk took its time, and others rely on that.
-            let mut state = self.state.borrow_mut();
-            state.owned.take_if(|owned| owned.epoch == epoch);
-            self.publish(&state);
+            if self.state.borrow().role.owns(epoch) {
+                self.resign();
+            }
             return Err(Unreached::Ended);
         }
         self.lead(start, elected_itself);
@@ -160,11 +136,9 @@ impl<D: Disk> PartitionLog<D> {
 
     fn is_taking_over(&self, epoch: Epoch) -> bool {
         let state = self.state.borrow();
-        let is_same = state.taking_over.as_ref().is_some_and(|own| own.epoch == epoch);
-        is_same
-            && state.promised == epoch
-            && state.stopped.is_none()
-            && state.phase != Phase::Closed
+        state.role.is_reconciling(epoch)
+            && state.fence.promised() == epoch
+            && !state.lifecycle.has_ended()
     }
 
     /// Makes the log end at exactly `start`.
@@ -181,7 +155,7 @@ impl<D: Disk> PartitionLog<D> {
                     from = None;
                 }
                 Gap::Beyond => {
-                    let last = self.state.borrow().points().last();
+                    let last = self.state.borrow().sequencer.points().last();
                     self.cut_to(epoch, DueCut { last, at: start }).await.map_err(unreached)?;
                 }
                 Gap::Missing { from: after } => {
@@ -194,11 +168,11 @@ impl<D: Disk> PartitionLog<D> {
                         }
                     };
                     let before = entries.before;
-                    if self.state.borrow().points().has(before) {
+                    if self.state.borrow().sequencer.points().has(before) {
                         self.take_fetched(epoch, entries).await?;
                         from = None;
                     } else {
-                        from = Some(self.state.borrow().points().floor(before));
+                        from = Some(self.state.borrow().sequencer.points().floor(before));
                     }
                 }
             }
@@ -207,7 +181,7 @@ impl<D: Disk> PartitionLog<D> {
 
     fn gap(&self, start: LogPoint, from: Option<LogPoint>) -> Gap {
         let state = self.state.borrow();
-        let points = state.points();
+        let points = state.sequencer.points();
         if points.last() == start {
             return Gap::None;
         }
@@ -227,8 +201,8 @@ impl<D: Disk> PartitionLog<D> {
         after: LogPoint,
         until: LogPoint,
     ) -> Result<Supplied, Unreached> {
-        let sources = match &self.state.borrow().taking_over {
-            Some(taking) => taking.sources.clone(),
+        let sources = match self.state.borrow().role.reconciliation() {
+            Some(taking) => taking.sources().to_vec(),
             None => return Err(Unreached::Ended),
         };
         for _ in 0..ROUNDS_MAX {
@@ -259,9 +233,8 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Option<Body> {
         let link = self.context.link(node);
         link.storage()?;
-        if let Some(taking) = &mut self.state.borrow_mut().taking_over {
-            taking.asked = Some(node);
-            taking.answer = None;
+        if let Some(taking) = self.state.borrow_mut().role.reconciliation_mut() {
+            taking.ask(node);
         }
         link.send(self.message(epoch, Body::Fetch { after, until }));
         let answered = async {
@@ -269,9 +242,9 @@ impl<D: Disk> PartitionLog<D> {
                 let progress = self.progress.notified();
                 {
                     let mut state = self.state.borrow_mut();
-                    let taking = state.taking_over.as_mut()?;
-                    if taking.answer.is_some() || link.storage().is_none() {
-                        return taking.answer.take();
+                    let answer = state.role.reconciliation_mut()?.take_answer();
+                    if answer.is_some() || link.storage().is_none() {
+                        return answer;
                     }
                 }
                 progress.await;
@@ -286,15 +259,13 @@ impl<D: Disk> PartitionLog<D> {
     /// Takes the answer to [`ask`](Self::ask); gives back what is for the owner of an epoch.
     pub(crate) fn hear_to_take_over(&self, node: NodeId, epoch: Epoch, body: Body) -> Option<Body> {
         let mut state = self.state.borrow_mut();
-        let is_asked = |own: &&mut TakingOver| own.epoch == epoch && own.asked == Some(node);
-        let is_answer = matches!(body, Body::Fetched(_) | Body::Unable(_) | Body::Reset { .. });
-        let taking = state.taking_over.as_mut().filter(is_asked).filter(|_| is_answer);
-        let Some(taking) = taking else { return Some(body) };
-        taking.asked = None;
-        taking.answer = Some(body);
+        let Some(taking) = state.role.reconciliation_mut() else { return Some(body) };
+        let other = taking.receive(node, epoch, body);
         drop(state);
-        self.progress.notify_waiters();
-        None
+        if other.is_none() {
+            self.progress.notify_waiters();
+        }
+        other
     }
 
     /// Appends what was fetched as a follower would, and waits until it is durable.
@@ -310,17 +281,18 @@ impl<D: Disk> PartitionLog<D> {
         self.follow_owner(epoch, append, &to_nobody);
         loop {
             let progress = self.progress.notified();
-            if !self.is_taking_over(epoch) || self.state.borrow().doubt.is_halted {
+            if !self.is_taking_over(epoch) || self.state.borrow().fence.doubt().is_halted {
                 return Err(Unreached::Ended);
             }
             {
                 let state = self.state.borrow();
-                if state.no_room.is_some() {
+                if state.lifecycle.no_room().is_some() {
                     return Err(Unreached::NoRoom);
                 }
-                let is_waiting = state.following.as_ref().is_some_and(|own| own.has_waiting());
-                // In a segment or in the journal.
-                if !is_waiting && state.durable_point() == state.points().last() {
+                let is_waiting = state.role.follower().is_some_and(|own| own.has_waiting());
+
+                if !is_waiting && state.sequencer.durable_point() == state.sequencer.points().last()
+                {
                     return Ok(());
                 }
             }
@@ -340,8 +312,8 @@ impl<D: Disk> PartitionLog<D> {
         self.context.runtime.spawn(Box::pin(async move {
             let from = {
                 let state = log.state.borrow();
-                let points = state.points();
-                let is_out = state.stopped.is_some() || state.doubt.is_halted;
+                let points = state.sequencer.points();
+                let is_out = state.lifecycle.is_stopped() || state.fence.doubt().is_halted;
                 (points.has(until) && !is_out).then(|| points.floor(after))
             };
             let piece = match from {
@@ -351,9 +323,9 @@ impl<D: Disk> PartitionLog<D> {
             let body = match piece {
                 Some(Ok(piece)) => Body::Fetched(piece.entries),
                 Some(Err(NoEntries::Trimmed { first: to }))
-                    if log.state.borrow().is_confirmed() =>
+                    if log.state.borrow().fence.is_confirmed() =>
                 {
-                    let producers = log.state.borrow().producers.entries_below(to.end);
+                    let producers = log.state.borrow().sequencer.producers().entries_below(to.end);
                     Body::Reset { number: 0, reset: Reset { to, producers } }
                 }
                 _ => Body::Unable(Unable::NotThere),

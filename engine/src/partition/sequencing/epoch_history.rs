@@ -32,6 +32,15 @@ impl EpochHistory {
         history
     }
 
+    /// The history of an empty log that continues at `start`.
+    pub(crate) fn starting_at(start: LogPoint) -> EpochHistory {
+        let mut history = EpochHistory::default();
+        if start != LogPoint::START {
+            history.push(start.epoch, start.end);
+        }
+        history
+    }
+
     /// Notes that `epoch` starts at `start`. The same epoch again changes nothing.
     ///
     /// An epoch that wrote no record is replaced by the next one at the same offset, except the first of the

@@ -3,4 +3,5 @@
 pub mod epoch_history;
 pub mod log_match;
 pub mod producers;
+pub(crate) mod sequencer;
 pub mod watermarks;

@@ -12,7 +12,7 @@ use crate::format::{BatchHeader, BatchKind, StoredBatch};
 use crate::id::{Epoch, Offset};
 use crate::io::arena::SharedExtent;
 use crate::io::clock::WallTime;
-use crate::partition::replication::entry_source::{Piece, position_behind};
+use crate::partition::replication::entries::{Piece, position_behind};
 use crate::replica::LogPoint;
 use crate::replica::message::Entries;
 use crate::segment::Sharing;

@@ -3,20 +3,15 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::reservation::AppendBatch;
+use super::batch::AppendBatch;
+use super::pipeline::{AckAt, AppendReply, PendingAck, WaitingAppend};
 use crate::format::{BATCH_BYTES_MAX, GROUP_HEADER_BYTES, ProducerEntry};
 use crate::id::Epoch;
 use crate::io::disk::Disk;
-use crate::partition::api::append::{AppendError, AppendOptions, Appended, Durability};
+use crate::partition::api::append::{AppendError, Appended, Durability};
 use crate::partition::fencing::authority::Shut;
-use crate::partition::log::{
-    AppendReply, LogState, PartitionLog, PendingAck, Phase, WaitingAppend,
-};
-use crate::partition::sequencing::producers::Verdict;
-use crate::partition::store::segments::fit::has_room;
-
-/// How long a caller that met a limit should wait: a few durable writes.
-pub(crate) const LIMIT_RETRY_AFTER: Duration = Duration::from_millis(1);
+use crate::partition::log::{LogState, PartitionLog};
+use crate::resources::LIMIT_RETRY_AFTER;
 
 /// How long a caller that met an epoch about to begin should wait: a few writes and messages.
 const READY_RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -37,36 +32,12 @@ pub(crate) enum Admission {
     Waits,
 }
 
-/// Where a batch belongs.
-pub(crate) enum Place {
-    AtTheEnd {
-        epoch: Epoch,
-    },
-    /// It was appended before.
-    Taken(ProducerEntry),
-}
-
-/// What a producer is told whose batch is not the next one.
-fn refusal(verdict: Verdict, got: u64) -> AppendError {
-    match verdict {
-        Verdict::Gap { expected } => AppendError::OutOfOrder { expected, got },
-        Verdict::Fenced { epoch } => AppendError::ProducerFenced { epoch },
-        Verdict::Forgotten { oldest } => AppendError::AlreadyAppended { oldest, got },
-        Verdict::New | Verdict::Repeated(_) => unreachable!("these are not refused"),
-    }
-}
-
 impl<D: Disk> PartitionLog<D> {
     /// Checks everything that can refuse a batch before it gets an offset.
     pub(crate) fn judge(&self, batch: &AppendBatch) -> Result<Admission, AppendError> {
         let state = self.state.borrow();
         let limits = &self.context.limits;
-        if let Some(error) = &state.stopped {
-            return Err(AppendError::Stopped { error: error.clone() });
-        }
-        if state.phase == Phase::Closed {
-            return Err(AppendError::Closed);
-        }
+        state.lifecycle.check_open()?;
         if batch.is_empty() {
             return Err(AppendError::EmptyBatch);
         }
@@ -78,25 +49,24 @@ impl<D: Disk> PartitionLog<D> {
         if !self.context.is_standalone() {
             self.check_gate(&state)?;
         }
-        if state.phase == Phase::Running
-            && !state.is_paused
-            && state.waiting.is_empty()
-            && has_room(&state, batch.bytes())
-            && self.context.appends_in_flight.get() < limits.appends_in_flight_max
-            && state.gather.bytes() < limits.gathered_bytes_max
+        if state.lifecycle.is_admitting()
+            && state.pipeline.waiting() == 0
+            && state.store.has_room(batch.bytes())
+            && self.context.load.appends.get() < limits.appends_in_flight_max
+            && state.store.buffered_bytes() < limits.gathered_bytes_max
         {
             return Ok(Admission::Now);
         }
-        if let Some(no_room) = &state.no_room {
+        if let Some(no_room) = state.lifecycle.no_room() {
             return Err(AppendError::DiskFull {
                 path: no_room.path.clone(),
                 available_bytes: no_room.available_bytes,
                 needed_bytes: no_room.needed_bytes,
             });
         }
-        let gathered = state.gather.bytes() + state.waiting_bytes;
+        let gathered = state.store.buffered_bytes() + state.pipeline.waiting_bytes();
         if (gathered > 0 && gathered + batch.bytes() > limits.gathered_bytes_max)
-            || self.context.appends_in_flight.get() >= limits.appends_in_flight_max
+            || self.context.load.appends.get() >= limits.appends_in_flight_max
         {
             return Err(AppendError::Busy { retry_after: LIMIT_RETRY_AFTER });
         }
@@ -118,9 +88,9 @@ impl<D: Disk> PartitionLog<D> {
             Shut::LeaseExpired { epoch } => AppendError::LeaseExpired { epoch },
         });
         // Elected is not ready (`PROTOCOL.md` 10).
-        let is_beginning = state.taking_over.is_some()
-            || state.leading.as_ref().is_some_and(|leading| !leading.is_ready);
-        match is_beginning && admitted.is_ok() | state.taking_over.is_some() {
+        match state.role.reconciliation().is_some()
+            || (admitted.is_ok() && state.role.awaits_quorum())
+        {
             true => Err(AppendError::NotReady { retry_after: READY_RETRY_AFTER }),
             false => admitted,
         }
@@ -130,41 +100,8 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) fn is_ahead(&self, state: &LogState<D>) -> bool {
         let arena = self.context.disk.arena().capacity_bytes();
         let limit = self.context.limits.gathered_bytes_max / 4;
-        state.gather.bytes() > ACCEPTED_AHEAD_BYTES.min(limit).min(arena / ACCEPTED_ARENA_SHARE)
-    }
-
-    /// Finds whether the batch may go to the end of the log, or lies in it already.
-    pub(crate) fn find_place(
-        &self,
-        state: &LogState<D>,
-        batch: &AppendBatch,
-        options: AppendOptions,
-    ) -> Result<Place, AppendError> {
-        let epoch = self.check_gate(state)?;
-        match state.producers.judge(options.producer) {
-            Verdict::New => {
-                let forgotten = state.producers.may_have_forgotten(options.producer);
-                if let Some(below) = forgotten.filter(|_| !options.is_first_try) {
-                    return Err(AppendError::ProducerForgotten { below });
-                }
-            }
-            Verdict::Repeated(first) if first.records != batch.records() => {
-                let (sequence, records) = (first.producer.sequence, first.records);
-                return Err(AppendError::SequenceReused { sequence, records });
-            }
-            Verdict::Repeated(first) => return Ok(Place::Taken(first)),
-            refused => return Err(refusal(refused, options.producer.sequence)),
-        }
-        let log_end = state.watermarks.log_end;
-        if let Some(expected) = options.expected_offset
-            && expected != log_end
-        {
-            return Err(AppendError::OffsetMismatch { expected, log_end });
-        }
-        if log_end.checked_add(u64::from(batch.records())).is_none() {
-            return Err(AppendError::OffsetsExhausted { log_end });
-        }
-        Ok(Place::AtTheEnd { epoch })
+        state.store.buffered_bytes()
+            > ACCEPTED_AHEAD_BYTES.min(limit).min(arena / ACCEPTED_ARENA_SHARE)
     }
 
     /// Answers a repeated append what its first try was answered, or will be: never earlier.
@@ -181,16 +118,15 @@ impl<D: Disk> PartitionLog<D> {
         self.context.counters.repeated.add(1);
         let is_answered = match durability {
             Durability::Accepted => true,
-            Durability::Local => end <= state.watermarks.durable,
-            Durability::Committed => end <= state.watermarks.committed,
+            Durability::Local => end <= state.sequencer.watermarks().durable,
+            Durability::Committed => end <= state.sequencer.watermarks().committed,
         };
         if is_answered {
             reply.send(Ok(appended));
             return;
         }
-        let acks = state.acks_of(durability);
-        let place = acks.partition_point(|ack| ack.end <= end);
-        acks.insert(place, PendingAck { appended, end, reply });
+        let at = AckAt::of(durability, state.role.is_leader());
+        state.pipeline.insert_ack(at, PendingAck { appended, end, reply });
         self.count_append(1);
     }
 
@@ -199,20 +135,17 @@ impl<D: Disk> PartitionLog<D> {
         loop {
             let append = {
                 let mut state = self.state.borrow_mut();
-                let Some(first) = state.waiting.front() else { return };
-                let bytes = first.batch.bytes();
-                let is_admitting = state.phase == Phase::Running
-                    && !state.is_paused
-                    && state.gather.bytes() < self.context.limits.gathered_bytes_max;
-                if !is_admitting {
+                let Some(bytes) = state.pipeline.next_waiting_bytes() else { return };
+                let is_full =
+                    state.store.buffered_bytes() >= self.context.limits.gathered_bytes_max;
+                if !state.lifecycle.is_admitting() || is_full {
                     return;
                 }
-                if !has_room(&state, bytes) {
-                    state.wanted_bytes = state.wanted_bytes.max(bytes);
+                if !state.store.has_room(bytes) {
+                    state.store.want_room(bytes);
                     return;
                 }
-                state.waiting_bytes -= bytes;
-                state.waiting.pop_front().expect("the front was just seen")
+                state.pipeline.pop_waiting().expect("an append is waiting")
             };
             self.uncount_appends(1);
             let WaitingAppend { batch, options, reply } = append;
@@ -224,11 +157,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Refuses what waited.
     pub(crate) fn refuse_waiting(&self, error: &AppendError) {
-        let waiting = {
-            let mut state = self.state.borrow_mut();
-            state.waiting_bytes = 0;
-            std::mem::take(&mut state.waiting)
-        };
+        let waiting = self.state.borrow_mut().pipeline.take_waiting();
         self.uncount_appends(waiting.len());
         for append in waiting {
             append.reply.send(Err(error.clone()));
@@ -236,14 +165,14 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     pub(crate) fn count_append(&self, count: usize) {
-        let in_flight = self.context.appends_in_flight.get() + count;
-        self.context.appends_in_flight.set(in_flight);
-        self.context.counters.appends_in_flight.set(in_flight as u64);
+        let appends = &self.context.load.appends;
+        appends.add(count);
+        self.context.counters.appends_in_flight.set(appends.get() as u64);
     }
 
     pub(crate) fn uncount_appends(&self, count: usize) {
-        let in_flight = self.context.appends_in_flight.get() - count;
-        self.context.appends_in_flight.set(in_flight);
-        self.context.counters.appends_in_flight.set(in_flight as u64);
+        let appends = &self.context.load.appends;
+        appends.subtract(count);
+        self.context.counters.appends_in_flight.set(appends.get() as u64);
     }
 }

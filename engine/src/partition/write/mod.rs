@@ -3,5 +3,6 @@
 pub(crate) mod acknowledge;
 pub(crate) mod admission;
 pub(crate) mod append;
-pub(crate) mod linger;
+pub(crate) mod batch;
+pub(crate) mod pipeline;
 pub(crate) mod reservation;

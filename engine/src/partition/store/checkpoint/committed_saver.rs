@@ -12,8 +12,7 @@ use std::time::Duration;
 use super::snapshot::Intent;
 use crate::id::{Offset, PartitionId};
 use crate::io::disk::Disk;
-use crate::partition::context::LogContext;
-use crate::partition::log::{PartitionLog, Phase};
+use crate::partition::log::{LogContext, PartitionLog};
 
 /// The time between two rounds. An idle partition is saved in the second round that sees it.
 const ROUND_PAUSE: Duration = Duration::from_millis(750);
@@ -71,7 +70,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     fn due_logs(&self, schedule: &mut Schedule) -> Vec<Weak<PartitionLog<D>>> {
-        let logs = self.logs();
+        let logs = self.members.all();
         let unsaved = logs.iter().filter_map(|log| Some((log.id, log.unsaved_committed()?)));
         let due = schedule.round(unsaved);
         logs.iter().filter(|log| due.contains(&log.id)).map(Rc::downgrade).collect()
@@ -83,11 +82,12 @@ impl<D: Disk> PartitionLog<D> {
     /// its whole log for committed.
     fn unsaved_committed(&self) -> Option<Offset> {
         let state = self.state.borrow();
-        let is_replicated = state.descriptor.as_ref().is_some_and(|it| it.set.members.len() > 1);
-        let is_open = state.phase != Phase::Closed && state.stopped.is_none();
-        let committed = state.watermarks.committed.min(state.watermarks.durable);
+        let is_replicated = state.fence.descriptor().is_some_and(|it| it.set.members.len() > 1);
+        let is_open = !state.lifecycle.has_ended();
+        let committed =
+            state.sequencer.watermarks().committed.min(state.sequencer.watermarks().durable);
         // A checkpoint that is being written holds the offset of a moment ago.
-        let saved = self.checkpoints.try_lock().ok()?.committed();
+        let saved = self.files.checkpoints.try_lock().ok()?.committed();
         (is_replicated && is_open && committed > saved).then_some(committed)
     }
 

@@ -9,8 +9,8 @@ use crate::id::{Offset, PartitionName, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::journal::ReplayError;
 use crate::partition::api::open_report::{SetAside, SetAsideReason};
-use crate::partition::context::LogContext;
-use crate::partition::store::recovery::open::failed;
+use crate::partition::context::ShardContext;
+use crate::resources::ShardMember;
 
 /// The name of the checkpoint's file.
 pub(crate) const CHECKPOINT: &str = "checkpoint";
@@ -90,8 +90,8 @@ impl CheckpointStore {
     }
 
     /// Reads the checkpoint to be believed. It may not be durable: sync its file before anything is done about it.
-    pub(crate) async fn load<D: Disk>(
-        context: &LogContext<D>,
+    pub(crate) async fn load<D: Disk, L: ShardMember>(
+        context: &ShardContext<D, L>,
         directory: &Path,
     ) -> Result<(CheckpointStore, Checkpoint), OpenLogError> {
         let content = context.disk.read_file(&directory.join(CHECKPOINT)).await;
@@ -145,9 +145,9 @@ impl CheckpointStore {
 
     /// Makes a checkpoint durable, in both slots: one that is damaged later must leave the same state in the
     /// other, never an older one. After an error the one before it may still stand.
-    pub(crate) async fn write<D: Disk>(
+    pub(crate) async fn write<D: Disk, L: ShardMember>(
         &mut self,
-        context: &LogContext<D>,
+        context: &ShardContext<D, L>,
         checkpoint: &Checkpoint,
     ) -> Result<(), DiskError> {
         assert!(checkpoint.sequence == self.next_sequence());
@@ -157,7 +157,7 @@ impl CheckpointStore {
                 let open = async || context.disk.open(&path, OpenMode::Write).await;
                 let file = context.with_descriptor(open).await?;
                 for PlacedSlot { position, bytes } in slots {
-                    let mut extent = context.allocate_waiting(bytes.len()).await;
+                    let mut extent = context.memory.allocate_waiting(bytes.len()).await;
                     extent.as_mut_slice().copy_from_slice(&bytes);
                     file.write(extent.freeze(), position, WriteMode::Durable).await?;
                     self.sequence += 1;
@@ -177,14 +177,14 @@ impl CheckpointStore {
     }
 }
 
-async fn write_pieces<D: Disk>(
-    context: &LogContext<D>,
+async fn write_pieces<D: Disk, L: ShardMember>(
+    context: &ShardContext<D, L>,
     file: &D::File,
     bytes: &[u8],
 ) -> Result<(), DiskError> {
     let mut position = Position::ZERO;
     for piece in bytes.chunks(PIECE_BYTES) {
-        let mut extent = context.allocate_waiting(piece.len()).await;
+        let mut extent = context.memory.allocate_waiting(piece.len()).await;
         extent.as_mut_slice().copy_from_slice(piece);
         file.write(extent.freeze(), position, WriteMode::Written).await?;
         position = position.plus(piece.len() as u64);
@@ -193,8 +193,8 @@ async fn write_pieces<D: Disk>(
 }
 
 /// Makes a file durable under its name, whole or not at all. Until then its name ends in `.new`.
-pub(crate) async fn replace_file<D: Disk>(
-    context: &LogContext<D>,
+pub(crate) async fn replace_file<D: Disk, L: ShardMember>(
+    context: &ShardContext<D, L>,
     path: &Path,
     bytes: &[u8],
 ) -> Result<(), DiskError> {
@@ -209,7 +209,7 @@ pub(crate) async fn replace_file<D: Disk>(
     let failed_syncs = || disk.failed_syncs().count();
     let before = failed_syncs();
     write_pieces(context, &file, bytes).await?;
-    context.sync_file(&file).await?;
+    context.store.syncs.sync_file(&file).await?;
     if failed_syncs() != before {
         // That sync may have found nothing to do.
         write_pieces(context, &file, bytes).await?;
@@ -220,5 +220,13 @@ pub(crate) async fn replace_file<D: Disk>(
     disk.rename(&aside, path).await?;
     let directory = path.parent().expect("a file lies in a directory");
     let sync = async || disk.sync_directory(directory).await;
-    context.sync_new(path, async || context.with_descriptor(sync).await).await
+    context.store.syncs.sync_new(path, async || context.with_descriptor(sync).await).await
+}
+
+/// The device failed on one partition: the others open all the same. Without file descriptors none does.
+pub(crate) fn failed(directory: &Path, error: DiskError) -> OpenLogError {
+    if error.is_out_of_files() {
+        return OpenLogError::Disk(error);
+    }
+    OpenLogError::set_aside(directory, SetAsideReason::Disk(std::sync::Arc::new(error)))
 }

@@ -1,8 +1,6 @@
 //! Promises that many partitions give at once: one durable file for all of them (`PROTOCOL.md` 16). Each partition's own
 //! checkpoint takes its promise over later, and then the file goes.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -10,13 +8,12 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::file::{OpenLogError, replace_file};
+use super::promise_queue::{Ledger, Waiting};
 use super::snapshot::Intent;
-use crate::format::{Checkpoint, Descriptor, LedgerEntry, decode_ledger, encode_ledger};
-use crate::id::{Epoch, PartitionId};
+use crate::format::{Descriptor, LedgerEntry, decode_ledger, encode_ledger};
+use crate::id::Epoch;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
-use crate::partition::context::LogContext;
-use crate::partition::log::{PartitionLog, Phase};
-use crate::partition::read::fetch::CountDown;
+use crate::partition::log::{LogContext, PartitionLog};
 
 /// The directory, in the data directory, of what partitions have promised together.
 const PROMISES: &str = "promises";
@@ -36,62 +33,10 @@ const SETTLE_AFTER: Duration = Duration::from_secs(10);
 /// Others come within so long, and each file costs several syncs.
 const GATHER_FOR: Duration = Duration::from_millis(2);
 
-/// A promise on its way to the disk.
-struct Waiting<D: Disk> {
-    entry: LedgerEntry,
-    log: Weak<PartitionLog<D>>,
-    /// Told whether it is durable.
-    written: oneshot::Sender<bool>,
-}
-
-/// A file of promises, and whose.
-struct Ledger<D: Disk> {
-    path: PathBuf,
-    logs: Vec<Weak<PartitionLog<D>>>,
-}
-
-/// The promises that partitions of a shard share.
-pub(crate) struct Ledgers<D: Disk> {
-    waiting: RefCell<Vec<Waiting<D>>>,
-    is_writing: Cell<bool>,
-    written: RefCell<Vec<Ledger<D>>>,
-    is_settling: Cell<bool>,
-    /// Partitions whose node is taking up an epoch now.
-    taking_up: Cell<usize>,
-    /// What earlier runs left, while partitions are being opened.
-    found: RefCell<BTreeMap<PartitionId, LedgerEntry>>,
-}
-
-impl<D: Disk> Default for Ledgers<D> {
-    fn default() -> Ledgers<D> {
-        Ledgers {
-            waiting: RefCell::default(),
-            is_writing: Cell::new(false),
-            written: RefCell::default(),
-            is_settling: Cell::new(false),
-            taking_up: Cell::new(0),
-            found: RefCell::default(),
-        }
-    }
-}
-
-impl<D: Disk> Ledgers<D> {
-    /// Tells whether epochs are being promised or taken up.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.is_writing.get() || self.taking_up.get() > 0
-    }
-
-    /// Counts a partition that takes up an epoch, until the guard drops.
-    pub(crate) fn count_taking_up(&self) -> CountDown<'_> {
-        self.taking_up.set(self.taking_up.get() + 1);
-        CountDown(&self.taking_up)
-    }
-}
-
 impl<D: Disk> LogContext<D> {
     /// Makes a promise durable together with all others that come meanwhile. Returns `false` if that failed: nobody may
     /// rely on it.
-    pub(crate) async fn share_promise(
+    pub(super) async fn share_promise(
         self: &Rc<Self>,
         log: &Rc<PartitionLog<D>>,
         epoch: Epoch,
@@ -100,8 +45,7 @@ impl<D: Disk> LogContext<D> {
         let (written, answer) = oneshot::channel();
         let entry = LedgerEntry { partition: log.id(), epoch, descriptor: descriptor.clone() };
         let log = Rc::downgrade(log);
-        self.ledgers.waiting.borrow_mut().push(Waiting { entry, log, written });
-        if !self.ledgers.is_writing.replace(true) {
+        if self.store.ledgers.push(Waiting { entry, log, written }) {
             let context = self.clone();
             self.runtime.spawn(Box::pin(async move { context.write_ledgers().await }));
         }
@@ -111,16 +55,11 @@ impl<D: Disk> LogContext<D> {
     /// Writes what waits, file by file, until nothing does.
     async fn write_ledgers(self: &Rc<Self>) {
         loop {
-            if !self.ledgers.waiting.borrow().is_empty() {
+            if self.store.ledgers.has_waiting() {
                 self.runtime.sleep(GATHER_FOR).await;
             }
-            let waiting: Vec<_> = {
-                let mut waiting = self.ledgers.waiting.borrow_mut();
-                let count = waiting.len().min(ENTRIES_MAX);
-                waiting.drain(..count).collect()
-            };
+            let waiting = self.store.ledgers.take_waiting(ENTRIES_MAX);
             if waiting.is_empty() {
-                self.ledgers.is_writing.set(false);
                 return;
             }
             let parts = waiting.into_iter().map(|one| (one.entry, (one.log, one.written)));
@@ -136,8 +75,9 @@ impl<D: Disk> LogContext<D> {
             let logs = told.collect();
             match path {
                 Ok(path) => {
-                    self.ledgers.written.borrow_mut().push(Ledger { path, logs });
-                    self.settle_ledgers_later();
+                    if self.store.ledgers.push_written(Ledger { path, logs }) {
+                        self.settle_ledgers_later();
+                    }
                 }
                 Err(error) => {
                     tracing::warn!(%error, "partitions write their promises one by one");
@@ -157,17 +97,13 @@ impl<D: Disk> LogContext<D> {
 
     /// Has the partitions of each file write a checkpoint, those that have written none since, and removes it.
     fn settle_ledgers_later(self: &Rc<Self>) {
-        if self.ledgers.is_settling.replace(true) {
-            return;
-        }
         let (runtime, context) = (self.runtime.clone(), Rc::downgrade(self));
         self.runtime.spawn(Box::pin(async move {
             loop {
                 runtime.sleep(SETTLE_AFTER).await;
                 let Some(context) = context.upgrade() else { return };
-                let ledgers = std::mem::take(&mut *context.ledgers.written.borrow_mut());
+                let ledgers = context.store.ledgers.take_written();
                 if ledgers.is_empty() {
-                    context.ledgers.is_settling.set(false);
                     return;
                 }
                 for ledger in ledgers {
@@ -177,7 +113,7 @@ impl<D: Disk> LogContext<D> {
         }));
     }
 
-    async fn settle_ledger(&self, ledger: Ledger<D>) {
+    async fn settle_ledger(&self, ledger: Ledger<PartitionLog<D>>) {
         let mut is_settled = true;
         // One that was deleted has nothing to keep.
         for log in ledger.logs.iter().filter_map(Weak::upgrade) {
@@ -203,7 +139,7 @@ impl<D: Disk> LogContext<D> {
 
     /// Removes the files of this run: every partition has been closed, with its promise.
     pub(crate) async fn remove_own_ledgers(&self) {
-        let ledgers = std::mem::take(&mut *self.ledgers.written.borrow_mut());
+        let ledgers = self.store.ledgers.take_written();
         let paths: Vec<_> = ledgers.into_iter().map(|ledger| ledger.path).collect();
         self.remove_ledgers(&paths).await;
     }
@@ -236,45 +172,36 @@ impl<D: Disk> LogContext<D> {
         let bytes = self.disk.read_file(path).await?;
         let entries = decode_ledger(&bytes)
             .map_err(|source| OpenLogError::Promises { path: path.to_owned(), source })?;
-        let mut found = self.ledgers.found.borrow_mut();
-        for entry in entries {
-            let known = found.get(&entry.partition);
-            if known.is_none_or(|known| known.epoch < entry.epoch) {
-                found.insert(entry.partition, entry);
-            }
-        }
+        entries.into_iter().for_each(|entry| self.store.ledgers.note_found(entry));
         Ok(())
-    }
-
-    /// Gives a checkpoint the promise that its partition gave with others after it was written. Returns whether there was
-    /// one.
-    pub(crate) fn raise_promise(&self, checkpoint: &mut Checkpoint) -> bool {
-        let found = self.ledgers.found.borrow();
-        let entry = found.get(&checkpoint.partition);
-        let Some(entry) = entry.filter(|entry| entry.epoch > checkpoint.promise) else {
-            return false;
-        };
-        checkpoint.promise = entry.epoch;
-        checkpoint.descriptor = Some(entry.descriptor.clone());
-        true
     }
 }
 
 impl<D: Disk> PartitionLog<D> {
     /// Makes the promise of an epoch that this node takes up durable together with those of other partitions, if many are at it.
     /// Returns `false` if this one has to write its own.
-    pub(crate) async fn take_up_with_others(
+    pub(super) async fn take_up_with_others(
         self: &Rc<Self>,
         epoch: Epoch,
         descriptor: &Descriptor,
     ) -> bool {
-        let are_many = self.context.ledgers.taking_up.get() >= SHARED_PROMISES_MIN;
+        let are_many = self.context.store.ledgers.activating().get() >= SHARED_PROMISES_MIN;
         let is_shared = are_many && self.share_promise(epoch, descriptor).await;
         if is_shared {
-            self.state.borrow_mut().shared_promise = Some(epoch);
+            self.files.note_shared_promise(epoch);
             self.note_promise(epoch, descriptor.clone());
         }
         is_shared
+    }
+
+    /// Makes a promise durable with others. One that accepts a loss changes more than that.
+    pub(super) async fn share_promise(
+        self: &Rc<Self>,
+        epoch: Epoch,
+        descriptor: &Descriptor,
+    ) -> bool {
+        let accepts_loss = descriptor.loss_generation > self.state.borrow().fence.loss_generation();
+        !accepts_loss && self.context.share_promise(self, epoch, descriptor).await
     }
 
     /// Writes a promise that was made durable with others into the partition's own checkpoint, unless one has it already.
@@ -282,11 +209,11 @@ impl<D: Disk> PartitionLog<D> {
         let _changing = self.changing.lock().await;
         {
             let state = self.state.borrow();
-            if !state.has_shared_promise() {
+            if !self.files.has_shared_promise() {
                 return true;
             }
             // Closing it should have taken the promise over, and could not.
-            if state.stopped.is_some() || state.phase == Phase::Closed {
+            if state.lifecycle.has_ended() {
                 return false;
             }
         }

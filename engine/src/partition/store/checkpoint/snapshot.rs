@@ -1,12 +1,12 @@
 //! Writes what is true of a partition now as its next checkpoint.
 
-use crate::format::{Checkpoint, Descriptor, NextSegment};
+use crate::format::{Checkpoint, Descriptor};
 use crate::id::Epoch;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 use crate::partition::api::change::ChangeError;
-use crate::partition::log::{LogState, NoRoom, PartitionLog, Phase};
-use crate::partition::store::repair::schedule::Replacement;
-use crate::partition::store::segments::drop_plan::Shortening;
+use crate::partition::lifecycle::state::NoRoom;
+use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::store::segments::drop_plan::{Replacement, Shortening};
 
 /// What a checkpoint says beyond what is true already.
 #[derive(Clone, Debug, Default)]
@@ -26,8 +26,11 @@ pub(crate) struct Intent {
 impl<D: Disk> PartitionLog<D> {
     /// Makes the present state durable. Checkpoints are written one at a time, each of what is true when
     /// its turn comes, so everything that was true at the call is in it.
-    pub(crate) async fn write_checkpoint(&self, intent: Intent) -> Result<(), DiskError> {
-        let mut store = self.checkpoints.lock().await;
+    pub(in crate::partition::store) async fn write_checkpoint(
+        &self,
+        intent: Intent,
+    ) -> Result<(), DiskError> {
+        let mut store = self.files.checkpoints.lock().await;
         let (promise, is_closing) = (intent.promise.clone(), intent.is_closing);
         let checkpoint = self.snapshot(&self.state.borrow(), store.next_sequence(), intent);
         if checkpoint.clean && !is_closing {
@@ -35,24 +38,25 @@ impl<D: Disk> PartitionLog<D> {
             // in its place that would come true later, a cut of records that were shown, say (ADR-0027).
             store.start_new_file();
         }
-        // Until it is written whole nobody knows which one the next open believes.
-        self.is_clean.set(false);
+
+        self.files.begin_checkpoint();
         store.write(&self.context, &checkpoint).await?;
-        self.is_clean.set(checkpoint.clean);
-        let is_in_it = |shared: &mut Epoch| *shared <= checkpoint.promise;
-        self.state.borrow_mut().shared_promise.take_if(is_in_it);
+        self.files.end_checkpoint(&checkpoint);
         // Before the next checkpoint is made, which would say less otherwise.
         if let Some((epoch, descriptor)) = promise {
             self.note_promise(epoch, descriptor);
         }
-        self.note_next_named(checkpoint.next);
+        self.state.borrow_mut().store.segments.note_next_named(checkpoint.next);
         self.publish_segments(&self.state.borrow());
         Ok(())
     }
 
     /// Writes a checkpoint for a change that a caller asked for; an error other than a lack of room
     /// or descriptors stops the log.
-    pub(crate) async fn checkpoint_change(&self, intent: Intent) -> Result<(), ChangeError> {
+    pub(in crate::partition::store) async fn checkpoint_change(
+        &self,
+        intent: Intent,
+    ) -> Result<(), ChangeError> {
         match self.write_checkpoint(intent).await {
             Ok(()) => Ok(()),
             Err(error) => Err(self.failed(error).await),
@@ -60,7 +64,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// What a failed disk operation means for whoever asked for a change.
-    pub(crate) async fn failed(&self, error: DiskError) -> ChangeError {
+    pub(in crate::partition::store) async fn failed(&self, error: DiskError) -> ChangeError {
         // A new name that could not be synced may count or not, so the log must not go on as if
         // nothing had changed.
         if error.is_out_of_files() && error.operation != DiskOperation::SyncDirectory {
@@ -72,66 +76,63 @@ impl<D: Disk> PartitionLog<D> {
             return ChangeError::DiskFull { path, available_bytes, needed_bytes };
         }
         self.stop(std::sync::Arc::new(error));
-        let stopped = self.state.borrow().stopped.clone();
+        let stopped = self.state.borrow().lifecycle.stopped().cloned();
         ChangeError::Stopped { error: stopped.expect("it was just stopped") }
     }
 
-    pub(crate) async fn measure_room(&self, needed_bytes: u64) -> NoRoom {
+    pub(in crate::partition::store) async fn measure_room(&self, needed_bytes: u64) -> NoRoom {
         let space = self.context.disk.space(&self.directory).await;
         let available_bytes = space.map_or(0, |space| space.available_bytes);
         NoRoom { path: self.directory.as_path().into(), available_bytes, needed_bytes }
     }
 
+    /// Shows how many segments there are.
+    pub(in crate::partition::store) fn publish_segments(&self, state: &LogState<D>) {
+        let closed: u64 =
+            state.store.segments.closed().iter().map(|closed| closed.end_position.0).sum();
+        let segments = &state.store.segments;
+        let count = segments.closed().len() + segments.written().count();
+        self.status.set_segments(count, closed + segments.written_bytes());
+        self.publish_damage(state);
+    }
+
     fn snapshot(&self, state: &LogState<D>, sequence: u64, intent: Intent) -> Checkpoint {
-        let next_offset = state.watermarks.durable;
+        let next_offset = state.sequencer.watermarks().durable;
         let (promise, descriptor) = match intent.promise {
             Some((promise, descriptor)) => {
-                assert!(promise >= state.promised, "a promise never falls");
+                assert!(promise >= state.fence.promised(), "a promise never falls");
                 (promise, Some(descriptor))
             }
-            None => (state.promised, state.descriptor.clone()),
+            None => (state.fence.promised(), state.fence.descriptor().cloned()),
         };
         let promised_generation = descriptor.as_ref().map_or(0, |known| known.loss_generation);
-        let loss_generation = state.loss_generation.max(promised_generation);
-        let mut doubt = state.doubt_in(loss_generation);
+        let loss_generation = state.fence.loss_generation().max(promised_generation);
+        let mut doubt = state.fence.doubt_in(loss_generation);
         doubt.lost_end.take_if(|_| intent.is_healed);
-        // Until the full segment is closed, the checkpoint still names it active and the one behind it next.
-        let (active, next) = match (&state.retiring, &state.active) {
-            (Some(retiring), Some(active)) => {
-                let next = NextSegment {
-                    segment: active.writer.segment(),
-                    file_bytes: active.writer.file_bytes(),
-                };
-                (Some(retiring.as_active()), Some(next))
-            }
-            (_, active) => (
-                active.as_ref().map(|active| active.as_active()),
-                state.next.as_ref().map(|next| next.made),
-            ),
-        };
-        let epochs = state.epochs.entries().iter();
-        let clean = intent.is_closing || state.phase == Phase::Idle;
+        let (active, next) = state.store.segments.for_checkpoint();
+        let epochs = state.sequencer.epochs().entries().iter();
+        let clean = intent.is_closing || state.lifecycle.is_idle();
         let mut checkpoint = Checkpoint {
             sequence,
             partition: self.id,
             stream_name: self.name.stream.clone(),
             clean,
-            log_start: state.watermarks.log_start,
+            log_start: state.sequencer.watermarks().log_start,
             next_offset,
-            committed: state.watermarks.committed.min(next_offset),
+            committed: state.sequencer.watermarks().committed.min(next_offset),
             promise,
             descriptor,
             loss_generation,
             epochs: epochs.filter(|entry| entry.start <= next_offset).copied().collect(),
-            producers: state.producers.entries_below(next_offset),
-            closed: state.closed.clone(),
-            quarantined: state.quarantined.clone(),
+            producers: state.sequencer.producers().entries_below(next_offset),
+            closed: state.store.segments.closed().to_vec(),
+            quarantined: state.store.segments.quarantined().to_vec(),
             active,
             next,
             settings: state.settings.to_stored(),
             journal: (!clean).then(|| self.journal_mark(state)),
             doubt,
-            committed_generation: state.committed_generation,
+            committed_generation: state.fence.committed_generation(),
             boot: self.context.disk.boot().filter(|_| !clean),
         };
         if let Some(replacement) = intent.replacement {

@@ -2,12 +2,16 @@
 
 use std::collections::VecDeque;
 
-use super::frames::STORE_BYTES;
-use crate::format::{BatchHeader, FrameSequence};
+use crate::format::{BatchHeader, FrameSequence, GROUP_HEADER_BYTES};
 use crate::id::{BLOCK_BYTES, Epoch, Offset};
 use crate::io::arena::SharedExtent;
 use crate::io::clock::WallTime;
 use crate::journal::FrameHold;
+use crate::partition::store::write::buffer::GATHER_BYTES_MAX;
+
+/// The bytes of groups in the journal that one write takes to a segment, and from which a partition's are taken
+/// there without waiting for the journal to fill up.
+pub(crate) const STORE_BYTES: usize = GATHER_BYTES_MAX - GROUP_HEADER_BYTES;
 
 /// One group in a frame.
 #[derive(Debug)]
@@ -30,6 +34,8 @@ pub(crate) struct Journaled {
     covered: usize,
     /// The bytes of those that are not on their way.
     unstored_bytes: usize,
+    /// The shard has asked for write-back, to free the journal.
+    is_write_back_wanted: bool,
 }
 
 impl Journaled {
@@ -57,6 +63,20 @@ impl Journaled {
 
     pub(crate) fn has_unstored(&self) -> bool {
         self.storing < self.groups.len()
+    }
+
+    pub(crate) fn want_write_back(&mut self) {
+        self.is_write_back_wanted = true;
+    }
+
+    /// Ends the shard's request for write-back if nothing is left to write.
+    pub(crate) fn end_write_back_if_done(&mut self) {
+        self.is_write_back_wanted &= self.has_unstored();
+    }
+
+    /// Tells whether the shard has asked for write-back, or enough has accumulated for one write.
+    pub(crate) fn is_write_back_due(&self) -> bool {
+        self.is_write_back_wanted || self.unstored_bytes >= STORE_BYTES
     }
 
     /// The frame of the oldest group that has no place in a segment yet.

@@ -5,19 +5,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::open_segments::{OpenSegment, SegmentHold};
+use super::open_segments::OpenSegment;
 use super::scan::ReadOn;
 use super::scan_table::Scan;
 use crate::format::{ClosedSegment, IndexEntry, StoredBatch};
 use crate::id::{Offset, SegmentId};
-use crate::io::clock::WallTime;
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::read::{Read, ReadAnswer, ReadError, UncheckedAnswer};
-use crate::partition::log::{LogState, PartitionLog, WrittenSegment};
+use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::sequencing::watermarks::Watermarks;
-use crate::partition::shared::io_queue::Urgency;
-use crate::partition::shared::resource_wait::DESCRIPTOR_RETRY_AFTER;
-use crate::partition::write::admission::LIMIT_RETRY_AFTER;
+use crate::partition::store::segments::open_segment::WrittenSegment;
+use crate::resources::{DESCRIPTOR_RETRY_AFTER, LIMIT_RETRY_AFTER, SegmentHold, Urgency};
 use crate::segment::{
     PayloadCheck, READ_BYTES_MIN, ScanError, SegmentCursor, SegmentEnd, SegmentRead,
     SegmentReadAnswer, SegmentReadError, SegmentReader, Sharing, SparseIndex, load_index,
@@ -25,7 +23,7 @@ use crate::segment::{
 };
 
 /// What finding the index of a segment takes of the lane.
-const INDEX_READ_BYTES: usize = 1 << 20;
+pub(crate) const INDEX_READ_BYTES: usize = 1 << 20;
 
 /// How often room is made for one read: the first piece may only tell how long its group is.
 const ROOM_ATTEMPTS_MAX: usize = 3;
@@ -45,19 +43,6 @@ pub(crate) struct Source<D: Disk> {
 pub(crate) enum Holder<D: Disk> {
     Closed { closed: ClosedSegment, hold: SegmentHold },
     Written { source: Option<Source<D>>, segment: SegmentId, hold: SegmentHold },
-}
-
-/// A closed segment that a caller may map, and what it may read of it.
-#[derive(Debug)]
-pub(crate) struct MapSource {
-    pub(crate) path: PathBuf,
-    pub(crate) segment: SegmentId,
-    pub(crate) base_offset: Offset,
-    /// The first readable record.
-    pub(crate) first_offset: Offset,
-    pub(crate) end: SegmentEnd,
-    pub(crate) index: Arc<SparseIndex>,
-    pub(crate) hold: SegmentHold,
 }
 
 /// Whether a part of a read may wait for the disk: the first one may, further ones take what is there.
@@ -106,17 +91,19 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<UncheckedAnswer, ReadError> {
         let mut batches: Vec<StoredBatch> = Vec::new();
         let mut unchecked = 0;
-        let cuts = self.state.borrow().cuts;
+        let cuts = self.state.borrow().sequencer.truncations();
         let (patience, reach) = (Patience::Waits, Reach::Committed);
         let mut part =
             Part { from: read.from, bytes_max: read.bytes_max, payloads, patience, reach, cuts };
         loop {
             let in_memory = {
                 let state = self.state.borrow();
-                if state.cuts != cuts || part.from < state.watermarks.log_start {
+                if state.sequencer.truncations() != cuts
+                    || part.from < state.sequencer.watermarks().log_start
+                {
                     return overtaken(&state, read);
                 }
-                if part.from >= state.watermarks.committed {
+                if part.from >= state.sequencer.watermarks().committed {
                     break;
                 }
                 self.read_memory(&state, &part)
@@ -137,8 +124,8 @@ impl<D: Disk> PartitionLog<D> {
                     Err(error) => {
                         let state = self.state.borrow();
                         // The file may have gone with what was cut or trimmed meanwhile.
-                        let is_overtaken =
-                            state.cuts != cuts || part.from < state.watermarks.log_start;
+                        let is_overtaken = state.sequencer.truncations() != cuts
+                            || part.from < state.sequencer.watermarks().log_start;
                         return if is_overtaken { overtaken(&state, read) } else { Err(error) };
                     }
                 },
@@ -161,33 +148,57 @@ impl<D: Disk> PartitionLog<D> {
         // What is read ahead goes to the device before a caller on this thread checks the answer (ADR-0036).
         self.context.runtime.busy_turn().await;
         let state = self.state.borrow();
-        if state.cuts != cuts {
+        if state.sequencer.truncations() != cuts {
             return overtaken(&state, read);
         }
         // A fresh look at the lease: the read may have taken long (I5).
         self.check_read(&state, read.from)?;
         let unchecked = if payloads == PayloadCheck::Later { unchecked } else { 0 };
-        let watermarks = state.watermarks;
+        let watermarks = state.sequencer.watermarks();
         let answer = ReadAnswer { batches, next_offset: part.from, watermarks };
         Ok(UncheckedAnswer { answer, unchecked })
     }
 
     /// Answers from the groups in memory, if they reach back that far.
     fn read_memory(&self, state: &LogState<D>, part: &Part) -> Option<Vec<StoredBatch>> {
-        let is_cached = state.tail.start().is_some_and(|start| start <= part.from);
+        let is_cached = state.store.tail.start().is_some_and(|start| start <= part.from);
         is_cached.then(|| {
-            let committed = state.watermarks.committed;
-            let sharing = |bytes| self.context.sharing(bytes);
-            state.tail.read(part.from, committed, part.bytes_max, sharing).batches
+            let committed = state.sequencer.watermarks().committed;
+            let sharing = |bytes| self.context.memory.sharing(bytes);
+            state.store.tail.read(part.from, committed, part.bytes_max, sharing).batches
         })
     }
 
+    /// Reads batches from a segment for another replica: above `committed`, too, and never damaged ones.
+    pub(crate) async fn read_for_replica(
+        self: &Rc<Self>,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Result<Vec<StoredBatch>, ReadError> {
+        let cuts = self.state.borrow().sequencer.truncations();
+        let (payloads, patience, reach) = (PayloadCheck::Later, Patience::Waits, Reach::Durable);
+        let part = Part { from, bytes_max, payloads, patience, reach, cuts };
+        let mut answer = self.read_segment(part).await?;
+        let is_whole = |found: &SegmentReadAnswer| {
+            found.batches.iter().all(|batch| batch.check_payload().is_ok())
+        };
+        if !answer.as_ref().is_none_or(is_whole) {
+            // The disk is to say once more what is there, and where the damage is.
+            let part = Part { payloads: PayloadCheck::Now, ..part };
+            answer = self.read_segment(part).await?;
+        }
+        if self.state.borrow().sequencer.truncations() != cuts {
+            return Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER });
+        }
+        Ok(answer.map(|found| found.batches).unwrap_or_default())
+    }
+
     /// Reads from one segment. `None` when that takes more patience than there is.
-    pub(crate) async fn read_segment(
+    async fn read_segment(
         self: &Rc<Self>,
         part: Part,
     ) -> Result<Option<SegmentReadAnswer>, ReadError> {
-        let scans = &self.read_segments.scans;
+        let scans = &self.files.read_segments.scans;
         let mut scan = match part.payloads {
             PayloadCheck::Later => scans.take(part.from),
             // Asked again because of damage: the disk is to say what is there.
@@ -245,7 +256,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Asks the index of a segment; `None` also when it is not at hand.
-    pub(crate) fn look_up<T>(
+    pub(super) fn look_up<T>(
         &self,
         source: &Source<D>,
         ask: impl FnOnce(&SparseIndex) -> Option<T>,
@@ -255,8 +266,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let state = self.state.borrow();
         let segment = source.reader.segment();
-        let mut written = state.active.iter().chain(&state.retiring);
-        let written = written.find(|written| written.writer.segment() == segment)?;
+        let written = state.store.segments.find_written(segment)?;
         ask(written.writer.index())
     }
 
@@ -271,15 +281,15 @@ impl<D: Disk> PartitionLog<D> {
         }
         let first_bytes = piece_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));
         let _passage = lane.enter(first_bytes, Urgency::Demanded).await;
-        read.sharing = self.context.sharing(first_bytes);
+        read.sharing = self.context.memory.sharing(first_bytes);
         let mut answer = source.reader.read_in_pieces(read, first_bytes).await;
         for _ in 0..ROOM_ATTEMPTS_MAX {
             let Err(SegmentReadError::ArenaFull { mut bytes }) = answer else { break };
             // What serves other readers makes room for what is asked now; for one batch, if not for more.
-            if self.context.allocate(bytes).is_none() {
+            if self.context.memory.allocate(bytes).is_none() {
                 read.bytes_max = 0;
                 bytes = piece_bytes_for(&read);
-                drop(self.context.allocate(bytes));
+                drop(self.context.memory.allocate(bytes));
             }
             // All of that room is taken, a power of two: appends would cut up the rest while the piece is read.
             answer = source.reader.read_in_pieces(read, bytes.next_power_of_two()).await;
@@ -298,62 +308,8 @@ impl<D: Disk> PartitionLog<D> {
         usize::try_from(bytes).unwrap_or(usize::MAX).min(INDEX_READ_BYTES)
     }
 
-    /// Finds the first record of a segment that was appended at or after `time`.
-    pub(crate) async fn find_time(
-        &self,
-        source: &Source<D>,
-        time: WallTime,
-    ) -> Result<Option<Offset>, ReadError> {
-        let lane = &self.context.cold_lane;
-        let _passage = lane.enter(INDEX_READ_BYTES, Urgency::Demanded).await;
-        // Append times never fall, so what the index has before `time` lies before what is sought.
-        let before = self.look_up(source, |index| index.locate_time(time));
-        let before = before.map(SegmentCursor::from);
-        let cursor = before.filter(|before| before.offset > source.cursor.offset);
-        let found =
-            source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end).await;
-        found.map_err(|error| self.read_failed(error))
-    }
-
-    /// Finds the closed segment that holds `offset`, for a caller to map. `None` when no closed one does, or some of
-    /// it is damaged.
-    pub(crate) async fn map_source(
-        self: &Rc<Self>,
-        offset: Offset,
-    ) -> Result<Option<MapSource>, ReadError> {
-        let (closed, hold) = {
-            let state = self.state.borrow();
-            self.check_read(&state, offset)?;
-            let place = state.closed.partition_point(|closed| closed.end_offset <= offset);
-            let Some(closed) = state.closed.get(place).copied() else { return Ok(None) };
-            let is_whole = state.quarantined.iter().all(|range| range.segment != closed.segment);
-            if !is_whole || closed.base_offset > offset || offset >= state.watermarks.committed {
-                return Ok(None);
-            }
-            (closed, self.read_segments.hold(closed.segment))
-        };
-        let open = self.open_closed(closed, closed.base_offset, hold.clone()).await?;
-        let state = self.state.borrow();
-        self.check_read(&state, offset)?;
-        if !state.closed.contains(&closed) {
-            return Err(ReadError::Busy { retry_after: Duration::ZERO });
-        }
-        Ok(Some(MapSource {
-            path: segment_path(&self.directory, closed.segment),
-            segment: closed.segment,
-            base_offset: closed.base_offset,
-            first_offset: closed.base_offset.max(state.watermarks.log_start),
-            end: SegmentEnd {
-                position: closed.end_position,
-                offset: closed.end_offset.min(state.watermarks.committed),
-            },
-            index: open.index.clone(),
-            hold,
-        }))
-    }
-
     /// Opens the segment that holds `offset`, to read what is committed.
-    pub(crate) async fn source_of(self: &Rc<Self>, offset: Offset) -> Result<Source<D>, ReadError> {
+    pub(super) async fn source_of(self: &Rc<Self>, offset: Offset) -> Result<Source<D>, ReadError> {
         self.source_within(offset, Reach::Committed).await
     }
 
@@ -364,8 +320,12 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<Source<D>, ReadError> {
         let holder = {
             let state = self.state.borrow();
-            if let Some(range) =
-                state.quarantined.iter().find(|range| range.offsets.contains(&offset))
+            if let Some(range) = state
+                .store
+                .segments
+                .quarantined()
+                .iter()
+                .find(|range| range.offsets.contains(&offset))
             {
                 return Err(ReadError::Corrupt {
                     path: segment_path(&self.directory, range.segment),
@@ -378,11 +338,11 @@ impl<D: Disk> PartitionLog<D> {
         match holder {
             Holder::Closed { closed, hold } => {
                 let open = self.open_closed(closed, offset, hold).await?;
-                let readable_end = reach.end_in(&self.state.borrow().watermarks);
+                let readable_end = reach.end_in(&self.state.borrow().sequencer.watermarks());
                 Ok(closed_source(&open, offset, readable_end))
             }
             Holder::Written { source: Some(source), .. } => {
-                self.read_segments.let_go_of_idle();
+                self.files.read_segments.let_go_of_idle();
                 Ok(source)
             }
             Holder::Written { source: None, segment, hold } => {
@@ -390,10 +350,8 @@ impl<D: Disk> PartitionLog<D> {
                 let file = self.open_idle(segment).await?;
                 let reader = SegmentReader::new(self.context.disk.clone(), file, segment);
                 let state = self.state.borrow();
-                let written = state.active.iter().chain(&state.retiring);
-                let written =
-                    written.into_iter().find(|written| written.writer.segment() == segment);
-                let end = reach.end_in(&state.watermarks);
+                let written = state.store.segments.find_written(segment);
+                let end = reach.end_in(&state.sequencer.watermarks());
                 let source =
                     written.map(|written| written_source(written, reader, offset, end, hold));
                 source.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })
@@ -403,7 +361,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Finds the segment that holds `offset`. `None` if a trim or a cut has dropped it, which may
     /// happen whenever the caller has waited since it chose the offset.
-    pub(crate) fn holder_of(
+    pub(super) fn holder_of(
         &self,
         state: &LogState<D>,
         offset: Offset,
@@ -411,36 +369,39 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Option<Holder<D>> {
         // The log may start inside a batch, and replicas are sent that batch whole: the segment's
         // base decides.
-        let is_dropped = |base_offset: Offset| offset < base_offset.min(state.watermarks.log_start);
-        let place = state.closed.partition_point(|closed| closed.end_offset <= offset);
-        if let Some(closed) = state.closed.get(place) {
+        let is_dropped =
+            |base_offset: Offset| offset < base_offset.min(state.sequencer.watermarks().log_start);
+        let place =
+            state.store.segments.closed().partition_point(|closed| closed.end_offset <= offset);
+        if let Some(closed) = state.store.segments.closed().get(place) {
             if is_dropped(closed.base_offset) {
                 return None;
             }
-            let hold = self.read_segments.hold(closed.segment);
+            let hold = self.files.read_segments.hold(closed.segment);
             return Some(Holder::Closed { closed: *closed, hold });
         }
         let holds = |written: &&WrittenSegment<D>| written.writer.point().offset > offset;
-        let written = state.retiring.as_ref().filter(holds).or(state.active.as_ref());
+        let written =
+            state.store.segments.retiring().filter(holds).or(state.store.segments.active());
         let written = written.filter(|written| !is_dropped(written.writer.base_offset()))?;
         let segment = written.writer.segment();
-        let hold = self.read_segments.hold(segment);
+        let hold = self.files.read_segments.hold(segment);
         let source = written.file.clone().map(|file| {
             let reader = SegmentReader::new(self.context.disk.clone(), file, segment);
-            let end = reach.end_in(&state.watermarks);
+            let end = reach.end_in(&state.sequencer.watermarks());
             written_source(written, reader, offset, end, hold.clone())
         });
         Some(Holder::Written { source, segment, hold })
     }
 
     /// Opens a closed segment, to read from `offset` on.
-    pub(crate) async fn open_closed(
+    pub(super) async fn open_closed(
         &self,
         closed: ClosedSegment,
         offset: Offset,
         hold: SegmentHold,
     ) -> Result<Rc<OpenSegment<D>>, ReadError> {
-        if let Some(open) = self.read_segments.find(&closed, offset) {
+        if let Some(open) = self.files.read_segments.find(&closed, offset) {
             return Ok(open);
         }
         let path = segment_path(&self.directory, closed.segment);
@@ -451,7 +412,7 @@ impl<D: Disk> PartitionLog<D> {
             let load = async || load_index(&self.context.disk, &file, &closed, offset).await;
             let mut index = load().await;
             if let Err(ScanError::ArenaFull { bytes }) = index {
-                drop(self.context.allocate(bytes.max(READ_BYTES_MIN)));
+                drop(self.context.memory.allocate(bytes.max(READ_BYTES_MIN)));
                 index = load().await;
             }
             Arc::new(index.map_err(|error| match error {
@@ -464,14 +425,14 @@ impl<D: Disk> PartitionLog<D> {
         let reader = SegmentReader::new(self.context.disk.clone(), file, closed.segment);
         let open = Rc::new(OpenSegment { hold, closed, reader, index });
         // A segment that was dropped meanwhile is not kept open: nobody would forget it again.
-        if self.state.borrow().closed.contains(&closed) {
-            self.read_segments.keep(open.clone());
+        if self.state.borrow().store.segments.closed().contains(&closed) {
+            self.files.read_segments.keep(open.clone());
         }
         Ok(open)
     }
 
     /// What a reader is told, who is to come again only where that can help.
-    fn read_failed(&self, error: SegmentReadError) -> ReadError {
+    pub(super) fn read_failed(&self, error: SegmentReadError) -> ReadError {
         match error {
             SegmentReadError::ArenaFull { bytes }
                 if !self.context.disk.arena().could_lend(bytes) =>
@@ -484,11 +445,11 @@ impl<D: Disk> PartitionLog<D> {
 
     /// The file of the segment that an idle log would go on with, kept open for the next read.
     async fn open_idle(&self, segment: SegmentId) -> Result<D::File, ReadError> {
-        if let Some(file) = self.read_segments.find_idle(segment) {
+        if let Some(file) = self.files.read_segments.find_idle(segment) {
             return Ok(file);
         }
         let file = self.open_for_reading(&segment_path(&self.directory, segment)).await?;
-        self.read_segments.keep_idle(segment, file.clone());
+        self.files.read_segments.keep_idle(segment, file.clone());
         Ok(file)
     }
 
@@ -555,7 +516,7 @@ fn overtaken<D: Disk>(state: &LogState<D>, read: &Read) -> Result<UncheckedAnswe
 }
 
 fn overtaken_at<D: Disk>(state: &LogState<D>, from: Offset) -> ReadError {
-    let log_start = state.watermarks.log_start;
+    let log_start = state.sequencer.watermarks().log_start;
     if from < log_start {
         return ReadError::BelowLogStart { from, log_start };
     }

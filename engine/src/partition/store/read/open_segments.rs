@@ -8,14 +8,8 @@ use super::scan_table::Scans;
 use crate::format::ClosedSegment;
 use crate::id::{Offset, SegmentId};
 use crate::io::disk::Disk;
+use crate::resources::SegmentHold;
 use crate::segment::{SegmentReader, SparseIndex};
-
-/// A counted claim on the file of a segment, from any thread. While one lives the file keeps its bytes: it may
-/// lose its name, but it is not recycled.
-#[derive(Clone, Debug)]
-pub(crate) struct SegmentHold {
-    _claim: Arc<SegmentId>,
-}
 
 /// A closed segment with its index.
 #[derive(Debug)]
@@ -34,9 +28,9 @@ pub(crate) struct ReadSegments<D: Disk> {
     /// Who reads in order.
     pub(crate) scans: Scans,
     /// The segment that is being opened before a scan comes to it.
-    pub(crate) opening: Cell<Option<SegmentId>>,
+    opening: Cell<Option<SegmentId>>,
     /// Whether the index of a segment that an earlier run began is being found.
-    pub(crate) is_indexing: Cell<bool>,
+    is_indexing: Cell<bool>,
     /// The segment of an idle log that nobody has opened to write to it.
     idle: RefCell<Option<(SegmentId, D::File)>>,
     /// Claims given out; the dead ones go with the next claim.
@@ -63,11 +57,11 @@ impl<D: Disk> ReadSegments<D> {
         held.retain(|(_, claim)| claim.strong_count() > 0);
         let found = held.iter().find(|(of, _)| *of == segment);
         if let Some(claim) = found.and_then(|(_, claim)| claim.upgrade()) {
-            return SegmentHold { _claim: claim };
+            return SegmentHold::new(claim);
         }
         let claim = Arc::new(segment);
         held.push((segment, Arc::downgrade(&claim)));
-        SegmentHold { _claim: claim }
+        SegmentHold::new(claim)
     }
 
     /// Tells whether anybody reads the file of `segment`, holds it open or has it mapped. Once the log's state
@@ -115,6 +109,24 @@ impl<D: Disk> ReadSegments<D> {
     /// Closes it: the log is idle no more.
     pub(crate) fn let_go_of_idle(&self) {
         self.idle.take();
+    }
+
+    /// Claims the rebuilding of the active segment's index. A rebuild that fails is not tried again.
+    pub(crate) fn begin_indexing(&self) -> bool {
+        !self.is_indexing.replace(true)
+    }
+
+    pub(crate) fn end_indexing(&self) {
+        self.is_indexing.set(false);
+    }
+
+    /// Claims the early opening of a segment. Returns `false` if it is being opened already.
+    pub(crate) fn begin_opening(&self, segment: SegmentId) -> bool {
+        self.opening.replace(Some(segment)) != Some(segment)
+    }
+
+    pub(crate) fn end_opening(&self, segment: SegmentId) {
+        self.opening.set(self.opening.get().filter(|opening| *opening != segment));
     }
 
     /// Lets go of a segment that is removed or cut.

@@ -4,14 +4,13 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use super::disk_read::{Holder, Part, Patience, Reach, Source, bytes_of, closed_source};
-use super::open_segments::SegmentHold;
 use super::scan_table::Scan;
 use super::scan_window::{PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS, next_piece};
 use crate::format::ClosedSegment;
 use crate::id::{Offset, Position};
 use crate::io::disk::Disk;
-use crate::partition::log::{PartitionLog, Phase};
-use crate::partition::shared::read_ahead::PieceSource;
+use crate::partition::log::PartitionLog;
+use crate::resources::{PieceSource, SegmentHold};
 use crate::segment::{SegmentRead, SegmentReadAnswer};
 
 /// What became of going on with a scan.
@@ -25,7 +24,7 @@ pub(crate) enum ReadOn {
 
 impl<D: Disk> PartitionLog<D> {
     /// Goes on with a scan: takes what was read ahead of it, and has more read ahead.
-    pub(crate) async fn read_on(
+    pub(super) async fn read_on(
         self: &Rc<Self>,
         mut scan: Scan,
         source: &Source<D>,
@@ -37,13 +36,13 @@ impl<D: Disk> PartitionLog<D> {
             scan.enter(segment, source.cursor);
         }
         if part.patience == Patience::Waits {
-            scan.window = scan.window.grown(self.context.read_ahead.window_bytes_max());
+            scan.window = scan.window.grown(self.context.memory.read_ahead().window_bytes_max());
         }
         self.read_further(&mut scan, source, part.reach);
         let Some(piece) = scan.pieces.front().filter(|piece| piece.segment == segment) else {
             return ReadOn::AsksDisk(Some(scan));
         };
-        let sharing = self.context.sharing(piece.bytes());
+        let sharing = self.context.memory.sharing(piece.bytes());
         let read = SegmentRead { cursor: scan.cursor, sharing, ..read };
         let (slot, start) = (piece.slot.clone(), piece.positions.start);
         let found = match slot.wait().await {
@@ -83,7 +82,8 @@ impl<D: Disk> PartitionLog<D> {
         while scan.window.wants_more(scan.ahead_bytes()) {
             let start = scan.ahead_end(segment).unwrap_or(source.cursor.position);
             let Some(positions) = self.piece_after(source, start) else { return };
-            let begun = context.read_ahead.begin(segment, positions.clone(), scan.ahead_bytes());
+            let begun =
+                context.memory.read_ahead().begin(segment, positions.clone(), scan.ahead_bytes());
             let Some(piece) = begun else { return };
             let piece_source: PieceSource<D> = PieceSource {
                 file: source.reader.file().clone(),
@@ -93,7 +93,7 @@ impl<D: Disk> PartitionLog<D> {
                 hold: source.hold.clone(),
             };
             let slot = Rc::downgrade(&piece.slot);
-            let load = context.read_ahead.clone().load(piece_source, positions, slot);
+            let load = context.memory.read_ahead().clone().load(piece_source, positions, slot);
             context.runtime.spawn(Box::pin(load));
             scan.pieces.push_back(piece);
         }
@@ -114,9 +114,14 @@ impl<D: Disk> PartitionLog<D> {
         let next = source.end.offset;
         let (holder, readable_end) = {
             let state = self.state.borrow();
-            let readable_end = reach.end_in(&state.watermarks);
-            let is_cached = state.tail.start().is_some_and(|start| start <= next);
-            let is_damaged = state.quarantined.iter().any(|range| range.offsets.contains(&next));
+            let readable_end = reach.end_in(&state.sequencer.watermarks());
+            let is_cached = state.store.tail.start().is_some_and(|start| start <= next);
+            let is_damaged = state
+                .store
+                .segments
+                .quarantined()
+                .iter()
+                .any(|range| range.offsets.contains(&next));
             if next >= readable_end || is_cached || is_damaged {
                 return None;
             }
@@ -124,7 +129,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         match holder {
             Holder::Written { source, .. } => source,
-            Holder::Closed { closed, hold } => match self.read_segments.find(&closed, next) {
+            Holder::Closed { closed, hold } => match self.files.read_segments.find(&closed, next) {
                 Some(open) => Some(closed_source(&open, next, readable_end)),
                 None => {
                     self.open_early(closed, next, hold);
@@ -135,25 +140,24 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn open_early(self: &Rc<Self>, closed: ClosedSegment, next: Offset, hold: SegmentHold) {
-        if self.read_segments.opening.replace(Some(closed.segment)) == Some(closed.segment) {
+        if !self.files.read_segments.begin_opening(closed.segment) {
             return;
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             // An error is met again by the read that needs the segment.
             drop(log.open_closed(closed, next, hold).await);
-            if log.read_segments.opening.get() == Some(closed.segment) {
-                log.read_segments.opening.set(None);
-            }
+            log.files.read_segments.end_opening(closed.segment);
         }));
     }
 
     /// Follows a scan on, unless its segment was cut or dropped meanwhile.
-    pub(crate) fn follow(&self, scan: Scan, cuts: u64) {
+    pub(in crate::partition::store) fn follow(&self, scan: Scan, cuts: u64) {
         let state = self.state.borrow();
-        let is_there = state.cuts == cuts && scan.next_offset >= state.watermarks.log_start;
-        if is_there && state.phase != Phase::Closed {
-            self.read_segments.scans.put(scan);
+        let is_there = state.sequencer.truncations() == cuts
+            && scan.next_offset >= state.sequencer.watermarks().log_start;
+        if is_there && !state.lifecycle.is_closed() {
+            self.files.read_segments.scans.put(scan);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use super::scan_window::{SCANS_MAX, ScanWindow};
 use crate::id::{Offset, Position, SegmentId};
-use crate::partition::shared::read_ahead::Piece;
+use crate::resources::Piece;
 use crate::segment::SegmentCursor;
 
 /// One reader, as far as its reads tell.

@@ -7,10 +7,11 @@ use std::ops::Range;
 
 use crate::format::IndexEntry;
 use crate::id::Position;
+use crate::resources::SEQUENTIAL_READERS_MAX;
 
 /// The scans of one partition that are followed at the same time; one more takes the place of the one that has
 /// waited longest.
-pub const SCANS_MAX: usize = 8;
+pub const SCANS_MAX: usize = SEQUENTIAL_READERS_MAX;
 
 /// The bytes of one read ahead, unless one group is longer. Source: ADR-0011.
 pub const PIECE_BYTES: u64 = 512 << 10;

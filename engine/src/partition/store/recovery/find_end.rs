@@ -6,7 +6,6 @@ use std::path::Path;
 
 use futures_util::future::join;
 
-use super::open::failed;
 use crate::format::{
     ActiveSegment, BATCH_BYTES_MAX, BatchHeader, Chain, Checkpoint, ClosedSegment, DurableMark,
     FIRST_GROUP_POSITION, GROUP_HEADER_BYTES, NextSegment, SegmentPoint, SegmentState,
@@ -15,9 +14,9 @@ use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 use crate::io::clock::WallTime;
 use crate::io::disk::{Disk, DiskFile, OpenMode};
 use crate::partition::api::open_report::SetAsideReason;
-use crate::partition::context::LogContext;
+use crate::partition::log::LogContext;
 use crate::partition::sequencing::producers::Producers;
-use crate::partition::store::checkpoint::file::OpenLogError;
+use crate::partition::store::checkpoint::file::{OpenLogError, failed};
 use crate::segment::{
     DurableClaim, ScanError, ScanRange, ScanReport, Tail, durable_claim, missing_bytes,
     scan_segment, segment_path,
@@ -277,7 +276,7 @@ async fn scan<D: Disk>(
     producers: &RefCell<Producers>,
 ) -> Result<ScanReport, OpenLogError> {
     let note = |header: &BatchHeader| {
-        context.note_recovering();
+        context.waits.note_progress();
         producers.borrow_mut().note_settled(header);
     };
     with_memory(context, directory, || scan_segment(&context.disk, file, range, note)).await
@@ -301,9 +300,9 @@ async fn with_memory<D: Disk, A, F: Future<Output = Result<A, ScanError>>>(
             }
             Err(ScanError::ArenaFull { .. }) => {
                 if turn.is_none() {
-                    turn = Some(context.long_walk.lock().await);
+                    turn = Some(context.store.large_scan.lock().await);
                 }
-                context.wait_for_memory().await;
+                context.memory.wait_for_memory().await;
             }
             Err(ScanError::NewerVersion { source, .. }) => {
                 return Err(OpenLogError::NewerData { path: directory.to_owned(), source });

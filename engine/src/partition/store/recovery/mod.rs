@@ -7,4 +7,5 @@ pub(crate) mod rebuild_header;
 pub(crate) mod recover;
 pub(crate) mod reopen;
 pub(crate) mod replay_journal;
+pub(crate) mod restore;
 pub(crate) mod rewrite_tail;

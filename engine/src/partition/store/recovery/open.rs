@@ -17,17 +17,17 @@ use crate::id::{Epoch, Offset, PartitionId, PartitionIndex, PartitionName, Segme
 use crate::io::disk::{
     DirectoryEntry, DirectoryLook, Disk, DiskError, DiskFile, DiskOperation, OpenMode,
 };
-use crate::partition::api::open_report::{
-    Recovery, Removal, SetAside, SetAsideReason, remove_or_set_aside,
-};
+use crate::partition::api::open_report::{Recovery, SetAside, SetAsideReason};
 use crate::partition::api::promise::FirstPromise;
-use crate::partition::context::LogContext;
-use crate::partition::log::{PartitionLog, PartitionSpec};
+use crate::partition::api::settings::PartitionSpec;
+use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::checkpoint::file::failed;
 use crate::partition::store::checkpoint::file::{CHECKPOINT, CheckpointStore, OpenLogError};
 use crate::partition::store::layout::{
     PartitionDirectory, STREAMS, StreamDirectory, empty_link, empty_tombstone, list_streams,
     make_partition_directory, partition_directory, remove_stream, unless_missing,
 };
+use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
 use crate::segment::{is_recycled_name, segment_id_of_name, segment_path};
 
 /// Partitions looked at in one go: each go costs the shard as much as one of them.
@@ -243,7 +243,7 @@ impl FoundDirectory {
     /// Removes files that waited to become segments: the run that ended may still write into them.
     async fn remove_recycled<D: Disk>(&self, context: &LogContext<D>) -> Result<(), DiskError> {
         for entry in self.entries.iter().filter(|entry| is_recycled_name(&entry.name)) {
-            match context.clear(self.path.join(&entry.name)).await {
+            match context.store.cleaner.remove(self.path.join(&entry.name)).await {
                 Err(error) if !error.is_missing() => return Err(error),
                 _ => {}
             }
@@ -302,7 +302,7 @@ impl<D: Disk> PartitionLog<D> {
             }
             Ok(())
         };
-        context.sync_new(&directory.join(CHECKPOINT), sync).await?;
+        context.store.syncs.sync_new(&directory.join(CHECKPOINT), sync).await?;
         Ok(PartitionLog::from_checkpoint(context, directory, checkpoint, store))
     }
 
@@ -323,7 +323,7 @@ impl<D: Disk> PartitionLog<D> {
         found.sync(&context).await.map_err(failed)?;
         found.remove_recycled(&context).await.map_err(failed)?;
         let is_whole = found.is_whole(&checkpoint).map_err(failed)?;
-        let is_raised = context.raise_promise(&mut checkpoint);
+        let is_raised = context.store.ledgers.raise_promise(&mut checkpoint);
         if checkpoint.clean && is_whole {
             let mut unnamed = found.unnamed(&checkpoint);
             if is_raised || !unnamed.is_empty() {
@@ -332,7 +332,7 @@ impl<D: Disk> PartitionLog<D> {
                 match store.write(&context, &checkpoint).await {
                     Err(error) if error.is_full() => {
                         if is_raised {
-                            context.note_unstored();
+                            context.store.note_unsaved_recovery();
                         }
                         unnamed.clear();
                     }
@@ -360,14 +360,6 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-/// The device failed on one partition: the others open all the same. Without file descriptors none does.
-pub(crate) fn failed(directory: &Path, error: DiskError) -> OpenLogError {
-    if error.is_out_of_files() {
-        return OpenLogError::Disk(error);
-    }
-    OpenLogError::set_aside(directory, SetAsideReason::Disk(std::sync::Arc::new(error)))
-}
-
 fn first_checkpoint(spec: &PartitionSpec, sequence: u64) -> Checkpoint {
     Checkpoint {
         sequence,
@@ -391,5 +383,13 @@ fn first_checkpoint(spec: &PartitionSpec, sequence: u64) -> Checkpoint {
         doubt: Doubt::default(),
         committed_generation: 0,
         boot: None,
+    }
+}
+
+impl<D: Disk> LogContext<D> {
+    /// Tells whether the journals and promises of earlier runs are needed again, because a partition could not be written, or may
+    /// be lost with a sync that failed.
+    pub(crate) fn has_unstored(&self) -> bool {
+        self.store.has_unsaved_recovery() || !self.may_sync_later()
     }
 }

@@ -9,8 +9,7 @@ use futures_util::stream;
 use futures_util::stream::StreamExt;
 
 use crate::io::disk::Disk;
-use crate::partition::context::LogContext;
-use crate::partition::log::{PartitionLog, Phase};
+use crate::partition::log::{LogContext, PartitionLog};
 
 /// Copies that begin at a time: enough to share syncs.
 const BEGUN_AT_A_TIME: usize = 64;
@@ -27,7 +26,7 @@ impl<D: Disk> LogContext<D> {
         if self.is_standalone() {
             return;
         }
-        let logs = self.logs();
+        let logs = self.members.all();
         let waiting: Vec<_> = logs.iter().filter(|log| log.lacks_segment()).collect();
         let bytes: u64 = waiting.iter().map(|log| log.wanted_segment().due_bytes).sum();
         let waiting: Vec<Weak<_>> = waiting.into_iter().map(Rc::downgrade).collect();
@@ -47,8 +46,8 @@ impl<D: Disk> LogContext<D> {
 
     async fn begin_when_quiet(&self, log: Weak<PartitionLog<D>>) {
         let mut rests = 0;
-        let is_appending = |rests| self.appends_in_flight.get() > 0 && rests < RESTS_MAX;
-        while !self.is_closing() && (self.ledgers.is_busy() || is_appending(rests)) {
+        let is_appending = |rests| self.load.appends.get() > 0 && rests < RESTS_MAX;
+        while !self.is_closing() && (self.store.ledgers.is_busy() || is_appending(rests)) {
             self.runtime.sleep(REST).await;
             rests += 1;
         }
@@ -62,6 +61,8 @@ impl<D: Disk> PartitionLog<D> {
     /// Tells whether it has records and no segment for the next ones.
     fn lacks_segment(&self) -> bool {
         let state = self.state.borrow();
-        state.phase == Phase::Idle && state.active.is_none() && !state.closed.is_empty()
+        state.lifecycle.is_idle()
+            && state.store.segments.active().is_none()
+            && !state.store.segments.closed().is_empty()
     }
 }

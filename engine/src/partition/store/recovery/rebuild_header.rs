@@ -7,7 +7,7 @@ use crate::format::{
 };
 use crate::id::{BLOCK_BYTES, PartitionId, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
-use crate::partition::context::LogContext;
+use crate::partition::log::LogContext;
 use crate::segment::group_walk::find_group;
 use crate::segment::segment_path;
 
@@ -22,7 +22,7 @@ pub(crate) async fn mend_header<D: Disk>(
     file: &D::File,
     closed: &ClosedSegment,
 ) -> Result<bool, DiskError> {
-    let head = context.allocate_waiting(2 * BLOCK_BYTES).await;
+    let head = context.memory.allocate_waiting(2 * BLOCK_BYTES).await;
     let head = file.read(head, Position::ZERO).await?;
     let found = SegmentHeader::decode(head.as_slice());
     let is_ours = found
@@ -45,7 +45,7 @@ pub(crate) async fn mend_header<D: Disk>(
         created: closed.first_time,
     };
     drop(head);
-    let mut block = context.allocate_waiting(BLOCK_BYTES).await;
+    let mut block = context.memory.allocate_waiting(BLOCK_BYTES).await;
     header.write(block.as_mut_slice());
     file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await?;
     let path = segment_path(directory, closed.segment);

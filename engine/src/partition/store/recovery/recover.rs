@@ -6,7 +6,6 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 
 use super::find_end::{Walked, is_same_boot, walk_beside_journals};
-use super::open::failed;
 use super::rebuild_header::mend_header;
 use super::replay_journal::{Gap, StoredEnd, append_replayed};
 use super::rewrite_tail::settle_tail;
@@ -16,14 +15,13 @@ use crate::format::{
 use crate::id::{Epoch, Offset, PartitionId, SegmentId};
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{DamagedPlace, has_failed};
-use crate::partition::api::open_report::{
-    LostRecords, Recovery, Removal, SetAside, remove_or_set_aside,
-};
-use crate::partition::context::LogContext;
+use crate::partition::api::open_report::{LostRecords, Recovery, SetAside};
 use crate::partition::fencing::suspect::lost_again;
+use crate::partition::log::LogContext;
 use crate::partition::sequencing::epoch_history::EpochHistory;
 use crate::partition::sequencing::producers::Producers;
-use crate::partition::store::checkpoint::file::{CheckpointStore, OpenLogError};
+use crate::partition::store::checkpoint::file::{CheckpointStore, OpenLogError, failed};
+use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
 use crate::segment::{Tail, close_segment, segment_id_of_name, segment_path};
 
 /// A log that is whole again, and how it became so.
@@ -132,7 +130,7 @@ async fn store_recovered<D: Disk>(
     match written {
         Err(error) if error.is_full() => {
             tracing::warn!(%error, "the disk is full: the next open recovers this partition again");
-            context.note_unstored();
+            context.store.note_unsaved_recovery();
             Ok(false)
         }
         written => written.map(|()| true),

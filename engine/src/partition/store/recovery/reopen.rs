@@ -8,7 +8,8 @@ use std::time::Duration;
 use super::open::find_partition;
 use crate::format::Checkpoint;
 use crate::io::disk::Disk;
-use crate::partition::log::{LogState, PartitionLog, Phase};
+use crate::partition::fencing::role::StepDown;
+use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::file::OpenLogError;
 use crate::partition::store::checkpoint::snapshot::Intent;
 
@@ -16,22 +17,16 @@ use crate::partition::store::checkpoint::snapshot::Intent;
 const FRAMES_RETRY_AFTER: Duration = Duration::from_millis(1);
 
 impl<D: Disk> PartitionLog<D> {
-    /// Tells whether the log was closed or has stopped.
-    pub(crate) fn has_ended(&self) -> bool {
-        let state = self.state.borrow();
-        state.phase == Phase::Closed || state.stopped.is_some()
-    }
-
     /// Returns a new log on the files of this one, which has ended. After an error this one is as
     /// usable as it was; after a success it never touches the files again.
     pub(crate) async fn reopen(self: &Rc<Self>) -> Result<Rc<PartitionLog<D>>, OpenLogError> {
         assert!(self.has_ended(), "only a log that has ended is reopened");
         // A task that makes a file notices that the log has ended, and removes the file.
         self.progress.notify_waiters();
-        let _files = self.repairs.files.lock().await;
+        let _files = self.files.repairs.lock_files().await;
         let _changing = self.changing.lock().await;
         self.wait_for_rolls().await;
-        let mut checkpoints = self.checkpoints.lock().await;
+        let mut checkpoints = self.files.checkpoints.lock().await;
         // Recovery replaces the file, even if the reopening then fails.
         checkpoints.start_new_file();
         self.release_recycled().await;
@@ -48,8 +43,8 @@ impl<D: Disk> PartitionLog<D> {
     /// Waits until the journal no longer changes, if recovery has to read it. The stop of this log
     /// has frozen it then.
     async fn wait_for_frames(&self) {
-        while !self.state.borrow().journaled.is_empty()
-            && self.context.journal.borrow().oldest_submitted().is_some()
+        while !self.state.borrow().store.journaled.is_empty()
+            && self.context.store.journal.borrow().oldest_submitted().is_some()
         {
             self.context.runtime.sleep(FRAMES_RETRY_AFTER).await;
         }
@@ -61,18 +56,15 @@ impl<D: Disk> PartitionLog<D> {
             self.state.borrow().amend(checkpoint);
         }
         let (log, recovery, _logged) = PartitionLog::open(self.context.clone(), found).await?;
-        let is_on_disk = {
-            let state = self.state.borrow();
-            self.is_clean.get() && state.stopped.is_none() && !state.has_shared_promise()
-        };
+        let is_on_disk = self.files.is_clean() && !self.state.borrow().lifecycle.is_stopped();
         if !is_on_disk {
             // A recovery goes on without its checkpoint if the disk is full, and the next open
             // repeats it. This one cannot: the running shard removes the journal and the shared
             // promises that the old checkpoint needs.
             log.write_checkpoint(Intent::default()).await?;
         }
-        let log_end = log.state.borrow().watermarks.log_end;
-        let durable = self.state.borrow().watermarks.durable;
+        let log_end = log.state.borrow().sequencer.watermarks().log_end;
+        let durable = self.state.borrow().sequencer.watermarks().durable;
         if recovery.is_some() && log_end < durable {
             tracing::error!(partition = %self.id, %log_end, %durable,
                 "the device has lost records that had been durable");
@@ -83,18 +75,13 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Closes this log without a write, so that changes which still wait for it find nothing to do.
     fn give_way_to(&self, successor: &PartitionLog<D>) {
-        {
-            let mut state = self.state.borrow_mut();
-            state.phase = Phase::Closed;
-            state.owned = None;
-            state.shared_promise = None;
-            self.publish(&state);
-        }
-        self.is_clean.set(true);
+        self.state.borrow_mut().lifecycle.close();
+        self.step_down(&StepDown::Closed);
+        self.files.abandon();
         successor.status.take_back(self.status.taken_back());
         successor.status.cuts.adopt(&self.status.cuts);
         self.status.set_closed();
-        self.read_segments.clear();
+        self.files.read_segments.clear();
         self.release_files();
         self.tail_moved.notify_waiters();
     }
@@ -105,15 +92,15 @@ impl<D: Disk> LogState<D> {
     fn amend(&self, checkpoint: &mut Checkpoint) {
         // A write that is not whole is the one that failed, not damage that came later.
         checkpoint.boot = None;
-        if self.journaled.is_empty() {
+        if self.store.journaled.is_empty() {
             // The segments hold everything, and other partitions may still be writing to the
             // journal.
             checkpoint.journal = None;
         }
-        if self.promised > checkpoint.promise {
-            checkpoint.promise = self.promised;
-            checkpoint.descriptor.clone_from(&self.descriptor);
+        if self.fence.promised() > checkpoint.promise {
+            checkpoint.promise = self.fence.promised();
+            checkpoint.descriptor = self.fence.descriptor().cloned();
         }
-        checkpoint.doubt.is_halted |= self.doubt.is_halted;
+        checkpoint.doubt.is_halted |= self.fence.doubt().is_halted;
     }
 }

@@ -6,7 +6,6 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::rc::Rc;
 
-use super::open::failed;
 use super::recover::SpareSegment;
 use crate::format::{
     Chain, Checkpoint, ClosedSegment, EpochStart, FIRST_GROUP_POSITION, GROUP_HEADER_BYTES,
@@ -16,12 +15,12 @@ use crate::id::{BLOCK_BYTES, JournalId, Offset, PartitionId};
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::journal::{Behind, DamagedPlace, Following, JournalFault, Replay, ReplayError, replay};
 use crate::partition::api::open_report::{LostRecords, Recovery, SetAside, SetAsideReason};
-use crate::partition::context::LogContext;
+use crate::partition::log::LogContext;
 use crate::partition::sequencing::producers::Producers;
-use crate::partition::shared::resource_wait::DescriptorWait;
-use crate::partition::store::checkpoint::file::{CheckpointStore, OpenLogError};
-use crate::partition::store::journal::frames::STORE_BYTES;
+use crate::partition::store::checkpoint::file::{CheckpointStore, OpenLogError, failed};
+use crate::partition::store::journal::backlog::STORE_BYTES;
 use crate::partition::store::segments::closed_writer::ClosedWriter;
+use crate::resources::DescriptorWait;
 use crate::segment::segment_path;
 
 /// Where a segment's file was cut or wiped behind the engine's back.
@@ -69,8 +68,8 @@ enum Content {
 
 impl<D: Disk> LogContext<D> {
     /// What a journal of an earlier run holds; read when the first partition asks for it.
-    pub(crate) async fn replay(&self, journal: JournalId) -> Result<Rc<Replay>, ReplayError> {
-        let mut held = self.replays.lock().await;
+    pub(super) async fn replay(&self, journal: JournalId) -> Result<Rc<Replay>, ReplayError> {
+        let mut held = self.store.replays.lock().await;
         if let Some(replay) = held.get(&journal) {
             return Ok(replay.clone());
         }
@@ -101,7 +100,7 @@ impl<D: Disk> LogContext<D> {
 
     /// Lets go of what the journals hold: every partition has been opened. Returns what is wrong with those that were read.
     pub(crate) async fn forget_replays(&self) -> Vec<JournalFault> {
-        let replays = std::mem::take(&mut *self.replays.lock().await);
+        let replays = std::mem::take(&mut *self.store.replays.lock().await);
         replays.values().flat_map(|replay| replay.faults()).collect()
     }
 
@@ -257,6 +256,6 @@ async fn write_segment<D: Disk>(
     }
     let written = writer.close(None).await?;
     let sync = async || disk.sync_directory(directory).await;
-    context.sync_new(&path, async || context.with_descriptor(sync).await).await?;
+    context.store.syncs.sync_new(&path, async || context.with_descriptor(sync).await).await?;
     Ok(written)
 }

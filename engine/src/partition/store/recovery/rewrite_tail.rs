@@ -14,7 +14,7 @@ use crate::format::GroupHeader;
 use crate::id::SegmentId;
 use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
-use crate::partition::context::LogContext;
+use crate::partition::log::LogContext;
 use crate::segment::group_walk::{check_group, find_group};
 
 /// While a write is on its way a read may meet some of its blocks and not others. It is asked again.
@@ -41,7 +41,7 @@ pub(crate) async fn settle_tail<D: Disk>(
         Ok(())
     };
     iter(in_flight.map(Ok)).try_for_each_concurrent(SETTLED_AT_A_TIME, settle).await?;
-    context.sync_file(file).await
+    context.store.syncs.sync_file(file).await
 }
 
 async fn read_checked<D: Disk>(
@@ -52,7 +52,7 @@ async fn read_checked<D: Disk>(
 ) -> Result<Option<Extent>, DiskError> {
     let (position, bytes) = (header.position, header.padded_bytes());
     for _ in 0..READS_MAX {
-        let extent = context.allocate_waiting(bytes).await;
+        let extent = context.memory.allocate_waiting(bytes).await;
         let extent = file.read(extent, position).await?;
         if let Ok(found) = find_group(extent.as_slice(), segment, position)
             && extent.len() == bytes

@@ -3,3 +3,4 @@
 pub(crate) mod rebuild_segment;
 pub(crate) mod schedule;
 pub(crate) mod scrub;
+pub(crate) mod state;

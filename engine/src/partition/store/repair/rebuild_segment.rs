@@ -18,13 +18,12 @@ use crate::format::{
 };
 use crate::id::{BLOCK_BYTES, Epoch, NodeId, Offset, SegmentId};
 use crate::io::disk::{Disk, OpenMode};
-use crate::partition::log::{PartitionLog, Phase};
-use crate::partition::shared::io_queue::Urgency;
-use crate::partition::store::journal::frames::STORE_BYTES;
-use crate::partition::store::read::open_segments::SegmentHold;
+use crate::partition::log::PartitionLog;
+use crate::partition::store::journal::backlog::STORE_BYTES;
 use crate::partition::store::segments::closed_writer::ClosedWriter;
 use crate::replica::LogPoint;
 use crate::replica::message::{Body, Entries};
+use crate::resources::{SegmentHold, Urgency};
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
     piece_bytes_for, segment_path,
@@ -41,13 +40,6 @@ pub(crate) struct Mended {
     pub(crate) records: u64,
     /// Who had them; `None` where only markers were damaged.
     pub(crate) from: Option<NodeId>,
-}
-
-/// The copy that is asked for records now, and its answer once there is one.
-#[derive(Debug)]
-pub(crate) struct Asked {
-    node: NodeId,
-    answer: Option<Body>,
 }
 
 /// A walk through the records of a damaged segment.
@@ -74,7 +66,7 @@ enum Found {
 
 impl<D: Disk> PartitionLog<D> {
     /// Writes the records of `old` that are not trimmed into a new segment at `path`. Durable, but for its name.
-    pub(crate) async fn write_anew(
+    pub(super) async fn write_anew(
         self: &Rc<Self>,
         old: &ClosedSegment,
         segment: SegmentId,
@@ -126,13 +118,20 @@ impl<D: Disk> PartitionLog<D> {
     async fn begin_walk(&self, old: &ClosedSegment) -> Result<(Walk<D>, Chain), RepairError> {
         let (hold, before, next, quarantined) = {
             let state = self.state.borrow();
-            let place = state.closed.iter().position(|closed| closed == old);
+            let place = state.store.segments.closed().iter().position(|closed| closed == old);
             let place = place.ok_or(RepairError::Gone)?;
-            let earlier = place.checked_sub(1).map(|earlier| state.closed[earlier].last_chain);
-            let of_this = state.quarantined.iter().filter(|range| range.segment == old.segment);
+            let earlier = place
+                .checked_sub(1)
+                .map(|earlier| state.store.segments.closed()[earlier].last_chain);
+            let of_this = state
+                .store
+                .segments
+                .quarantined()
+                .iter()
+                .filter(|range| range.segment == old.segment);
             let quarantined = of_this.map(|range| range.offsets.clone()).collect();
-            let next = old.base_offset.max(state.watermarks.log_start);
-            let hold = self.read_segments.hold(old.segment);
+            let next = old.base_offset.max(state.sequencer.watermarks().log_start);
+            let hold = self.files.read_segments.hold(old.segment);
             (hold, earlier.unwrap_or_default(), next, quarantined)
         };
         let path = segment_path(&self.directory, old.segment);
@@ -160,7 +159,7 @@ impl<D: Disk> PartitionLog<D> {
         self: &Rc<Self>,
         walk: &mut Walk<D>,
     ) -> Result<Vec<StoredBatch>, RepairError> {
-        if self.state.borrow().phase == Phase::Closed {
+        if self.state.borrow().lifecycle.is_closed() {
             return Err(RepairError::Gone);
         }
         let batches = match self.read_own(walk).await? {
@@ -213,7 +212,7 @@ impl<D: Disk> PartitionLog<D> {
                 Err(SegmentReadError::ArenaFull { bytes })
                     if self.context.disk.arena().could_lend(bytes) =>
                 {
-                    self.context.wait_for_memory().await;
+                    self.context.memory.wait_for_memory().await;
                     continue;
                 }
                 Err(SegmentReadError::Corrupt { offsets, .. }) if offsets.end > walk.next => {
@@ -234,11 +233,11 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<Vec<StoredBatch>, RepairError> {
         let (at, end, sources) = {
             let state = self.state.borrow();
-            let at = match walk.next <= state.watermarks.log_start {
-                true => state.points().first(),
-                false => LogPoint::new(state.epochs.epoch_below(walk.next), walk.next),
+            let at = match walk.next <= state.sequencer.watermarks().log_start {
+                true => state.sequencer.points().first(),
+                false => LogPoint::new(state.sequencer.epochs().epoch_below(walk.next), walk.next),
             };
-            let end = LogPoint::new(state.epochs.epoch_below(until), until);
+            let end = LogPoint::new(state.sequencer.epochs().epoch_below(until), until);
             (at, end, self.sources(&state))
         };
         for node in sources {
@@ -267,18 +266,18 @@ impl<D: Disk> PartitionLog<D> {
         until: LogPoint,
     ) -> Option<Entries> {
         let link = self.context.link(node);
-        self.context.use_links(self);
-        self.repairs.asked.replace(Some(Asked { node, answer: None }));
+        self.context.connections.subscribe(self.id, self);
+        self.files.repairs.ask(Some(node));
         let answered = async {
             let mut is_sent = false;
             loop {
                 let progress = self.progress.notified();
-                let answer = self.repairs.asked.borrow_mut().as_mut()?.answer.take();
+                let answer = self.files.repairs.take_answer();
                 if answer.is_some() {
                     return answer;
                 }
                 let is_there = link.storage().is_some();
-                if self.state.borrow().phase == Phase::Closed || (is_sent && !is_there) {
+                if self.state.borrow().lifecycle.is_closed() || (is_sent && !is_there) {
                     return None;
                 }
                 if is_there && !is_sent {
@@ -292,9 +291,9 @@ impl<D: Disk> PartitionLog<D> {
             Either::Left((answer, _)) => answer,
             Either::Right(_) => None,
         };
-        self.repairs.asked.replace(None);
-        if !self.state.borrow().needs_links() {
-            self.context.leave_links(self.id);
+        self.files.repairs.ask(None);
+        if !self.state.borrow().role.needs_links() {
+            self.context.connections.unsubscribe(self.id);
         }
         match answer {
             Some(Body::Fetched(entries)) => Some(entries),
@@ -304,11 +303,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Takes what a copy answers to [`ask_for_lost`](Self::ask_for_lost), which speaks in no epoch.
     pub(crate) fn hear_to_mend(&self, node: NodeId, body: Body) {
-        if let Some(asked) = &mut *self.repairs.asked.borrow_mut()
-            && asked.node == node
-        {
-            asked.answer = Some(body);
-        }
+        self.files.repairs.receive(node, body);
         self.progress.notify_waiters();
     }
 }

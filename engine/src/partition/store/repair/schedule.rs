@@ -3,61 +3,21 @@
 //!
 //! No epoch is needed for it, because nothing of the log changes.
 
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
-use std::time::Duration;
 
-use super::rebuild_segment::{Asked, Mended};
-use crate::format::{ClosedSegment, QuarantinedRange, SegmentState};
+use super::rebuild_segment::Mended;
+use crate::format::{ClosedSegment, SegmentState};
 use crate::id::{NodeId, Offset, SegmentId};
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::api::change::ChangeError;
 use crate::partition::fencing::events::GateEvent;
-use crate::partition::log::{LogState, PartitionLog, Phase};
+use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::snapshot::Intent;
+use crate::partition::store::segments::drop_plan::Replacement;
 use crate::segment::{SegmentReadError, recycled_path, segment_path};
-
-/// The pause after a segment that could not be mended; it doubles up to the longest.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-
-/// What is known to be damaged in a partition beside what its checkpoint names, and how mending it goes on.
-#[derive(Debug, Default)]
-pub(crate) struct Repairs {
-    /// Segments in which somebody met damage.
-    met: RefCell<BTreeSet<SegmentId>>,
-    is_under_way: Cell<bool>,
-    /// So that one nobody can supply does not stand before the others.
-    last_tried: Cell<Option<SegmentId>>,
-    pause: Cell<Duration>,
-    /// Nothing is tried before that, on CLOCK_BOOTTIME.
-    next_at: Cell<Duration>,
-    /// Held while files are made. Taken before `changing`, never after it.
-    pub(crate) files: tokio::sync::Mutex<()>,
-    pub(crate) asked: RefCell<Option<Asked>>,
-}
-
-/// A segment to put in the place of another one that holds the same records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Replacement {
-    pub(crate) old: SegmentId,
-    pub(crate) new: ClosedSegment,
-}
-
-impl Replacement {
-    pub(crate) fn apply(
-        &self,
-        closed: &mut [ClosedSegment],
-        quarantined: &mut Vec<QuarantinedRange>,
-    ) {
-        let old = closed.iter_mut().find(|closed| closed.segment == self.old);
-        *old.expect("whoever replaces it has just seen it") = self.new;
-        quarantined.retain(|range| range.segment != self.old);
-    }
-}
 
 /// Why a segment was not mended.
 #[derive(Debug, thiserror::Error)]
@@ -82,8 +42,8 @@ pub(crate) enum RepairError {
 
 impl<D: Disk> PartitionLog<D> {
     /// Notes that a segment was found to be damaged, and has it mended if that is possible.
-    pub(crate) fn note_damage(self: &Rc<Self>, segment: SegmentId) {
-        if self.repairs.met.borrow_mut().insert(segment) {
+    pub(in crate::partition::store) fn note_damage(self: &Rc<Self>, segment: SegmentId) {
+        if self.files.repairs.note_damage(segment) {
             self.context.counters.damaged_segments.add(1);
             tracing::error!(partition = %self.id,
                 path = %segment_path(&self.directory, segment).display(), "a segment is damaged");
@@ -93,33 +53,23 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Forgets the damage in segments that are removed.
-    pub(crate) fn forget_damage(&self, removed: &[ClosedSegment]) {
-        let is_removed = |segment: &SegmentId| removed.iter().any(|gone| gone.segment == *segment);
-        self.repairs.met.borrow_mut().retain(|segment| !is_removed(segment));
+    pub(in crate::partition::store) fn forget_damage(&self, removed: &[ClosedSegment]) {
+        removed.iter().for_each(|closed| self.files.repairs.forget_damage(closed.segment));
         self.publish_damage(&self.state.borrow());
     }
 
     /// Has the next damaged segment mended, if there is one and other copies may have what it lacks. Called now and then.
     pub(crate) fn repair_if_due(self: &Rc<Self>) {
-        let repairs = &self.repairs;
+        let repairs = &self.files.repairs;
         let next = {
             let state = self.state.borrow();
-            let is_clean = state.quarantined.is_empty() && repairs.met.borrow().is_empty();
-            let is_over = state.phase == Phase::Closed || state.stopped.is_some();
-            if is_clean || is_over || repairs.is_under_way.get() || self.sources(&state).is_empty()
-            {
+            let is_healthy = state.store.segments.quarantined().is_empty() && !repairs.has_damage();
+            if is_healthy || state.lifecycle.has_ended() || self.sources(&state).is_empty() {
                 return;
             }
-            let damaged = self.damaged(&state);
-            let is_behind = |segment: &&SegmentId| Some(**segment) > repairs.last_tried.get();
-            damaged.iter().find(is_behind).or(damaged.first()).copied()
+            repairs.begin(&self.damaged(&state), self.context.clock.now().boottime)
         };
         let Some(segment) = next else { return };
-        if self.context.clock.now().boottime < repairs.next_at.get() {
-            return;
-        }
-        repairs.is_under_way.set(true);
-        repairs.last_tried.set(Some(segment));
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             let mended = log.repair(segment).await;
@@ -128,25 +78,16 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn end_repair(self: &Rc<Self>, segment: SegmentId, mended: Result<Mended, RepairError>) {
-        let repairs = &self.repairs;
-        repairs.is_under_way.set(false);
-        let pause = match &mended {
-            Ok(_) | Err(RepairError::Gone | RepairError::Whole) => {
-                repairs.met.borrow_mut().remove(&segment);
-                repairs.pause.set(Duration::ZERO);
-                Duration::ZERO
-            }
-            Err(error) => {
-                if repairs.pause.get() == Duration::ZERO {
-                    tracing::warn!(partition = %self.id, %segment, %error,
-                        "a damaged segment cannot be mended yet");
-                }
-                let pause = (2 * repairs.pause.get()).clamp(PAUSE_MIN, PAUSE_MAX);
-                repairs.pause.set(pause);
-                pause
-            }
-        };
-        repairs.next_at.set(self.context.clock.now().boottime + pause);
+        let now = self.context.clock.now().boottime;
+        let is_done = matches!(mended, Ok(_) | Err(RepairError::Gone | RepairError::Whole));
+        if is_done {
+            self.files.repairs.succeed(segment, now);
+        } else if self.files.repairs.fail(now)
+            && let Err(error) = &mended
+        {
+            tracing::warn!(partition = %self.id, %segment, %error,
+                "a damaged segment cannot be mended yet");
+        }
         self.publish_damage(&self.state.borrow());
         if let Ok(Mended { offsets, records, from }) = mended {
             let node = from.map(|from| self.context.gate.name_of(from));
@@ -157,13 +98,13 @@ impl<D: Disk> PartitionLog<D> {
             let partition = self.id;
             self.context.gate.events.post(GateEvent::Repaired { partition, offsets, records });
         }
-        if pause == Duration::ZERO {
+        if is_done {
             self.repair_if_due();
         }
     }
 
     async fn repair(self: &Rc<Self>, segment: SegmentId) -> Result<Mended, RepairError> {
-        let _files = self.repairs.files.lock().await;
+        let _files = self.files.repairs.lock_files().await;
         let old = self.close_damaged(segment).await?.ok_or(RepairError::Gone)?;
         let new = self.context.new_segment_id();
         // Until it is complete, it has a name that the next open removes.
@@ -190,7 +131,7 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<Option<ClosedSegment>, RepairError> {
         let find = || {
             let state = self.state.borrow();
-            state.closed.iter().find(|closed| closed.segment == segment).copied()
+            state.store.segments.closed().iter().find(|closed| closed.segment == segment).copied()
         };
         if let Some(closed) = find() {
             return Ok(Some(closed));
@@ -198,9 +139,7 @@ impl<D: Disk> PartitionLog<D> {
         let _changing = self.changing.lock().await;
         let is_written = {
             let state = self.state.borrow();
-            let mut written = state.active.iter().chain(&state.retiring);
-            state.phase != Phase::Closed
-                && written.any(|written| written.writer.segment() == segment)
+            !state.lifecycle.is_closed() && state.store.segments.find_written(segment).is_some()
         };
         if is_written {
             self.roll_locked().await?;
@@ -219,7 +158,7 @@ impl<D: Disk> PartitionLog<D> {
         {
             let state = self.state.borrow();
             // Trimmed or cut meanwhile.
-            if state.phase == Phase::Closed || !state.closed.contains(old) {
+            if state.lifecycle.is_closed() || !state.store.segments.closed().contains(old) {
                 return Err(RepairError::Gone);
             }
         }
@@ -231,11 +170,10 @@ impl<D: Disk> PartitionLog<D> {
         self.checkpoint_change(intent).await?;
         {
             let mut state = self.state.borrow_mut();
-            let state = &mut *state;
-            replacement.apply(&mut state.closed, &mut state.quarantined);
-            self.publish_segments(state);
+            state.store.segments.replace(&replacement);
+            self.publish_segments(&state);
         }
-        self.read_segments.forget(old.segment);
+        self.files.read_segments.forget(old.segment);
         // Not to be written again: the device may have lost more than records there.
         let damaged = ClosedSegment { state: SegmentState::Quarantined, ..*old };
         self.remove_segments(&[damaged]).await;
@@ -244,20 +182,21 @@ impl<D: Disk> PartitionLog<D> {
 
     /// The segments that are known to be damaged where somebody may read.
     fn damaged(&self, state: &LogState<D>) -> BTreeSet<SegmentId> {
-        let log_start = state.watermarks.log_start;
-        let quarantined = state.quarantined.iter().filter(|range| range.offsets.end > log_start);
-        let met = self.repairs.met.borrow();
-        quarantined.map(|range| range.segment).chain(met.iter().copied()).collect()
+        let log_start = state.sequencer.watermarks().log_start;
+        let quarantined =
+            state.store.segments.quarantined().iter().filter(|range| range.offsets.end > log_start);
+
+        quarantined.map(|range| range.segment).chain(self.files.repairs.damaged()).collect()
     }
 
     /// Shows other threads how many segments are damaged.
-    pub(crate) fn publish_damage(&self, state: &LogState<D>) {
+    pub(in crate::partition::store) fn publish_damage(&self, state: &LogState<D>) {
         self.status.set_damaged(self.damaged(state).len());
     }
 
     /// Who else may have what is lost here.
-    pub(crate) fn sources(&self, state: &LogState<D>) -> Vec<NodeId> {
+    pub(in crate::partition::store) fn sources(&self, state: &LogState<D>) -> Vec<NodeId> {
         let own = Some(self.context.identity.node);
-        state.descriptor.as_ref().map_or_else(Vec::new, |known| known.nodes_beside(own))
+        state.fence.descriptor().map_or_else(Vec::new, |known| known.nodes_beside(own))
     }
 }

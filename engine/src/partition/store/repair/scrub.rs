@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use crate::format::ClosedSegment;
 use crate::io::disk::{Disk, OpenMode};
-use crate::partition::context::LogContext;
-use crate::partition::log::PartitionLog;
-use crate::partition::shared::io_queue::Urgency;
+use crate::partition::log::{LogContext, PartitionLog};
+use crate::resources::Urgency;
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
     piece_bytes_for, segment_path,
@@ -45,9 +44,11 @@ impl<D: Disk> LogContext<D> {
 
     async fn scrub_all(&self) {
         // Partitions that are deleted meanwhile are not to be kept.
-        let logs: Vec<Weak<PartitionLog<D>>> = self.logs().iter().map(Rc::downgrade).collect();
+        let logs: Vec<Weak<PartitionLog<D>>> =
+            self.members.all().iter().map(Rc::downgrade).collect();
         for log in logs {
-            let closed = log.upgrade().map(|log| log.state.borrow().closed.clone());
+            let closed =
+                log.upgrade().map(|log| log.state.borrow().store.segments.closed().to_vec());
             for closed in closed.unwrap_or_default() {
                 let Some(log) = log.upgrade().filter(|_| !self.is_closing()) else { break };
                 if log.is_damaged(&closed).await {
@@ -66,16 +67,19 @@ impl<D: Disk> PartitionLog<D> {
     async fn is_damaged(&self, closed: &ClosedSegment) -> bool {
         let _hold = {
             let state = self.state.borrow();
-            if !state.closed.contains(closed) {
+            if !state.store.segments.closed().contains(closed) {
                 return false;
             }
-            self.read_segments.hold(closed.segment)
+            self.files.read_segments.hold(closed.segment)
         };
         let path = segment_path(&self.directory, closed.segment);
         let open = async || self.context.disk.open(&path, OpenMode::Read).await;
         let file = match self.context.with_descriptor(open).await {
             Ok(file) => file,
-            Err(error) => return error.is_missing() && self.state.borrow().closed.contains(closed),
+            Err(error) => {
+                return error.is_missing()
+                    && self.state.borrow().store.segments.closed().contains(closed);
+            }
         };
         let reader = SegmentReader::new(self.context.disk.clone(), file, closed.segment);
         let mut read = SegmentRead {
@@ -108,7 +112,9 @@ impl<D: Disk> PartitionLog<D> {
                         "a segment is not scrubbed: its groups are longer than the shard's memory");
                     return false;
                 }
-                Err(SegmentReadError::ArenaFull { .. }) => self.context.wait_for_memory().await,
+                Err(SegmentReadError::ArenaFull { .. }) => {
+                    self.context.memory.wait_for_memory().await
+                }
                 Err(SegmentReadError::NewerVersion { .. }) => return false,
                 Err(error) => {
                     tracing::error!(partition = %self.id, %error, "scrubbing found damage");

@@ -9,7 +9,7 @@ use crate::format::{
 };
 use crate::id::{BLOCK_BYTES, Offset, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
-use crate::partition::context::LogContext;
+use crate::partition::log::LogContext;
 use crate::segment::{CloseSegmentError, SegmentWriter, close_segment};
 
 /// How long to wait for memory before trying again.
@@ -32,7 +32,7 @@ impl<'a, D: Disk> ClosedWriter<'a, D> {
         base_offset: Offset,
         before: Chain,
     ) -> Result<ClosedWriter<'a, D>, DiskError> {
-        let mut block = context.allocate_waiting(BLOCK_BYTES).await;
+        let mut block = context.memory.allocate_waiting(BLOCK_BYTES).await;
         header.write(block.as_mut_slice());
         // Durable before anything else: the next open takes a file with groups and no header for somebody else's.
         file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await?;
@@ -44,7 +44,7 @@ impl<'a, D: Disk> ClosedWriter<'a, D> {
     /// Writes a group: whole batches, with room for the group's header in front.
     pub(crate) async fn push(&mut self, group: &[u8]) -> Result<(), DiskError> {
         let padded_bytes = group.len().next_multiple_of(BLOCK_BYTES);
-        let mut extent = self.context.allocate_waiting(padded_bytes).await;
+        let mut extent = self.context.memory.allocate_waiting(padded_bytes).await;
         extent.as_mut_slice()[..group.len()].copy_from_slice(group);
         let durable = DurableMark { offset: self.writer.base_offset(), position: Position::ZERO };
         let reserved = self.writer.frame(&mut extent, group.len(), durable);
@@ -69,7 +69,7 @@ impl<'a, D: Disk> ClosedWriter<'a, D> {
         let footer = self.writer.footer();
         let footer = Footer { last_chain: last_chain.unwrap_or(footer.last_chain), ..footer };
         loop {
-            let sync = async |file: &D::File| self.context.sync_file(file).await;
+            let sync = async |file: &D::File| self.context.store.syncs.sync_file(file).await;
             match close_segment(&self.context.disk, &self.file, &footer, sync).await {
                 Ok(()) => break,
                 Err(CloseSegmentError::Disk(error)) => return Err(error),

@@ -2,7 +2,7 @@
 //! log's state. So one that finds no room for its checkpoint has changed nothing.
 
 use crate::format::{Checkpoint, ClosedSegment, ProducerEntry, QuarantinedRange};
-use crate::id::Offset;
+use crate::id::{Offset, SegmentId};
 use crate::partition::sequencing::epoch_history::EpochHistory;
 use crate::replica::LogPoint;
 use crate::replica::message::Reset;
@@ -69,12 +69,7 @@ impl Shortening {
     /// Drops from the history what wrote nothing that is left.
     pub(crate) fn drop_epochs(&self, epochs: &mut EpochHistory) {
         match *self {
-            Shortening::Reset(Reset { to, .. }) => {
-                *epochs = EpochHistory::default();
-                if to != LogPoint::START {
-                    epochs.push(to.epoch, to.end);
-                }
-            }
+            Shortening::Reset(Reset { to, .. }) => *epochs = EpochHistory::starting_at(to),
             Shortening::Trim(to) => epochs.trim(to),
             Shortening::Cut { at: Some(at), .. } => epochs.cut(at),
             Shortening::Cut { to, at: None, .. } => epochs.truncate(to),
@@ -107,4 +102,23 @@ impl Shortening {
 
 fn holds(segments: &[ClosedSegment], range: &QuarantinedRange) -> bool {
     segments.iter().any(|closed| closed.segment == range.segment)
+}
+
+/// A segment to put in the place of another one that holds the same records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Replacement {
+    pub(crate) old: SegmentId,
+    pub(crate) new: ClosedSegment,
+}
+
+impl Replacement {
+    pub(crate) fn apply(
+        &self,
+        closed: &mut [ClosedSegment],
+        quarantined: &mut Vec<QuarantinedRange>,
+    ) {
+        let old = closed.iter_mut().find(|closed| closed.segment == self.old);
+        *old.expect("whoever replaces it has just seen it") = self.new;
+        quarantined.retain(|range| range.segment != self.old);
+    }
 }

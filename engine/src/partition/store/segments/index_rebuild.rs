@@ -7,8 +7,8 @@ use crate::format::{ClosedSegment, IndexEntry};
 use crate::id::SegmentId;
 use crate::io::disk::Disk;
 use crate::partition::log::PartitionLog;
-use crate::partition::shared::io_queue::Urgency;
 use crate::partition::store::write::buffer::GATHER_BYTES_MAX;
+use crate::resources::Urgency;
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
     SparseIndex, piece_bytes_for,
@@ -29,12 +29,12 @@ const INDEX_AT: u64 = 2;
 
 impl<D: Disk> PartitionLog<D> {
     /// Has the index of the active segment found if it lacks some and will soon be closed.
-    pub(crate) fn index_if_due(self: &Rc<Self>) {
+    pub(super) fn index_if_due(self: &Rc<Self>) {
         let file = {
             let state = self.state.borrow();
-            let Some(active) = &state.active else { return };
+            let Some(active) = state.store.segments.active() else { return };
             let is_due = active.writer.unindexed().is_some()
-                && state.filled_bytes(active) >= active.writer.file_bytes() / INDEX_AT;
+                && state.store.filled_bytes(active) >= active.writer.file_bytes() / INDEX_AT;
             if !is_due {
                 return;
             }
@@ -49,36 +49,39 @@ impl<D: Disk> PartitionLog<D> {
     /// if it is closed before, its footer leads only to what this run wrote.
     ///
     /// What cannot be read is not tried again in this run.
-    pub(crate) fn index_if_missing(self: &Rc<Self>, segment: SegmentId, file: &D::File) {
+    pub(in crate::partition::store) fn index_if_missing(
+        self: &Rc<Self>,
+        segment: SegmentId,
+        file: &D::File,
+    ) {
         let Some(unindexed) = self.unindexed(segment) else { return };
-        let indexing = &self.context.indexing;
-        if indexing.get() == INDEXED_AT_ONCE || self.read_segments.is_indexing.replace(true) {
+        let indexing = &self.context.store.index_rebuilds;
+        if indexing.get() == INDEXED_AT_ONCE || !self.files.read_segments.begin_indexing() {
             return;
         }
-        indexing.set(indexing.get() + 1);
-        let hold = self.read_segments.hold(segment);
+        indexing.add(1);
+        let hold = self.files.read_segments.hold(segment);
         let reader = SegmentReader::new(self.context.disk.clone(), file.clone(), segment);
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             match log.find_index(&reader, &unindexed).await {
                 Ok(index) => {
                     log.add_index(&unindexed, &index);
-                    log.read_segments.is_indexing.set(false);
+                    log.files.read_segments.end_indexing();
                 }
                 Err(error) => {
                     tracing::warn!(partition = %log.id, %segment, %error, "a segment stays without its index");
                 }
             }
             drop(hold);
-            log.context.indexing.set(log.context.indexing.get() - 1);
+            log.context.store.index_rebuilds.subtract(1);
         }));
     }
 
     /// What the index of a segment that is being written does not cover.
     fn unindexed(&self, segment: SegmentId) -> Option<ClosedSegment> {
         let state = self.state.borrow();
-        let mut written = state.active.iter().chain(&state.retiring);
-        written.find(|written| written.writer.segment() == segment)?.writer.unindexed().copied()
+        state.store.segments.find_written(segment)?.writer.unindexed().copied()
     }
 
     /// Notes where groups start, a piece at a time so that other readers have their turn.
@@ -106,7 +109,7 @@ impl<D: Disk> PartitionLog<D> {
                 Err(SegmentReadError::ArenaFull { bytes })
                     if self.context.disk.arena().could_lend(bytes) =>
                 {
-                    self.context.wait_for_memory().await;
+                    self.context.memory.wait_for_memory().await;
                     continue;
                 }
                 answer => answer?,
@@ -127,13 +130,8 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn add_index(&self, unindexed: &ClosedSegment, index: &SparseIndex) {
-        let mut state = self.state.borrow_mut();
-        let state = &mut *state;
-        let mut written = state.active.iter_mut().chain(&mut state.retiring);
-        // The log may have been cut meanwhile, or closed before all of it was found.
-        let found = written.find(|written| written.writer.unindexed() == Some(unindexed));
-        if let Some(found) = found.filter(|_| !self.context.is_closing()) {
-            found.writer.add_index(index);
+        if !self.context.is_closing() {
+            self.state.borrow_mut().store.segments.add_index(unindexed, index);
         }
     }
 }

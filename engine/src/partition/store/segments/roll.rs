@@ -6,13 +6,14 @@
 use std::future::Future;
 use std::rc::Rc;
 
-use crate::format::{ClosedSegment, NextSegment, SegmentState};
-use crate::id::BLOCK_BYTES;
-use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
-use crate::partition::lifecycle::start::{Purpose, ROOM_RETRY_AFTER};
-use crate::partition::log::{LogState, PartitionLog, Phase, PreparedSegment, WrittenSegment};
-use crate::partition::shared::resource_wait::DESCRIPTOR_RETRY_AFTER;
+use crate::id::{BLOCK_BYTES, Offset};
+use crate::io::disk::{Disk, DiskError, OpenMode};
+use crate::partition::api::change::ChangeError;
+use crate::partition::lifecycle::start::ROOM_RETRY_AFTER;
+use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::snapshot::Intent;
+use crate::partition::store::log_store::{Purpose, ShortSegment};
+use crate::resources::DESCRIPTOR_RETRY_AFTER;
 use crate::segment::{CloseSegmentError, close_segment, segment_path};
 
 /// The share of the active segment that is filled before the next one is made: one in this many. In an epoch without
@@ -24,39 +25,42 @@ const OPEN_NEXT_AT: u64 = 16;
 
 impl<D: Disk> PartitionLog<D> {
     /// Starts making the next segment when the active one fills up or something waits for it.
-    pub(crate) fn make_next_if_due(self: &Rc<Self>) {
+    pub(crate) fn allocate_if_due(self: &Rc<Self>) {
         self.open_next_if_due();
         self.index_if_due();
         {
             let mut state = self.state.borrow_mut();
-            let is_free = state.no_room.is_none()
-                && !state.is_making
-                && (state.next.is_none()
+            let is_free = state.lifecycle.no_room().is_none()
+                && !state.store.segments.is_allocating()
+                && (state.store.segments.next().is_none()
                     || state.short_segment().is_some()
                     || state.awaits_naming())
                 && state.needs_next();
-            let is_due = state.active.as_ref().is_some_and(|active| {
+            let is_due = state.store.segments.active().is_some_and(|active| {
                 let file_bytes = active.writer.file_bytes();
-                let has_records =
-                    state.epochs.last().is_none_or(|last| last.start < state.watermarks.log_end);
+                let has_records = state
+                    .sequencer
+                    .epochs()
+                    .last()
+                    .is_none_or(|last| last.start < state.sequencer.watermarks().log_end);
                 let due_bytes = match has_records {
                     true => file_bytes / MAKE_NEXT_AT,
                     false => file_bytes - file_bytes / MAKE_NEXT_AT,
                 };
                 // A recycled file takes no room that is not taken already.
-                state.filled_bytes(active) >= due_bytes
+                state.store.filled_bytes(active) >= due_bytes
                     || state.has_waiting()
-                    || self.recycled.has_files()
+                    || self.files.recycled.has_files()
             });
             if !is_free || !is_due {
                 return;
             }
-            state.is_making = true;
+            state.store.segments.begin_allocation();
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             log.make_next().await;
-            log.state.borrow_mut().is_making = false;
+            log.state.borrow_mut().store.segments.end_allocation();
             log.resume();
         }));
     }
@@ -66,22 +70,22 @@ impl<D: Disk> PartitionLog<D> {
     fn open_next_if_due(self: &Rc<Self>) {
         let segment = {
             let mut state = self.state.borrow_mut();
-            let is_free = state.phase == Phase::Running
-                && state.stopped.is_none()
-                && state.retiring.is_none()
-                && !state.is_retiring
-                && !state.is_making;
-            let Some(next) = state.next.as_ref().filter(|next| next.is_closed()) else { return };
+            let is_free = state.lifecycle.is_running()
+                && !state.store.segments.has_open_roll()
+                && !state.store.segments.is_allocating();
+            let Some(next) = state.store.segments.next().filter(|next| next.is_closed()) else {
+                return;
+            };
             let segment = next.made.segment;
-            let is_due = state.needs_roll
-                || state.active.as_ref().is_none_or(|active| {
+            let is_due = state.store.segments.needs_roll()
+                || state.store.segments.active().is_none_or(|active| {
                     let file_bytes = active.writer.file_bytes();
-                    state.filled_bytes(active) >= file_bytes - file_bytes / OPEN_NEXT_AT
+                    state.store.filled_bytes(active) >= file_bytes - file_bytes / OPEN_NEXT_AT
                 });
             if !is_free || !is_due {
                 return;
             }
-            state.is_making = true;
+            state.store.segments.begin_allocation();
             segment
         };
         let log = self.clone();
@@ -89,16 +93,12 @@ impl<D: Disk> PartitionLog<D> {
             let path = segment_path(&log.directory, segment);
             let open = async || log.context.disk.open(&path, OpenMode::Write).await;
             match log.context.with_descriptor(open).await {
-                Ok(file) => {
-                    if let Some(next) = &mut log.state.borrow_mut().next {
-                        next.file = Some(file);
-                    }
-                }
+                Ok(file) => log.state.borrow_mut().store.segments.open_next(file),
                 // The next submission tries again.
                 Err(error) if log.context.is_shortage(&error) => log.answer_shortage(error),
                 Err(error) => log.stop(std::sync::Arc::new(error)),
             }
-            log.state.borrow_mut().is_making = false;
+            log.state.borrow_mut().store.segments.end_allocation();
             log.resume();
         }));
     }
@@ -107,14 +107,13 @@ impl<D: Disk> PartitionLog<D> {
     async fn make_next(self: &Rc<Self>) {
         loop {
             // Thousands may be before it, and an election would wait for all of them.
-            let maker = self.rest_maker(self.context.makers.acquire()).await;
-            let maker = maker.expect("nobody closes it");
+            let maker = self.rest_maker(self.context.store.allocator.acquire()).await;
             let is_needed = self.state.borrow().needs_next();
             let prepared = if is_needed { self.prepare_next().await } else { Ok(()) };
             drop(maker);
             let error = match prepared {
                 Ok(()) => {
-                    if self.state.borrow().no_room.is_some() {
+                    if self.state.borrow().lifecycle.no_room().is_some() {
                         self.clear_no_room();
                     }
                     return;
@@ -133,11 +132,7 @@ impl<D: Disk> PartitionLog<D> {
             let no_room = self.room_for_next().await;
             self.refuse_for_room(no_room);
             self.rest_maker(self.context.runtime.sleep(ROOM_RETRY_AFTER)).await;
-            let is_over = {
-                let state = self.state.borrow();
-                state.phase != Phase::Running || state.stopped.is_some() || state.is_paused
-            };
-            if is_over {
+            if !self.state.borrow().lifecycle.is_admitting() {
                 self.clear_no_room();
                 return;
             }
@@ -146,10 +141,10 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Waits, and lets the log be changed meanwhile.
     async fn rest_maker<T>(&self, until: impl Future<Output = T>) -> T {
-        self.state.borrow_mut().is_maker_resting = true;
+        self.state.borrow_mut().store.segments.set_allocation_waiting(true);
         self.progress.notify_waiters();
         let outcome = until.await;
-        self.state.borrow_mut().is_maker_resting = false;
+        self.state.borrow_mut().store.segments.set_allocation_waiting(false);
         outcome
     }
 
@@ -158,7 +153,7 @@ impl<D: Disk> PartitionLog<D> {
         if let Some(short) = short {
             return self.lengthen(short).await;
         }
-        let is_made = self.state.borrow().next.is_some();
+        let is_made = self.state.borrow().store.segments.next().is_some();
         if !is_made {
             let mut prepared = self.make_prepared(Purpose::Appends).await?;
             if prepared.is_opened_late() {
@@ -166,9 +161,9 @@ impl<D: Disk> PartitionLog<D> {
                 prepared.file = None;
             }
             let mut state = self.state.borrow_mut();
-            state.next = Some(prepared);
-            state.wanted_bytes = 0;
-            if state.retiring.is_some() {
+            state.store.segments.set_next(Some(prepared));
+            state.store.segments.forget_wanted_room();
+            if state.store.segments.retiring().is_some() {
                 // A checkpoint has no word for a third segment. The one that closes the full segment names this one.
                 return Ok(());
             }
@@ -176,70 +171,81 @@ impl<D: Disk> PartitionLog<D> {
         self.write_checkpoint(Intent::default()).await
     }
 
-    /// Notes that a durable checkpoint names `named` as the next segment.
-    pub(crate) fn note_next_named(&self, named: Option<NextSegment>) {
-        let mut state = self.state.borrow_mut();
-        let is_new = |next: &&mut PreparedSegment<D>| !next.is_checkpointed;
-        let Some(next) = state.next.as_mut().filter(is_new) else { return };
-        if named == Some(next.made) {
-            next.is_checkpointed = true;
-        }
-    }
-
     /// Begins the next segment with the next group, chained to the active one. No write is needed before.
     ///
     /// Returns `false` when no checkpoint names a next segment yet: the appends gather until one does.
-    pub(crate) fn roll_now(&self, state: &mut LogState<D>) -> bool {
-        let is_ready = state.next.as_ref().is_some_and(PreparedSegment::is_ready);
-        state.needs_roll = !is_ready || state.retiring.is_some() || state.is_retiring;
-        if state.needs_roll {
-            return false;
-        }
-        let next = state.next.take().expect("it is ready");
-        let old = state.active.take().expect("a running log has an active segment");
-        let before = old.writer.point();
-        state.active = Some(WrittenSegment::begun(next, before.offset, before.chain));
-        state.retiring = Some(old);
-        self.context.counters.rolls.add(1);
-        true
+    pub(in crate::partition::store) fn roll_now(&self, state: &mut LogState<D>) -> bool {
+        let has_rolled = state.store.segments.roll();
+        self.context.counters.rolls.add(u64::from(has_rolled));
+        has_rolled
     }
 
     /// Closes the full segment once all of its groups are durable.
-    pub(crate) fn retire_if_due(self: &Rc<Self>) {
+    pub(in crate::partition::store) fn retire_if_due(self: &Rc<Self>) {
         {
             let mut state = self.state.borrow_mut();
-            let is_due = !state.is_retiring
-                && state.stopped.is_none()
-                && state.retiring.as_ref().is_some_and(WrittenSegment::is_durable);
-            if !is_due {
+            if state.lifecycle.is_stopped() || !state.store.segments.begin_retiring() {
                 return;
             }
-            state.is_retiring = true;
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             if let Err(error) = log.retire().await {
                 log.stop(std::sync::Arc::new(error));
             }
-            log.state.borrow_mut().is_retiring = false;
+            log.state.borrow_mut().store.segments.end_retiring();
             log.resume();
         }));
+    }
+
+    pub(crate) async fn roll_locked(self: &Rc<Self>) -> Result<Offset, ChangeError> {
+        let _paused = self.pause();
+        self.drain().await?;
+        let open = {
+            let state = self.state.borrow();
+            let log_end = state.sequencer.watermarks().log_end;
+            let active =
+                state.store.segments.active().filter(|active| active.writer.point().group > 0);
+            let Some(active) = active else { return Ok(log_end) };
+            (active.file.clone(), active.writer.footer())
+        };
+        if let (Some(file), footer) = open
+            && let Err(error) = self.write_footer(&file, &footer).await
+        {
+            return Err(self.failed(error).await);
+        }
+        let log_end = {
+            let mut state = self.state.borrow_mut();
+            state.store.segments.close_active();
+            state.lifecycle.make_idle();
+            state.sequencer.watermarks().log_end
+        };
+        self.checkpoint_change(Intent::default()).await?;
+        Ok(log_end)
+    }
+
+    /// Waits until nobody makes or closes a segment any more: of a log that has stopped nobody else does. The next partition of
+    /// this name has the same directory.
+    pub(in crate::partition::store) async fn wait_for_rolls(&self) {
+        loop {
+            let progress = self.progress.notified();
+            if !self.state.borrow().store.segments.is_rolling() {
+                return;
+            }
+            progress.await;
+        }
     }
 
     async fn retire(&self) -> Result<(), DiskError> {
         let (file, footer) = {
             let state = self.state.borrow();
-            let retiring = state.retiring.as_ref().expect("it was due");
+            let retiring = state.store.segments.retiring().expect("it was due");
             (retiring.file.clone().expect("it was written"), retiring.writer.footer())
         };
         self.write_footer(&file, &footer).await?;
         // The checkpoint may need its descriptor.
         drop(file);
-        {
-            let mut state = self.state.borrow_mut();
-            let retired = state.retiring.take().expect("nobody else retires");
-            state.closed.push(retired.as_closed());
-        }
+        self.state.borrow_mut().store.segments.close_retiring();
         self.write_closing_checkpoint().await
     }
 
@@ -250,9 +256,11 @@ impl<D: Disk> PartitionLog<D> {
         let written = loop {
             match self.write_checkpoint(Intent::default()).await {
                 // Nobody needs it any more.
-                Err(error) if error.is_full() && self.is_deleting.get() => break Ok(()),
+                Err(error) if error.is_full() && self.state.borrow().lifecycle.is_deleting() => {
+                    break Ok(());
+                }
                 // A reopening waits for this task, and recovers the log without the checkpoint.
-                Err(error) if self.state.borrow().stopped.is_some() => break Err(error),
+                Err(error) if self.state.borrow().lifecycle.is_stopped() => break Err(error),
                 Err(error) if self.context.is_shortage(&error) => self.answer_shortage(error),
                 Err(error) if error.is_full() && self.context.may_wait() => {
                     let no_room = self.measure_room(BLOCK_BYTES as u64).await;
@@ -270,13 +278,13 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Closes a segment's file. On a full disk it goes without a footer: that is a cache, and rebuilt when it is missed.
-    pub(crate) async fn write_footer(
+    async fn write_footer(
         &self,
         file: &D::File,
         footer: &crate::format::Footer,
     ) -> Result<(), DiskError> {
         loop {
-            let sync = async |file: &D::File| self.context.sync_file(file).await;
+            let sync = async |file: &D::File| self.context.store.syncs.sync_file(file).await;
             match close_segment(&self.context.disk, file, footer, sync).await {
                 Ok(()) => return Ok(()),
                 Err(CloseSegmentError::Disk(error)) if error.is_full() => {
@@ -284,41 +292,30 @@ impl<D: Disk> PartitionLog<D> {
                     return Ok(());
                 }
                 Err(CloseSegmentError::Disk(error)) => return Err(error),
-                Err(_) => self.context.wait_for_memory().await,
+                Err(_) => self.context.memory.wait_for_memory().await,
             }
         }
     }
 }
 
-impl<D: Disk> WrittenSegment<D> {
-    /// Tells whether every group framed for it is durable.
-    pub(crate) fn is_durable(&self) -> bool {
-        self.durable == self.writer.point()
+impl<D: Disk> LogState<D> {
+    /// Tells whether a next segment may be needed. A paused log whose groups are all in flight needs none.
+    fn needs_next(&self) -> bool {
+        let is_used = !self.lifecycle.is_paused()
+            || !self.store.gather.is_empty()
+            || self.store.journaled.has_unstored();
+        is_used && self.lifecycle.is_running()
     }
 
-    /// How long its groups are on average.
-    pub(crate) fn group_bytes(&self) -> u64 {
-        let end = self.writer.point();
-        end.position.0 / end.group.max(1)
+    /// Tells whether appends wait for a preallocated segment that no checkpoint is about to name.
+    fn awaits_naming(&self) -> bool {
+        let segments = &self.store.segments;
+        self.has_waiting()
+            && !segments.has_open_roll()
+            && segments.next().is_some_and(|next| !next.is_checkpointed)
     }
 
-    /// Tells whether its file has blocks that are only allocated.
-    pub(crate) fn is_allocated(&self) -> bool {
-        self.file.as_ref().is_some_and(|file| !file.is_prewritten())
-    }
-
-    /// The segment as a checkpoint names it once it is written no more.
-    pub(crate) fn as_closed(&self) -> ClosedSegment {
-        assert!(self.is_durable(), "a segment is closed when all of it is durable");
-        ClosedSegment {
-            segment: self.writer.segment(),
-            base_offset: self.writer.base_offset(),
-            end_offset: self.durable.offset,
-            end_position: self.durable.position,
-            last_chain: self.durable.chain,
-            first_time: self.writer.first_time(),
-            last_time: self.writer.last_time(),
-            state: SegmentState::Healthy,
-        }
+    fn short_segment(&self) -> Option<ShortSegment> {
+        self.has_waiting().then(|| self.store.short_segment()).flatten()
     }
 }

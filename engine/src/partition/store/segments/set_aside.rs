@@ -12,16 +12,16 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::orphans::SET_ASIDE;
 use crate::format::ClosedSegment;
 use crate::id::{BLOCK_BYTES, Offset, PartitionName, Position, StreamId};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::partition::api::change::ChangeError;
-use crate::partition::api::open_report::SET_ASIDE;
 use crate::partition::api::read::ReadError;
-use crate::partition::context::LogContext;
-use crate::partition::log::{NoRoom, PartitionLog};
-use crate::partition::write::admission::LIMIT_RETRY_AFTER;
+use crate::partition::lifecycle::state::NoRoom;
+use crate::partition::log::{LogContext, PartitionLog};
 use crate::replica::LogPoint;
+use crate::resources::LIMIT_RETRY_AFTER;
 
 /// What is read, and written, at a time.
 const PIECE_BYTES: usize = 64 << 10;
@@ -76,11 +76,12 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) async fn keep_aside(self: &Rc<Self>, from: Offset) -> Result<(), ChangeError> {
         let (offsets, last) = {
             let state = self.state.borrow();
-            let offsets = from.max(state.watermarks.log_start)..state.watermarks.log_end;
-            if state.is_confirmed() || offsets.is_empty() {
+            let offsets = from.max(state.sequencer.watermarks().log_start)
+                ..state.sequencer.watermarks().log_end;
+            if state.fence.is_confirmed() || offsets.is_empty() {
                 return Ok(());
             }
-            (offsets, state.points().last())
+            (offsets, state.sequencer.points().last())
         };
         let name = file_name(&self.name, self.id.stream, offsets.start, last);
         let path = self.context.directory.join(SET_ASIDE).join(name);
@@ -114,7 +115,7 @@ impl<D: Disk> PartitionLog<D> {
         path: &Path,
     ) -> Result<(), KeepError> {
         // A copy that fails half way would have taken the last room from the other partitions.
-        let needed_bytes = bytes_from(&self.state.borrow().closed, offsets.start);
+        let needed_bytes = bytes_from(self.state.borrow().store.segments.closed(), offsets.start);
         let room = self.measure_room(needed_bytes).await;
         if room.available_bytes < needed_bytes {
             return Err(KeepError::NoRoom(room));
@@ -187,7 +188,7 @@ impl<'a, D: Disk> KeptWriter<'a, D> {
     async fn write_whole_blocks(&mut self) -> Result<(), DiskError> {
         let whole_bytes = self.pending.len() / BLOCK_BYTES * BLOCK_BYTES;
         for piece in self.pending[..whole_bytes].chunks(PIECE_BYTES) {
-            let mut extent = self.context.allocate_waiting(piece.len()).await;
+            let mut extent = self.context.memory.allocate_waiting(piece.len()).await;
             extent.as_mut_slice().copy_from_slice(piece);
             self.file.write(extent.freeze(), self.position, WriteMode::Written).await?;
             self.position = self.position.plus(piece.len() as u64);

@@ -7,35 +7,38 @@ use std::sync::Arc;
 use super::group_commit::{
     UNDURABLE_SYNCS_MAX, UNSYNCED_ARENA_SHARE, UNSYNCED_BYTES_MAX, Unsynced, is_sync_due,
 };
-use super::tasks::Work;
+use super::work::Work;
 use crate::io::disk::{Disk, DiskError};
-use crate::partition::context::LogContext;
-use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::log::{LogContext, LogState, PartitionLog};
+use crate::partition::replication::follower::Following;
+use crate::partition::write::pipeline::AckAt;
 
 impl<D: Disk> PartitionLog<D> {
     /// Begins a sync of the oldest segment that has such groups, if one is due and none is on its way.
-    pub(crate) fn sync_if_due(self: &Rc<Self>) {
+    pub(super) fn sync_if_due(self: &Rc<Self>) {
         let file = {
             let mut state = self.state.borrow_mut();
-            if state.stopped.is_some() || state.in_flight.is_syncing() {
+            if state.lifecycle.is_stopped() || state.store.in_flight.is_syncing() {
                 return;
             }
-            let Some(oldest) = state.in_flight.oldest_written() else { return };
+            let Some(oldest) = state.store.in_flight.oldest_written() else { return };
             let segment = oldest.segment;
-            let is_retiring =
-                state.retiring.as_ref().is_some_and(|full| full.writer.segment() == segment);
+            let is_retiring = state
+                .store
+                .segments
+                .retiring()
+                .is_some_and(|full| full.writer.segment() == segment);
             let unsynced = Unsynced {
-                bytes: state.in_flight.written_bytes(),
+                bytes: state.store.in_flight.written_bytes(),
                 bytes_max: self.unsynced_bytes_max(),
                 is_awaited: state.awaits_durable() || is_retiring,
-                is_writing: state.in_flight.submitted() > 0,
+                is_writing: state.store.in_flight.submitted() > 0,
             };
             if !is_sync_due(unsynced) {
                 return;
             }
-            state.in_flight.begin_sync(|end| end.segment == segment);
-            let mut segments = state.active.iter().chain(&state.retiring);
-            let written = segments.find(|written| written.writer.segment() == segment);
+            state.store.in_flight.begin_sync(|end| end.segment == segment);
+            let written = state.store.segments.find_written(segment);
             written.and_then(|written| written.file.clone()).expect("it was written in this run")
         };
         self.context.counters.group_syncs.add(1);
@@ -43,8 +46,8 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Tells whether so much is not synced yet that more must not be written. Completions bring the next decision.
-    pub(crate) fn is_sync_behind(&self, state: &LogState<D>) -> bool {
-        state.in_flight.undurable_bytes() >= UNDURABLE_SYNCS_MAX * self.unsynced_bytes_max()
+    pub(super) fn is_sync_behind(&self, state: &LogState<D>) -> bool {
+        state.store.in_flight.undurable_bytes() >= UNDURABLE_SYNCS_MAX * self.unsynced_bytes_max()
     }
 
     fn unsynced_bytes_max(&self) -> usize {
@@ -52,10 +55,10 @@ impl<D: Disk> PartitionLog<D> {
         UNSYNCED_BYTES_MAX.min(arena.capacity_bytes() / UNSYNCED_ARENA_SHARE)
     }
 
-    pub(crate) fn complete_sync(self: &Rc<Self>, synced: Result<(), DiskError>) {
+    pub(super) fn complete_sync(self: &Rc<Self>, synced: Result<(), DiskError>) {
         match self.context.failure_of(synced) {
             None => {
-                self.state.borrow_mut().in_flight.complete_sync();
+                self.state.borrow_mut().store.in_flight.complete_sync();
                 self.advance();
             }
             Some(error) => self.stop(error),
@@ -66,7 +69,10 @@ impl<D: Disk> PartitionLog<D> {
 
 impl<D: Disk> LogContext<D> {
     /// Why a sync proves nothing, if so: it failed, or [one before it](crate::io::FailedSyncs) did, on whichever shard and whatever for.
-    pub(crate) fn failure_of(&self, synced: Result<(), DiskError>) -> Option<Arc<DiskError>> {
+    pub(in crate::partition::store) fn failure_of(
+        &self,
+        synced: Result<(), DiskError>,
+    ) -> Option<Arc<DiskError>> {
         match synced {
             Ok(()) => self.disk.failed_syncs().first().cloned(),
             Err(error) => Some(Arc::new(error)),
@@ -74,7 +80,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Tells whether groups may be written now and synced later.
-    pub(crate) fn may_sync_later(&self) -> bool {
+    pub(in crate::partition::store) fn may_sync_later(&self) -> bool {
         self.disk.failed_syncs().first().is_none()
     }
 }
@@ -82,10 +88,12 @@ impl<D: Disk> LogContext<D> {
 impl<D: Disk> LogState<D> {
     /// Tells whether somebody waits for what was admitted to be durable: an append, a change, or a group in the journal
     /// that counts only behind what lies before it.
-    pub(crate) fn awaits_durable(&self) -> bool {
-        self.is_paused
-            || !self.acks.is_empty()
-            || !self.journaled.is_empty()
-            || self.is_awaited_by_replicas()
+    pub(super) fn awaits_durable(&self) -> bool {
+        let is_leader_waiting = |own: &Following| own.is_awaited(self.sequencer.points().last());
+        self.lifecycle.is_paused()
+            || self.pipeline.acks(AckAt::Durable) > 0
+            || !self.store.journaled.is_empty()
+            || self.pipeline.acks(AckAt::Quorum) > 0
+            || self.role.follower().is_some_and(is_leader_waiting)
     }
 }

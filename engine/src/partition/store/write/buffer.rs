@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use crate::format::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp, GROUP_HEADER_BYTES};
 use crate::id::{BLOCK_BYTES, Epoch, Offset};
 use crate::io::arena::Extent;
-use crate::partition::write::reservation::{AppendBatch, ReservedBatch};
+use crate::partition::write::batch::{AppendBatch, ReservedBatch};
 
 /// The least room lent for a group.
 const GATHER_BYTES_MIN: usize = 16 << 10;

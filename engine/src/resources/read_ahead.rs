@@ -11,12 +11,12 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use super::io_queue::{ColdLane, Urgency};
+use super::segment_hold::SegmentHold;
 use crate::id::{Position, SegmentId};
 use crate::io::arena::{Arena, SharedExtent};
 use crate::io::clock::Clock;
 use crate::io::disk::{Disk, DiskFile};
 use crate::io::runtime::Runtime;
-use crate::partition::store::read::open_segments::SegmentHold;
 
 /// A piece nobody has come for by then gives way to another.
 const PIECE_AGE_MAX: Duration = Duration::from_secs(1);

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use super::limits::ShardLimits;
 use crate::io::clock::Clock;
-use crate::partition::api::settings::ShardLimits;
 
 /// How long after an append the lane stays narrow.
 const APPENDS_LINGER: Duration = Duration::from_millis(50);

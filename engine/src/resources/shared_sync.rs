@@ -8,17 +8,18 @@ use std::path::{Path, PathBuf};
 
 use tokio::sync::Mutex;
 
+use super::gauge::Gauge;
 use crate::io::disk::{Disk, DiskError, DiskFile};
-use crate::partition::context::LogContext;
 
 /// Files that are synced at a time, each by itself. Who comes then waits for a sync with others: that one waits for what other
 /// programs have written there, too, so a few do without.
 const ALONE_MAX: usize = 8;
 
 /// The syncs of new files of a shard.
-#[derive(Debug, Default)]
-pub(crate) struct JointSyncs {
-    alone: Cell<usize>,
+#[derive(Debug)]
+pub(crate) struct SharedSyncs<D> {
+    disk: D,
+    alone: Gauge,
     /// Files that wait for a joint sync, the one under way included.
     waiting: RefCell<Vec<PathBuf>>,
     /// How many have ever waited for one.
@@ -29,29 +30,22 @@ pub(crate) struct JointSyncs {
     turn: Mutex<()>,
 }
 
-/// One that is synced by itself, until it drops.
-struct Alone<'s>(&'s Cell<usize>);
-
-impl<'s> Alone<'s> {
-    fn begin(alone: &'s Cell<usize>) -> Alone<'s> {
-        alone.set(alone.get() + 1);
-        Alone(alone)
+impl<D: Disk> SharedSyncs<D> {
+    pub(crate) fn new(disk: D) -> SharedSyncs<D> {
+        SharedSyncs {
+            disk,
+            alone: Gauge::default(),
+            waiting: RefCell::default(),
+            joined: Cell::new(0),
+            last: Cell::default(),
+            turn: Mutex::default(),
+        }
     }
-}
 
-impl Drop for Alone<'_> {
-    fn drop(&mut self) {
-        self.0.set(self.0.get() - 1);
-    }
-}
-
-impl JointSyncs {
     fn is_quiet(&self) -> bool {
         self.alone.get() < ALONE_MAX && self.waiting.borrow().is_empty()
     }
-}
 
-impl<D: Disk> LogContext<D> {
     /// Makes durable what `alone` would: `file`, its name or those above it. With many others one sync does for all; where that
     /// fails, each is synced by itself, which tells whose fault it is.
     pub(crate) async fn sync_new(
@@ -59,11 +53,10 @@ impl<D: Disk> LogContext<D> {
         file: &Path,
         alone: impl AsyncFnOnce() -> Result<(), DiskError>,
     ) -> Result<(), DiskError> {
-        let syncs = &self.joint_syncs;
-        if !syncs.is_quiet() && self.sync_with_others(file).await {
+        if !self.is_quiet() && self.sync_with_others(file).await {
             return Ok(());
         }
-        let _counted = Alone::begin(&syncs.alone);
+        let _counted = self.alone.enter();
         alone().await
     }
 
@@ -74,26 +67,25 @@ impl<D: Disk> LogContext<D> {
 
     /// Waits for a sync that begins after this call, and makes it if nobody else has.
     async fn sync_with_others(&self, file: &Path) -> bool {
-        let syncs = &self.joint_syncs;
-        let own = syncs.joined.get() + 1;
-        syncs.joined.set(own);
-        syncs.waiting.borrow_mut().push(file.to_owned());
-        let _turn = syncs.turn.lock().await;
-        let (until, is_synced) = syncs.last.get();
+        let own = self.joined.get() + 1;
+        self.joined.set(own);
+        self.waiting.borrow_mut().push(file.to_owned());
+        let _turn = self.turn.lock().await;
+        let (until, is_synced) = self.last.get();
         if own <= until {
             return is_synced;
         }
         // They stay until it is over: if this caller goes away meanwhile, the next one syncs for them.
-        let files = syncs.waiting.borrow().clone();
-        let (count, until) = (files.len(), syncs.joined.get());
+        let files = self.waiting.borrow().clone();
+        let (count, until) = (files.len(), self.joined.get());
         let synced = self.disk.sync_all(files).await;
         if let Err(error) = &synced
             && !error.is_declined_sync()
         {
             tracing::warn!(%error, count, "new files are synced one by one");
         }
-        syncs.waiting.borrow_mut().drain(..count);
-        syncs.last.set((until, synced.is_ok()));
+        self.waiting.borrow_mut().drain(..count);
+        self.last.set((until, synced.is_ok()));
         synced.is_ok()
     }
 }

@@ -1,0 +1,200 @@
+//! The highest epoch that a replica has promised, and whether its log may be trusted.
+//!
+//! A replica rejects every epoch below its promise. The caller makes a promise durable before it records the promise here.
+
+use super::push_order::{PushOrder, PushPoint};
+use crate::format::{Descriptor, Doubt};
+use crate::id::Epoch;
+use crate::partition::api::grant::GrantError;
+use crate::partition::api::promise::PromiseError;
+use crate::replica::message::{Body, Unable};
+
+/// The fencing state of one replica.
+#[derive(Debug)]
+pub(crate) struct Fence {
+    promised: Epoch,
+    /// The replica set and policy of the promised term.
+    descriptor: Option<Descriptor>,
+    /// How often an operator has accepted a loss (an unclean election).
+    loss_generation: u64,
+    /// The loss generation in which the committed offset was learned.
+    committed_generation: u64,
+    /// Why other replicas must not rely on this log.
+    doubt: Doubt,
+    pushes: PushOrder,
+}
+
+impl Fence {
+    pub(crate) fn new(
+        promised: Epoch,
+        descriptor: Option<Descriptor>,
+        loss_generation: u64,
+        committed_generation: u64,
+        doubt: Doubt,
+    ) -> Fence {
+        Fence {
+            promised,
+            descriptor,
+            loss_generation,
+            committed_generation,
+            doubt,
+            pushes: PushOrder::default(),
+        }
+    }
+
+    pub(crate) fn promised(&self) -> Epoch {
+        self.promised
+    }
+
+    pub(crate) fn descriptor(&self) -> Option<&Descriptor> {
+        self.descriptor.as_ref()
+    }
+
+    pub(crate) fn loss_generation(&self) -> u64 {
+        self.loss_generation
+    }
+
+    pub(crate) fn committed_generation(&self) -> u64 {
+        self.committed_generation
+    }
+
+    pub(crate) fn doubt(&self) -> Doubt {
+        self.doubt
+    }
+
+    /// The suspect flags that remain after a promise in `loss_generation`. A higher generation clears them, because an operator has chosen the log that continues.
+    pub(crate) fn doubt_in(&self, loss_generation: u64) -> Doubt {
+        if loss_generation > self.loss_generation { Doubt::default() } else { self.doubt }
+    }
+
+    /// Tells whether the committed prefix is the same on every replica. After an accepted loss that is unknown until this log has matched the new owner's.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.committed_generation == self.loss_generation
+    }
+
+    /// Tells whether the promise on disk already rejects every epoch that `epoch` rejects. No owner can hold an epoch between `(t, 0, 0)` and the one that the coordinator names for term `t`.
+    pub(crate) fn is_durable_already(&self, epoch: Epoch) -> bool {
+        epoch.ballot() == 0 && self.promised == Epoch::promise_of(epoch.term())
+    }
+
+    /// Rejects a replication message unless it is of the promised epoch. This is where a follower fences a stale owner.
+    pub(crate) fn check_message(&self, epoch: Epoch) -> Result<(), Body> {
+        if self.doubt.is_halted {
+            return Err(Body::Unable(Unable::Out));
+        }
+        match epoch.cmp(&self.promised) {
+            std::cmp::Ordering::Less => Err(self.refusal()),
+            std::cmp::Ordering::Equal => Ok(()),
+            std::cmp::Ordering::Greater => Err(Body::Unable(Unable::NotBegun)),
+        }
+    }
+
+    /// The reply to the owner of a lower epoch.
+    pub(crate) fn refusal(&self) -> Body {
+        Body::Refused { promised: self.promised, descriptor: self.descriptor.clone().map(Box::new) }
+    }
+
+    /// The error for a request to promise a lower epoch.
+    pub(crate) fn promise_refusal(&self) -> PromiseError {
+        PromiseError::Refused {
+            promised: self.promised,
+            descriptor: self.descriptor.clone().map(Box::new),
+        }
+    }
+
+    /// Records a promise that is durable.
+    pub(crate) fn record_promise(&mut self, epoch: Epoch, descriptor: Descriptor) {
+        assert!(epoch >= self.promised, "a promise never decreases");
+        self.promised = epoch;
+        self.doubt = self.doubt_in(descriptor.loss_generation);
+        self.loss_generation = self.loss_generation.max(descriptor.loss_generation);
+        self.descriptor = Some(descriptor);
+    }
+
+    /// Rejects a grant that the coordinator decided before one that was already applied.
+    pub(crate) fn accept_push(&mut self, push: PushPoint) -> Result<(), GrantError> {
+        let applied = self.pushes.applied();
+        if self.pushes.accept(push) { Ok(()) } else { Err(GrantError::Older { push, applied }) }
+    }
+
+    /// Records that everything committed here is also in the log of the current owner.
+    pub(crate) fn confirm_committed(&mut self) {
+        self.committed_generation = self.loss_generation;
+    }
+
+    /// Takes the replica offline: it was asked to truncate committed records.
+    pub(crate) fn halt(&mut self) {
+        self.doubt.is_halted = true;
+    }
+
+    /// Records that the replica has caught up on the tail that it had lost.
+    pub(crate) fn clear_lost_tail(&mut self) {
+        self.doubt.lost_end = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::{Policy, ReplicaSet};
+    use crate::id::NodeId;
+
+    fn epoch(term: u32) -> Epoch {
+        Epoch::named(term, NodeId::STANDALONE)
+    }
+
+    fn promise(fence: &mut Fence, term: u32, loss_generation: u64) {
+        let set = ReplicaSet { members: Vec::new(), ack_quorum: 1 };
+        let descriptor = Descriptor {
+            term,
+            set,
+            seal_sets: Vec::new(),
+            policy: Policy::ServeSettled,
+            loss_generation,
+            successors: Vec::new(),
+        };
+        fence.record_promise(epoch(term), descriptor);
+    }
+
+    fn promised(term: u32) -> Fence {
+        Fence::new(epoch(term), None, 0, 0, Doubt::default())
+    }
+
+    #[test]
+    fn only_messages_of_the_promised_epoch_pass() {
+        let fence = promised(2);
+
+        assert!(
+            matches!(fence.check_message(epoch(1)), Err(Body::Refused { promised, .. }) if promised == epoch(2))
+        );
+        assert!(fence.check_message(epoch(2)).is_ok());
+        assert!(matches!(fence.check_message(epoch(3)), Err(Body::Unable(Unable::NotBegun))));
+    }
+
+    #[test]
+    #[should_panic(expected = "a promise never decreases")]
+    fn lower_promise_is_a_bug() {
+        promise(&mut promised(2), 1, 0);
+    }
+
+    #[test]
+    fn halt_lasts_until_an_operator_accepts_the_loss() {
+        let mut fence = promised(1);
+        fence.halt();
+
+        promise(&mut fence, 2, 0);
+        assert!(fence.check_message(epoch(2)).is_err());
+        promise(&mut fence, 3, 1);
+
+        assert!(fence.check_message(epoch(3)).is_ok());
+        assert!(!fence.is_confirmed());
+    }
+
+    #[test]
+    fn older_grant_is_rejected() {
+        let mut fence = promised(1);
+
+        assert!(fence.accept_push(PushPoint { lineage: 1, index: 1 }).is_ok());
+        assert!(fence.accept_push(PushPoint { lineage: 0, index: 9 }).is_err());
+    }
+}

@@ -1,0 +1,55 @@
+//! What retention shares across a shard: its clock, and the limit on partitions it handles at once.
+
+use std::cell::Cell;
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::retention_clock::RetentionClock;
+use crate::io::clock::{Clock, WallTime};
+
+/// The partitions of a shard that retention handles at the same time. Partitions that were created together expire together, and each pauses its appends for a moment.
+const RETAINED_AT_ONCE: usize = 4;
+
+/// The retention state of one shard.
+#[derive(Debug)]
+pub(crate) struct RetentionScheduler {
+    clock: Cell<RetentionClock>,
+    permits: Semaphore,
+}
+
+impl Default for RetentionScheduler {
+    fn default() -> Self {
+        RetentionScheduler { clock: Cell::default(), permits: Semaphore::new(RETAINED_AT_ONCE) }
+    }
+}
+
+impl RetentionScheduler {
+    /// Waits until retention may handle one more partition.
+    pub(crate) async fn acquire(&self) -> SemaphorePermit<'_> {
+        self.permits.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// The wall time by which records expire; unknown while the system clock is not trusted. The first call asks `newest_time` for the latest append time on the shard.
+    pub(crate) fn now(
+        &self,
+        system: &dyn Clock,
+        newest_time: impl FnOnce() -> WallTime,
+    ) -> WallTime {
+        let (mut clock, boottime) = (self.clock.get(), system.now().boottime);
+        if clock.is_new() {
+            clock.begin(newest_time(), boottime);
+        }
+        if !system.is_wall_trusted() {
+            self.clock.set(clock);
+            return WallTime::UNKNOWN;
+        }
+        let (was_doubting, wall) = (clock.is_doubting(), system.wall());
+        let time = clock.read(wall, boottime);
+        if clock.is_doubting() && !was_doubting {
+            tracing::error!(?wall, expected = ?time,
+                "the wall clock has leapt ahead: set it right, or records expire by it in an hour");
+        }
+        self.clock.set(clock);
+        time
+    }
+}

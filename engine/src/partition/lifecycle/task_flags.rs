@@ -1,0 +1,56 @@
+//! Keeps a partition from scheduling the same deferred task twice.
+
+use std::cell::Cell;
+
+/// Deferred work that a partition schedules at most once at a time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Task {
+    /// Submit writes at the end of the turn.
+    Submit,
+    /// Send new entries to the followers at the end of the turn.
+    Send,
+    /// Send the committed offset to idle followers.
+    AnnounceCommit,
+    /// Trim to the owner's log start.
+    Trim,
+    /// Apply retention.
+    Retention,
+    /// Record that the lost tail is back.
+    ClearLostTail,
+    /// Retry after a lack of memory.
+    Resume,
+}
+
+/// The tasks that one partition has scheduled.
+#[derive(Debug, Default)]
+pub(crate) struct TaskFlags(Cell<u8>);
+
+impl TaskFlags {
+    /// Marks a task as scheduled. Returns `false` if it is scheduled already.
+    pub(crate) fn claim(&self, task: Task) -> bool {
+        let bit = 1 << task as u8;
+        self.0.replace(self.0.get() | bit) & bit == 0
+    }
+
+    /// Allows a task to be scheduled again.
+    pub(crate) fn finish(&self, task: Task) {
+        self.0.set(self.0.get() & !(1 << task as u8));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tasks_are_claimed_independently() {
+        let flags = TaskFlags::default();
+        assert!(flags.claim(Task::Submit));
+        assert!(flags.claim(Task::Resume));
+
+        flags.finish(Task::Submit);
+
+        assert!(flags.claim(Task::Submit));
+        assert!(!flags.claim(Task::Resume));
+    }
+}

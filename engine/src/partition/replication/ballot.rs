@@ -1,0 +1,171 @@
+//! The state of a self-election: the next ballot, the promises collected for it, and their outcome. It does no I/O.
+
+use crate::format::{Descriptor, Member, Policy, ReplicaSet};
+use crate::id::{Epoch, NodeId};
+use crate::partition::api::grant::SelfElectError;
+use crate::replica::LogPoint;
+use crate::replica::rules::{Rule, Rules};
+use crate::replica::seal::{Answer, decide_with, seal_quorum};
+
+/// The highest ballot: whoever has promised it waits for the coordinator.
+const BALLOT_LAST: u8 = 255;
+
+/// An epoch this node has promised, to elect itself.
+#[derive(Debug)]
+pub(crate) struct Electing {
+    epoch: Epoch,
+    /// What must be sealed.
+    sets: Vec<ReplicaSet>,
+    answers: Vec<Answer>,
+    /// The highest promise by which somebody refused.
+    refused: Option<Epoch>,
+}
+
+/// Finds the epoch that comes next when a node elects itself, and the sets it must seal. Pure.
+pub(crate) fn next_ballot(
+    descriptor: &Descriptor,
+    promised: Epoch,
+    committed: LogPoint,
+    own: Member,
+) -> Result<(Epoch, Vec<ReplicaSet>), SelfElectError> {
+    if descriptor.policy != Policy::SelfElect {
+        return Err(SelfElectError::NotAllowed { policy: descriptor.policy });
+    }
+    if !descriptor.set.members.contains(&own) {
+        return Err(SelfElectError::NotMember { storage: own.storage });
+    }
+    if promised.ballot() == BALLOT_LAST {
+        return Err(SelfElectError::BallotsExhausted { promised });
+    }
+    assert!(promised.term() == descriptor.term, "a promise is stored with its descriptor");
+    let epoch = Epoch::self_elected(descriptor.term, promised.ballot() + 1, own.node);
+    // What is committed in this term was committed after the older sets had been sealed.
+    let mut sets = match committed.epoch.term() == descriptor.term {
+        true => Vec::new(),
+        false => descriptor.seal_sets.clone(),
+    };
+    sets.push(descriptor.set.clone());
+    Ok((epoch, sets))
+}
+
+/// The point from which to start, once the answers seal every set.
+fn decide(rules: Rules, sets: &[ReplicaSet], answers: &[Answer]) -> Option<LogPoint> {
+    let fewer = usize::from(!rules.keeps(Rule::SealQuorum));
+    let start = decide_with(sets, answers, |set| seal_quorum(set) - fewer)?;
+    match rules.keeps(Rule::EpochBeforeLength) {
+        true => Some(start),
+        false => answers.iter().map(|answer| answer.last).max_by_key(|last| last.end),
+    }
+}
+
+impl Electing {
+    pub(crate) fn new(epoch: Epoch, sets: Vec<ReplicaSet>, own: Answer) -> Electing {
+        Electing { epoch, sets, answers: vec![own], refused: None }
+    }
+
+    pub(crate) fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    pub(crate) fn answers(&self) -> usize {
+        self.answers.len()
+    }
+
+    /// The members of all sets that must be sealed.
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Member> {
+        self.sets.iter().flat_map(|set| &set.members)
+    }
+
+    pub(crate) fn note_answer(&mut self, answer: Answer) {
+        self.answers.push(answer);
+    }
+
+    pub(crate) fn note_refusal(&mut self, promised: Epoch) {
+        self.refused = self.refused.max(Some(promised));
+    }
+
+    /// The point at which the new epoch starts; `None` until every set is sealed.
+    pub(crate) fn outcome(&self, rules: Rules) -> Result<Option<LogPoint>, SelfElectError> {
+        match self.refused {
+            Some(promised) => Err(SelfElectError::Fenced { promised }),
+            None => Ok(decide(rules, &self.sets, &self.answers)),
+        }
+    }
+
+    /// The other nodes to ask for their promise.
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
+        let mut nodes: Vec<_> = self.members().map(|member| member.node).collect();
+        nodes.sort_unstable();
+        nodes.dedup();
+        nodes.retain(|node| Some(*node) != self.epoch.node());
+        nodes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::id::Offset;
+    use crate::id::StorageId;
+
+    fn member(node: u32) -> Member {
+        Member { node: NodeId::new(node).unwrap(), storage: StorageId(u128::from(node)) }
+    }
+
+    fn set(members: &[u32]) -> ReplicaSet {
+        ReplicaSet { members: members.iter().map(|node| member(*node)).collect(), ack_quorum: 2 }
+    }
+
+    fn descriptor(policy: Policy) -> Descriptor {
+        Descriptor {
+            term: 5,
+            set: set(&[1, 2, 3]),
+            seal_sets: vec![set(&[1, 2, 4])],
+            policy,
+            loss_generation: 0,
+            successors: Vec::new(),
+        }
+    }
+
+    fn committed_in(term: u32) -> LogPoint {
+        LogPoint::new(Epoch::named(term, member(1).node), Offset(7))
+    }
+
+    #[test]
+    fn ballot_is_one_above_the_own_promise_and_ends_at_the_last() {
+        let descriptor = descriptor(Policy::SelfElect);
+        let ballot = |promised| next_ballot(&descriptor, promised, committed_in(5), member(2));
+
+        let (epoch, _) = ballot(Epoch::named(5, member(1).node)).unwrap();
+        assert_eq!(epoch, Epoch::self_elected(5, 1, member(2).node));
+        let (epoch, _) = ballot(Epoch::self_elected(5, 6, member(3).node)).unwrap();
+        assert_eq!(epoch, Epoch::self_elected(5, 7, member(2).node));
+        let last = ballot(Epoch::self_elected(5, 255, member(3).node));
+        assert!(matches!(last, Err(SelfElectError::BallotsExhausted { .. })));
+    }
+
+    #[test]
+    fn older_sets_are_sealed_until_something_is_committed_in_the_term() {
+        let descriptor = descriptor(Policy::SelfElect);
+        let promised = Epoch::promise_of(5);
+
+        let (_, before) = next_ballot(&descriptor, promised, committed_in(4), member(2)).unwrap();
+        let (_, after) = next_ballot(&descriptor, promised, committed_in(5), member(2)).unwrap();
+
+        assert_eq!(before, vec![set(&[1, 2, 4]), set(&[1, 2, 3])]);
+        assert_eq!(after, vec![set(&[1, 2, 3])]);
+    }
+
+    #[test]
+    fn others_than_members_of_a_set_that_allows_it_do_not_elect_themselves() {
+        let promised = Epoch::promise_of(5);
+        let ballot = |policy, own| next_ballot(&descriptor(policy), promised, committed_in(5), own);
+
+        let settled = ballot(Policy::ServeSettled, member(2));
+        assert!(matches!(settled, Err(SelfElectError::NotAllowed { .. })));
+        let stranger = ballot(Policy::SelfElect, member(4));
+        assert!(matches!(stranger, Err(SelfElectError::NotMember { .. })));
+        let wiped = Member { storage: StorageId(9), ..member(2) };
+        assert!(matches!(ballot(Policy::SelfElect, wiped), Err(SelfElectError::NotMember { .. })));
+    }
+}

@@ -1,0 +1,248 @@
+//! The state of an owner that has other replicas: how far each has come, and whether the epoch is ready. It does no I/O.
+
+use std::time::Duration;
+
+use super::lag_meter::{LagMeter, ReplicaLag};
+use crate::format::Member;
+use crate::id::{Epoch, NodeId, Offset, StorageId};
+use crate::partition::sequencing::log_match::Points;
+use crate::replica::LogPoint;
+use crate::replica::message::{Append, Body, Entries, Unable};
+use crate::replica::progress::{Ask, Copy, Progress, Stage};
+
+/// What the owner of an epoch knows about its followers.
+#[derive(Debug)]
+pub(crate) struct Leading {
+    /// The epoch, and the offset at which its records begin.
+    start: LogPoint,
+    elected_itself: bool,
+    /// The marker of the epoch is durable on the ack quorum.
+    is_ready: bool,
+    /// A task is watching whether the ack quorum becomes reachable again.
+    is_watched: bool,
+    progress: Progress,
+    lag: LagMeter,
+}
+
+/// What a message from a follower means for the caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Received {
+    /// It is stale, or from a storage that is not a replica.
+    Ignored,
+    /// The follower's progress has changed.
+    Progress,
+    /// A member of the replica set has promised this higher epoch.
+    Refused(Epoch),
+    /// The follower must be asked again to begin the epoch.
+    Retry,
+    /// The follower is offline until it reconnects.
+    Offline,
+}
+
+impl Leading {
+    pub(crate) fn new(
+        start: LogPoint,
+        elected_itself: bool,
+        progress: Progress,
+        now: Duration,
+    ) -> Leading {
+        let lag = LagMeter::new(&progress, start, now);
+        Leading { start, elected_itself, is_ready: false, is_watched: false, progress, lag }
+    }
+
+    pub(crate) fn epoch(&self) -> Epoch {
+        self.start.epoch
+    }
+
+    pub(crate) fn start(&self) -> Offset {
+        self.start.end
+    }
+
+    pub(crate) fn elected_itself(&self) -> bool {
+        self.elected_itself
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        self.is_ready
+    }
+
+    pub(crate) fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    pub(crate) fn replica(&mut self, member: Member) -> Option<&mut Copy> {
+        self.progress.copy(member)
+    }
+
+    /// The followers that receive new entries as they are appended.
+    pub(crate) fn streaming(&mut self) -> impl Iterator<Item = &mut Copy> {
+        self.progress.copies.iter_mut().filter(|copy| copy.stage == Stage::Following)
+    }
+
+    /// The nodes of the followers that have not been asked to begin the epoch.
+    pub(crate) fn unreached_nodes(&self) -> Vec<NodeId> {
+        let away = self.progress.copies.iter().filter(|copy| copy.stage == Stage::Away);
+        away.map(|copy| copy.member.node).collect()
+    }
+
+    pub(crate) fn set_learners(&mut self, learners: &[Member]) {
+        self.progress.set_learners(learners);
+    }
+
+    /// Starts a round in which every follower confirms the epoch.
+    pub(crate) fn ask_all(&mut self) -> Ask {
+        self.progress.ask_all()
+    }
+
+    /// Returns the followers that are not in sync.
+    pub(crate) fn sample_lag(&mut self, durable: LogPoint, now: Duration) -> Vec<ReplicaLag> {
+        self.lag.sample(&self.progress, durable, now)
+    }
+
+    /// Records that the marker is on the ack quorum. Returns `true` the first time.
+    pub(crate) fn mark_ready(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_ready, true)
+    }
+
+    /// Records that a node is connected. Returns `false` if its storage is not a replica.
+    pub(crate) fn connect(&mut self, node: NodeId, storage: StorageId) -> bool {
+        let Some(copy) = self.progress.copy_of(node, storage) else { return false };
+        copy.stage = Stage::Beginning;
+        true
+    }
+
+    /// Records that a node is gone. Returns `true` if the ack quorum is now unreachable and the caller must start watching it.
+    pub(crate) fn disconnect(&mut self, node: NodeId) -> bool {
+        // A member whose disk was replaced is there twice: as what it was, and as a learner.
+        for copy in self.progress.copies.iter_mut().filter(|copy| copy.member.node == node) {
+            if !matches!(copy.stage, Stage::Refused(_)) {
+                copy.stage = Stage::Away;
+            }
+        }
+        self.is_ready
+            && !self.progress.reaches_quorum()
+            && !std::mem::replace(&mut self.is_watched, true)
+    }
+
+    pub(crate) fn end_watch(&mut self) {
+        self.is_watched = false;
+    }
+
+    /// Applies a message from a follower. `points` are those of the owner's log.
+    pub(crate) fn receive(&mut self, from: Member, body: &Body, points: Points<'_>) -> Received {
+        let Some(copy) = self.progress.copy_of(from.node, from.storage) else {
+            return Received::Ignored;
+        };
+        match *body {
+            Body::Begun { last, has_lost_end, .. } if copy.stage == Stage::Beginning => {
+                if has_lost_end {
+                    // So it answers for nothing beyond what is committed now, which it is told next.
+                    copy.matched = LogPoint::START;
+                }
+                copy.stage = Stage::Following;
+                copy.send_from(points.floor(last));
+            }
+            Body::Missing { number, has } if copy.is_current(number) => {
+                copy.send_from(points.floor(has))
+            }
+            Body::Refused { promised, .. } => {
+                copy.stage = Stage::Refused(promised);
+                if copy.is_voter {
+                    return Received::Refused(promised);
+                }
+            }
+            Body::Unable(Unable::NotBegun | Unable::Busy) => {
+                copy.stage = Stage::Away;
+                return Received::Retry;
+            }
+            Body::Unable(Unable::Out) => {
+                copy.stage = Stage::Out;
+                return Received::Offline;
+            }
+            Body::Report { number, durable } => copy.take_report(number, durable),
+            // Also a late answer to who was not the owner yet.
+            _ => return Received::Ignored,
+        }
+        Received::Progress
+    }
+}
+
+impl Copy {
+    /// The next message to this copy.
+    pub(crate) fn append(
+        &mut self,
+        entries: Entries,
+        after: LogPoint,
+        committed: LogPoint,
+        log_start: Offset,
+    ) -> Append {
+        self.told = (committed, log_start);
+        let asks = std::mem::take(&mut self.must_ask);
+        let number = self.note_sent(after, entries.bytes());
+        Append { number, entries, committed, log_start, asks }
+    }
+
+    /// Switches to catch-up: the next entries are no longer in memory.
+    pub(crate) fn fall_behind(&mut self) {
+        self.stage = Stage::CatchingUp;
+    }
+
+    /// Ends the catch-up: the next entries are in memory.
+    pub(crate) fn resume_streaming(&mut self) {
+        assert!(self.stage == Stage::CatchingUp, "only a replica in catch-up resumes");
+        self.stage = Stage::Following;
+    }
+
+    /// Starts a reset of the follower's log to `to`. Returns the number of the message.
+    pub(crate) fn begin_reset(&mut self, to: LogPoint) -> u64 {
+        self.stage = Stage::Resetting;
+        self.send_from(to);
+        self.note_sent(to, 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::ReplicaSet;
+    use crate::partition::epoch_history::EpochHistory;
+    use crate::replica::rules::Rules;
+
+    fn member(id: u8) -> Member {
+        Member { node: NodeId::new(id.into()).unwrap(), storage: StorageId(id.into()) }
+    }
+
+    /// Member 1 leads the members 1 and 2, both of which are needed.
+    fn leader() -> Leading {
+        let epoch = Epoch::named(1, member(1).node);
+        let set = ReplicaSet { members: vec![member(1), member(2)], ack_quorum: 2 };
+        let progress = Progress::new(epoch, &set, member(1).storage, Rules::default());
+        Leading::new(LogPoint::new(epoch, Offset::ZERO), false, progress, Duration::ZERO)
+    }
+
+    #[test]
+    fn report_counts_only_from_the_storage_in_the_replica_set() {
+        let (mut leader, epochs) = (leader(), EpochHistory::default());
+        let points = Points::new(&epochs, Offset::ZERO, Offset::ZERO);
+        let durable = LogPoint::new(leader.epoch(), Offset(5));
+        let (report, new_disk) = (
+            Body::Report { number: 1, durable },
+            Member { storage: member(9).storage, ..member(2) },
+        );
+
+        assert_eq!(leader.receive(new_disk, &report, points), Received::Ignored);
+        assert_eq!(leader.progress().committed(durable), None);
+        assert_eq!(leader.receive(member(2), &report, points), Received::Progress);
+        assert_eq!(leader.progress().committed(durable), Some(durable));
+    }
+
+    #[test]
+    fn lost_quorum_is_watched_once() {
+        let mut leader = leader();
+        assert!(leader.connect(member(2).node, member(2).storage));
+        leader.mark_ready();
+
+        assert!(leader.disconnect(member(2).node));
+        assert!(!leader.disconnect(member(2).node));
+    }
+}

@@ -1,0 +1,50 @@
+//! The state of an elected replica while it fetches the entries that its log lacks. It does no I/O.
+
+use crate::format::Descriptor;
+use crate::id::{Epoch, NodeId};
+use crate::replica::message::Body;
+
+/// An epoch that this replica has promised and will own once its log ends at the elected point.
+#[derive(Debug)]
+pub(crate) struct TakingOver {
+    epoch: Epoch,
+    /// The nodes that may have the missing entries.
+    sources: Vec<NodeId>,
+    /// The node whose answer is outstanding.
+    asked: Option<NodeId>,
+    answer: Option<Body>,
+}
+
+impl TakingOver {
+    pub(crate) fn new(epoch: Epoch, descriptor: &Descriptor) -> TakingOver {
+        let sources = descriptor.nodes_beside(epoch.node());
+        TakingOver { epoch, sources, asked: None, answer: None }
+    }
+
+    pub(crate) fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    pub(crate) fn sources(&self) -> &[NodeId] {
+        &self.sources
+    }
+
+    /// Records a fetch request to `node`. Answers to earlier requests no longer count.
+    pub(crate) fn ask(&mut self, node: NodeId) {
+        (self.asked, self.answer) = (Some(node), None);
+    }
+
+    /// Keeps the answer to the outstanding request. Returns any other message.
+    pub(crate) fn receive(&mut self, node: NodeId, epoch: Epoch, body: Body) -> Option<Body> {
+        let is_answer = matches!(body, Body::Fetched(_) | Body::Unable(_) | Body::Reset { .. });
+        if !is_answer || epoch != self.epoch || self.asked != Some(node) {
+            return Some(body);
+        }
+        (self.asked, self.answer) = (None, Some(body));
+        None
+    }
+
+    pub(crate) fn take_answer(&mut self) -> Option<Body> {
+        self.answer.take()
+    }
+}

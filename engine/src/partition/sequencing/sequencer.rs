@@ -1,0 +1,361 @@
+//! Gives entries their place in the log, and tracks how far the log is durable and committed.
+//!
+//! The sequencer does no I/O and does not know where the bytes of an entry are stored.
+
+use super::epoch_history::EpochHistory;
+use super::log_match::Points;
+use super::producers::{Producers, Verdict};
+use super::watermarks::Watermarks;
+use crate::format::{BatchHeader, BatchKind, BatchStamp, ProducerEntry};
+use crate::id::{Epoch, Offset};
+use crate::io::clock::WallTime;
+use crate::partition::api::append::{AppendError, AppendOptions};
+use crate::replica::LogPoint;
+
+/// The order of one log: its watermarks, epochs, producers and append time.
+#[derive(Debug)]
+pub(crate) struct Sequencer {
+    watermarks: Watermarks,
+    /// The epoch of the last durable entry.
+    durable_epoch: Epoch,
+    /// The epoch of the last entry known to be committed. It may be too low, but never too high.
+    committed_epoch: Epoch,
+    epochs: EpochHistory,
+    producers: Producers,
+    /// The latest append time. Append times never decrease along a log.
+    last_time: WallTime,
+    /// How often the log was truncated. A read that overlaps a truncation starts again.
+    truncations: u64,
+}
+
+/// The epochs of a log before a truncation that may have to be undone.
+#[derive(Debug)]
+pub(crate) struct SavedEpochs(EpochHistory, Epoch, Epoch);
+
+impl Sequencer {
+    /// The sequencer of a recovered log, all of which is durable.
+    pub(crate) fn new(
+        watermarks: Watermarks,
+        epochs: EpochHistory,
+        producers: Producers,
+        last_time: WallTime,
+    ) -> Sequencer {
+        assert!(watermarks.durable == watermarks.log_end, "a recovered log is durable");
+        Sequencer {
+            durable_epoch: epochs.last().map_or(Epoch::NONE, |last| last.epoch),
+            committed_epoch: epochs.epoch_below(watermarks.committed),
+            watermarks,
+            epochs,
+            producers,
+            last_time,
+            truncations: 0,
+        }
+    }
+
+    pub(crate) fn watermarks(&self) -> Watermarks {
+        self.watermarks
+    }
+
+    pub(crate) fn epochs(&self) -> &EpochHistory {
+        &self.epochs
+    }
+
+    pub(crate) fn producers(&self) -> &Producers {
+        &self.producers
+    }
+
+    pub(crate) fn last_time(&self) -> WallTime {
+        self.last_time
+    }
+
+    pub(crate) fn truncations(&self) -> u64 {
+        self.truncations
+    }
+
+    /// The points of the log, for log matching.
+    pub(crate) fn points(&self) -> Points<'_> {
+        Points::new(&self.epochs, self.watermarks.log_start, self.watermarks.log_end)
+    }
+
+    /// The point after the last durable entry.
+    pub(crate) fn durable_point(&self) -> LogPoint {
+        LogPoint::new(self.durable_epoch, self.watermarks.durable)
+    }
+
+    /// The point after the last entry known to be committed.
+    pub(crate) fn committed_point(&self) -> LogPoint {
+        LogPoint::new(self.committed_epoch, self.watermarks.committed)
+    }
+
+    /// Tells whether the marker of the last epoch is not durable yet.
+    pub(crate) fn is_beginning_epoch(&self) -> bool {
+        self.epochs.last().is_some_and(|last| last.epoch > self.durable_epoch)
+    }
+
+    /// Checks the producer and the expected offset of a batch. Returns the earlier attempt if the batch is a retry that the log already has.
+    pub(crate) fn check_batch(
+        &self,
+        records: u32,
+        options: &AppendOptions,
+    ) -> Result<Option<ProducerEntry>, AppendError> {
+        let got = options.producer.sequence;
+        match self.producers.judge(options.producer) {
+            Verdict::New => {
+                let forgotten = self.producers.may_have_forgotten(options.producer);
+                if let Some(below) = forgotten.filter(|_| !options.is_first_try) {
+                    return Err(AppendError::ProducerForgotten { below });
+                }
+            }
+            Verdict::Repeated(first) if first.records != records => {
+                let (sequence, records) = (first.producer.sequence, first.records);
+                return Err(AppendError::SequenceReused { sequence, records });
+            }
+            Verdict::Repeated(first) => return Ok(Some(first)),
+            Verdict::Gap { expected } => return Err(AppendError::OutOfOrder { expected, got }),
+            Verdict::Fenced { epoch } => return Err(AppendError::ProducerFenced { epoch }),
+            Verdict::Forgotten { oldest } => {
+                return Err(AppendError::AlreadyAppended { oldest, got });
+            }
+        }
+        let log_end = self.watermarks.log_end;
+        if let Some(expected) = options.expected_offset
+            && expected != log_end
+        {
+            return Err(AppendError::OffsetMismatch { expected, log_end });
+        }
+        if log_end.checked_add(u64::from(records)).is_none() {
+            return Err(AppendError::OffsetsExhausted { log_end });
+        }
+        Ok(None)
+    }
+
+    /// Assigns offsets and an append time to a batch that passed [`check_batch`](Self::check_batch).
+    pub(crate) fn assign(
+        &mut self,
+        epoch: Epoch,
+        records: u32,
+        options: &AppendOptions,
+        now: WallTime,
+    ) -> BatchStamp {
+        self.last_time = self.last_time.max(now);
+        let stamp = BatchStamp {
+            base_offset: self.watermarks.log_end,
+            epoch,
+            append_time: self.last_time,
+            client_time: options.client_time,
+            producer: options.producer,
+        };
+        self.epochs.begin(epoch, stamp.base_offset);
+        self.push_records(&stamp, records);
+        stamp
+    }
+
+    /// Assigns a place to the marker that begins `epoch`.
+    ///
+    /// A replicated log keeps epochs without records, because other replicas may hold their markers.
+    pub(crate) fn assign_marker(
+        &mut self,
+        epoch: Epoch,
+        now: WallTime,
+        is_replicated: bool,
+    ) -> BatchStamp {
+        self.last_time = self.last_time.max(now);
+        let base_offset = self.watermarks.log_end;
+        match is_replicated {
+            true => self.epochs.push(epoch, base_offset),
+            false => self.epochs.begin(epoch, base_offset),
+        }
+        BatchStamp { base_offset, epoch, append_time: self.last_time, ..BatchStamp::default() }
+    }
+
+    /// Appends an entry at the place that its owner assigned.
+    pub(crate) fn accept(&mut self, header: &BatchHeader) {
+        let stamp = &header.stamp;
+        assert!(stamp.base_offset == self.watermarks.log_end, "a log has no gaps");
+        self.last_time = self.last_time.max(stamp.append_time);
+        match header.kind == BatchKind::Marker {
+            true => self.epochs.push(stamp.epoch, stamp.base_offset),
+            false => self.push_records(stamp, header.records),
+        }
+    }
+
+    fn push_records(&mut self, stamp: &BatchStamp, records: u32) {
+        let BatchStamp { producer, base_offset, append_time, epoch, .. } = *stamp;
+        self.producers.note(ProducerEntry { producer, base_offset, records, append_time, epoch });
+        self.watermarks.admit(u64::from(records));
+    }
+
+    /// Records that the log is durable on this node up to `point`.
+    pub(crate) fn mark_durable(&mut self, point: LogPoint) {
+        assert!(point.epoch <= self.points().last().epoch, "a durable entry is in the log");
+        self.watermarks.make_durable(point.end);
+        self.durable_epoch = self.durable_epoch.max(point.epoch);
+    }
+
+    /// Advances the committed offset (the high watermark) to `point`. An earlier point changes nothing.
+    pub(crate) fn commit(&mut self, point: LogPoint) {
+        assert!(point.epoch <= self.durable_epoch, "a committed entry is durable");
+        self.watermarks.commit(point.end);
+        self.committed_epoch = self.committed_epoch.max(point.epoch);
+        self.producers.settle(self.watermarks.committed);
+    }
+
+    /// Gives up the entries that are not durable, because the disk has failed.
+    pub(crate) fn stop_at_durable(&mut self) {
+        self.watermarks.stop_at_durable();
+    }
+
+    /// Drops the records below `start`.
+    pub(crate) fn trim(&mut self, start: Offset) {
+        self.watermarks.trim(start);
+        self.epochs.trim(start);
+    }
+
+    /// Drops the epochs that a truncation to `to` removes. With `last`, that entry stays; without it, the markers at `to` go too.
+    pub(crate) fn truncate_epochs(&mut self, to: Offset, last: Option<LogPoint>) {
+        assert!(self.watermarks.durable == self.watermarks.log_end, "the log must be drained");
+        if let Some(last) = last {
+            self.epochs.cut(last);
+            self.durable_epoch = last.epoch;
+        } else {
+            self.epochs.truncate(to);
+            self.durable_epoch = self.epochs.last().map_or(Epoch::NONE, |last| last.epoch);
+            self.committed_epoch = self.committed_epoch.min(self.durable_epoch);
+        }
+    }
+
+    pub(crate) fn save_epochs(&self) -> SavedEpochs {
+        SavedEpochs(self.epochs.clone(), self.durable_epoch, self.committed_epoch)
+    }
+
+    pub(crate) fn restore_epochs(&mut self, saved: SavedEpochs) {
+        SavedEpochs(self.epochs, self.durable_epoch, self.committed_epoch) = saved;
+    }
+
+    /// Drops the records from `to` on; `last` is as in [`truncate_epochs`](Self::truncate_epochs).
+    ///
+    /// Committed batches may have evicted others from the producer table, so a truncation below the committed offset replaces the table with `rebuilt()`.
+    pub(crate) fn truncate(
+        &mut self,
+        to: Offset,
+        last: Option<LogPoint>,
+        rebuilt: impl FnOnce() -> Producers,
+    ) {
+        if to < self.watermarks.committed {
+            self.producers = rebuilt();
+        }
+        self.producers.truncate(to);
+        self.truncate_epochs(to, last);
+        self.watermarks.truncate(to);
+        self.truncations += 1;
+    }
+
+    /// Drops every entry. The log continues at `start`.
+    pub(crate) fn reset(&mut self, start: LogPoint, producers: Producers) {
+        self.watermarks = Watermarks::recovered(start.end, start.end, start.end);
+        (self.durable_epoch, self.committed_epoch) = (start.epoch, start.epoch);
+        self.epochs = EpochHistory::starting_at(start);
+        self.producers = producers;
+        self.truncations += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::Producer;
+    use crate::id::NodeId;
+
+    fn epoch(term: u32) -> Epoch {
+        Epoch::named(term, NodeId::STANDALONE)
+    }
+
+    fn no_producers() -> Producers {
+        Producers::from_entries(&[], 8)
+    }
+
+    fn empty() -> Sequencer {
+        Sequencer::new(
+            Watermarks::default(),
+            EpochHistory::default(),
+            no_producers(),
+            WallTime::UNKNOWN,
+        )
+    }
+
+    /// Ten committed records in each of the terms 1 and 2.
+    fn two_terms() -> Sequencer {
+        let mut sequencer = empty();
+        for term in [1, 2] {
+            sequencer.assign(epoch(term), 10, &AppendOptions::default(), WallTime(1));
+        }
+        sequencer.mark_durable(sequencer.points().last());
+        sequencer.commit(sequencer.durable_point());
+        sequencer
+    }
+
+    #[test]
+    fn offsets_are_contiguous_and_time_never_goes_back() {
+        let (mut sequencer, options) = (empty(), AppendOptions::default());
+
+        let first = sequencer.assign(epoch(1), 3, &options, WallTime(20));
+        let second = sequencer.assign(epoch(1), 2, &options, WallTime(10));
+
+        assert_eq!((first.base_offset, second.base_offset), (Offset(0), Offset(3)));
+        assert_eq!(second.append_time, WallTime(20));
+        assert_eq!(sequencer.watermarks().durable, Offset(0));
+    }
+
+    #[test]
+    fn retry_finds_its_first_attempt_and_a_gap_is_refused() {
+        let options = |sequence| AppendOptions {
+            producer: Producer { id: 7, epoch: 0, sequence },
+            ..AppendOptions::default()
+        };
+        let mut sequencer = two_terms();
+        sequencer.assign(epoch(2), 3, &options(0), WallTime(1));
+
+        let first = sequencer.check_batch(3, &options(0)).unwrap().unwrap();
+
+        assert_eq!(first.base_offset, Offset(20));
+        assert!(matches!(
+            sequencer.check_batch(4, &options(0)),
+            Err(AppendError::SequenceReused { .. })
+        ));
+        assert!(matches!(
+            sequencer.check_batch(1, &options(2)),
+            Err(AppendError::OutOfOrder { expected: 1, .. })
+        ));
+    }
+
+    #[test]
+    #[should_panic(expected = "a committed entry is durable")]
+    fn marker_cannot_be_committed_before_it_is_durable() {
+        let mut sequencer = two_terms();
+        sequencer.assign_marker(epoch(3), WallTime(1), true);
+
+        sequencer.commit(sequencer.points().last());
+    }
+
+    #[test]
+    fn truncation_moves_every_point_back() {
+        let mut sequencer = two_terms();
+
+        sequencer.truncate(Offset(10), None, no_producers);
+
+        let end = LogPoint::new(epoch(1), Offset(10));
+        assert_eq!(sequencer.points().last(), end);
+        assert_eq!((sequencer.durable_point(), sequencer.committed_point()), (end, end));
+        assert_eq!(sequencer.truncations(), 1);
+    }
+
+    #[test]
+    fn reset_continues_at_the_given_point() {
+        let (mut sequencer, start) = (two_terms(), LogPoint::new(epoch(5), Offset(100)));
+
+        sequencer.reset(start, no_producers());
+
+        assert_eq!((sequencer.points().last(), sequencer.committed_point()), (start, start));
+        assert_eq!(sequencer.watermarks().log_start, Offset(100));
+    }
+}

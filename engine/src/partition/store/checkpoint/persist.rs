@@ -1,0 +1,101 @@
+//! Makes the state of a log durable: its promise, suspect flags, settings and watermarks.
+//!
+//! These methods are the boundary. Their callers do not know which file holds the state.
+
+use std::rc::Rc;
+
+use super::snapshot::Intent;
+use crate::format::Descriptor;
+use crate::id::Epoch;
+use crate::io::disk::{Disk, DiskError};
+use crate::partition::api::change::ChangeError;
+use crate::partition::log::PartitionLog;
+use crate::partition::store::layout::delete_partition_directory;
+
+impl<D: Disk> PartitionLog<D> {
+    /// Makes the current state durable. An error other than a lack of space or descriptors stops the log.
+    pub(crate) async fn persist_state(&self) -> Result<(), ChangeError> {
+        self.checkpoint_change(Intent::default()).await
+    }
+
+    /// Makes a promise durable and records it. With `is_shared`, many partitions promise at once and may share one write.
+    pub(crate) async fn persist_promise(
+        self: &Rc<Self>,
+        epoch: Epoch,
+        descriptor: Descriptor,
+        is_shared: bool,
+    ) -> Result<(), ChangeError> {
+        if is_shared && self.share_promise(epoch, &descriptor).await {
+            self.files.note_shared_promise(epoch);
+            self.note_promise(epoch, descriptor);
+            return Ok(());
+        }
+        let intent = Intent { promise: Some((epoch, descriptor)), ..Intent::default() };
+        // Boxed, or each of thousands of promises would carry the room for it.
+        Box::pin(self.checkpoint_change(intent)).await
+    }
+
+    /// Makes a promise durable by itself and records it. The caller decides whether an error stops the log.
+    pub(crate) async fn write_promise(
+        &self,
+        epoch: Epoch,
+        descriptor: Descriptor,
+    ) -> Result<(), DiskError> {
+        self.write_checkpoint(Intent { promise: Some((epoch, descriptor)), ..Intent::default() })
+            .await
+    }
+
+    /// Makes durable what precedes the first write of a start or an epoch: the promise, and that a starting log is no longer clean.
+    pub(crate) async fn persist_start(
+        self: &Rc<Self>,
+        promise: Option<(Epoch, Descriptor)>,
+        is_starting: bool,
+    ) -> Result<(), DiskError> {
+        let is_written = match &promise {
+            Some((epoch, descriptor)) if !is_starting => {
+                self.take_up_with_others(*epoch, descriptor).await
+            }
+            _ => false,
+        };
+        if !is_written && (is_starting || promise.is_some()) {
+            let written =
+                Box::pin(self.write_checkpoint(Intent { promise, ..Intent::default() })).await;
+            if let Err(error) = written {
+                if is_starting && self.state.borrow().store.segments.next().is_none() {
+                    let left_over = self.state.borrow_mut().store.segments.put_back_unused();
+                    assert!(left_over.is_none(), "the place of the next segment was free");
+                }
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes durable that the replica has caught up on the tail that it had lost.
+    pub(crate) async fn persist_cleared_tail(&self) -> Result<(), ChangeError> {
+        self.checkpoint_change(Intent { is_healed: true, ..Intent::default() }).await
+    }
+
+    /// Marks a drained and closed log clean, so that the next open needs no recovery.
+    pub(crate) async fn persist_close(&self) -> Result<(), ChangeError> {
+        if !self.files.is_clean() {
+            self.checkpoint_change(Intent { is_closing: true, ..Intent::default() }).await?;
+        }
+        self.state.borrow_mut().store.segments.set_next(None);
+        Ok(())
+    }
+
+    /// Removes the data of a closed log, once no background task changes its files.
+    pub(crate) async fn delete_files(&self) -> Result<(), ChangeError> {
+        // Whoever makes a file notices that the log is closed, and removes it.
+        self.progress.notify_waiters();
+        let _files = self.files.repairs.lock_files().await;
+        let _changing = self.changing.lock().await;
+        self.wait_for_rolls().await;
+        let delete = async || delete_partition_directory(&self.context.disk, &self.directory).await;
+        if let Err(error) = self.context.with_descriptor(delete).await {
+            return Err(self.failed(error).await);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,122 @@
+//! The open files of one partition, and what is known about its files on disk.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+
+use tokio::sync::Mutex;
+
+use crate::format::Checkpoint;
+use crate::id::Epoch;
+use crate::io::disk::{Disk, DiskError};
+use crate::partition::store::checkpoint::file::CheckpointStore;
+use crate::partition::store::read::open_segments::ReadSegments;
+use crate::partition::store::repair::state::Repairs;
+use crate::partition::store::segments::recycled_files::RecycledFiles;
+use crate::resources::{FileBudget, FilePermit};
+
+/// The per-partition state of the store that lives across awaits. Only the store uses its fields.
+#[derive(Debug)]
+pub(crate) struct StoreFiles<D: Disk> {
+    pub(super) checkpoints: Mutex<CheckpointStore>,
+    pub(super) read_segments: ReadSegments<D>,
+    pub(super) recycled: RecycledFiles,
+    pub(super) repairs: Repairs,
+    /// The checkpoint on disk is marked clean, so the next open reads no segment.
+    is_clean: Cell<bool>,
+    /// The highest promise that is durable in a shared file and not yet in the checkpoint.
+    shared_promise: Cell<Option<Epoch>>,
+    /// The bytes with which the partition waits for the next journal frame, if it does.
+    frame_wait_bytes: Cell<Option<usize>>,
+    permit: RefCell<Option<FilePermit>>,
+    /// Why background work last gave up waiting for a file descriptor.
+    shortage: RefCell<Option<Arc<DiskError>>>,
+}
+
+impl<D: Disk> StoreFiles<D> {
+    pub(super) fn new(
+        checkpoints: CheckpointStore,
+        is_clean: bool,
+        open_segments_max: usize,
+    ) -> StoreFiles<D> {
+        StoreFiles {
+            checkpoints: Mutex::new(checkpoints),
+            read_segments: ReadSegments::new(open_segments_max),
+            recycled: RecycledFiles::default(),
+            repairs: Repairs::default(),
+            is_clean: Cell::new(is_clean),
+            shared_promise: Cell::new(None),
+            frame_wait_bytes: Cell::new(None),
+            permit: RefCell::default(),
+            shortage: RefCell::default(),
+        }
+    }
+
+    /// Tells whether the partition's state is being written.
+    pub(crate) fn is_persisting(&self) -> bool {
+        self.checkpoints.try_lock().is_err()
+    }
+
+    /// Tells whether the state on disk is complete and marked clean, so that a close has nothing to write.
+    pub(crate) fn is_clean(&self) -> bool {
+        self.is_clean.get() && !self.has_shared_promise()
+    }
+
+    /// Closes the files that are open for reading, and drops the read-ahead.
+    pub(crate) fn close_readers(&self) {
+        self.read_segments.clear();
+    }
+
+    /// Returns the shortage of file descriptors that was met since the last call, if any.
+    pub(crate) fn take_shortage(&self) -> Option<Arc<DiskError>> {
+        self.shortage.take()
+    }
+
+    pub(super) fn note_shortage(&self, error: Arc<DiskError>) {
+        self.shortage.replace(Some(error));
+    }
+
+    /// Records that a checkpoint write starts. Until it completes, the next open may find either checkpoint.
+    pub(super) fn begin_checkpoint(&self) {
+        self.is_clean.set(false);
+    }
+
+    pub(super) fn end_checkpoint(&self, written: &Checkpoint) {
+        self.is_clean.set(written.clean);
+        self.shared_promise
+            .set(self.shared_promise.get().filter(|shared| *shared > written.promise));
+    }
+
+    /// Records that a reopened log has taken over the files, so this one has nothing left to write.
+    pub(super) fn abandon(&self) {
+        self.is_clean.set(true);
+        self.shared_promise.set(None);
+    }
+
+    pub(super) fn has_shared_promise(&self) -> bool {
+        self.shared_promise.get().is_some()
+    }
+
+    pub(super) fn note_shared_promise(&self, epoch: Epoch) {
+        self.shared_promise.set(Some(epoch));
+    }
+
+    pub(super) fn frame_wait_bytes(&self) -> Option<usize> {
+        self.frame_wait_bytes.get()
+    }
+
+    /// Returns the bytes with which the partition waited before.
+    pub(super) fn set_frame_wait(&self, bytes: Option<usize>) -> Option<usize> {
+        self.frame_wait_bytes.replace(bytes)
+    }
+
+    /// Takes a permit to keep a segment open, unless the partition has one. Returns `false` if none is left.
+    pub(super) fn acquire_permit(&self, budget: FileBudget) -> bool {
+        let mut permit = self.permit.borrow_mut();
+        *permit = permit.take().or_else(|| budget.take_permit());
+        permit.is_some()
+    }
+
+    pub(super) fn release_permit(&self) {
+        self.permit.take();
+    }
+}

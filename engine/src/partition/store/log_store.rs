@@ -1,0 +1,254 @@
+//! The in-memory side of the store for one partition. Its `pub(crate)` methods are the synchronous half of the boundary between the log and its storage.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::tail_cache::TailCache;
+use crate::format::{BatchHeader, BatchStamp, ClosedSegment, FIRST_GROUP_POSITION};
+use crate::id::{Offset, Position, SegmentId};
+use crate::io::arena::Extent;
+use crate::io::clock::WallTime;
+use crate::io::disk::Disk;
+use crate::partition::lifecycle::retention::SegmentSpan;
+use crate::partition::store::journal::backlog::Journaled;
+use crate::partition::store::segments::drop_plan::Shortening;
+use crate::partition::store::segments::open_segment::WrittenSegment;
+use crate::partition::store::segments::segment_set::SegmentSet;
+use crate::partition::store::write::buffer::Gather;
+use crate::partition::store::write::group::GroupEnd;
+use crate::partition::store::write::in_flight::InFlight;
+use crate::partition::write::batch::{AppendBatch, ReservedBatch};
+use crate::replica::LogPoint;
+use crate::segment::{ReservedWrite, SegmentWriter};
+
+/// What a segment is made for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// What is appended, or will be.
+    Appends,
+    /// The marker of an epoch that is about to be taken up: the reserve is for that, too.
+    Marker,
+}
+
+/// A segment without groups that is too short for the first one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ShortSegment {
+    pub(crate) segment: SegmentId,
+    pub(crate) room_end: Position,
+    pub(crate) needed_end: Position,
+}
+
+/// Where the entries of one partition are: buffered, in flight, in the journal or in segments.
+#[derive(Debug)]
+pub(crate) struct LogStore<D: Disk> {
+    pub(super) gather: Gather,
+    pub(super) in_flight: InFlight<GroupEnd>,
+    pub(super) journaled: Journaled,
+    pub(super) tail: TailCache,
+    pub(super) segments: SegmentSet<D>,
+    /// Everything below this offset is durable in segments.
+    stored: Offset,
+}
+
+/// The smallest buffer that holds a batch of `batch_bytes`.
+pub(crate) fn buffer_bytes_min(batch_bytes: usize) -> usize {
+    Gather::room_least(batch_bytes)
+}
+
+/// The longest batch that a buffer of `buffer_bytes` holds.
+pub(crate) fn batch_bytes_fitting(buffer_bytes: usize) -> usize {
+    Gather::longest_in(buffer_bytes)
+}
+
+impl<D: Disk> LogStore<D> {
+    /// The store of a log that ends at `end`, all of it in `segments`.
+    pub(super) fn new(segments: SegmentSet<D>, end: LogPoint) -> LogStore<D> {
+        LogStore {
+            gather: Gather::default(),
+            in_flight: InFlight::default(),
+            journaled: Journaled::default(),
+            tail: TailCache::starting_at(end),
+            segments,
+            stored: end.end,
+        }
+    }
+
+    /// The bytes that have offsets and have not been submitted to the disk.
+    pub(crate) fn buffered_bytes(&self) -> usize {
+        self.gather.bytes()
+    }
+
+    /// The size of the buffer to open before a batch of `batch_bytes`; `None` if it fits into the open one.
+    pub(crate) fn buffer_needed(&self, batch_bytes: usize) -> Option<usize> {
+        self.gather.room_needed(batch_bytes)
+    }
+
+    /// Opens a buffer for the entries from `base_offset` on.
+    pub(crate) fn open_buffer(&mut self, extent: Extent, base_offset: Offset) {
+        self.gather.open(extent, base_offset);
+    }
+
+    /// Copies a batch into the open buffer.
+    pub(crate) fn push(&mut self, batch: &AppendBatch, stamp: &BatchStamp) {
+        self.gather.push(batch, stamp);
+    }
+
+    /// Adds a batch without a copy: its memory becomes the open buffer.
+    pub(crate) fn push_in_place(&mut self, batch: ReservedBatch, stamp: &BatchStamp) {
+        self.gather.take_in(batch, stamp);
+    }
+
+    /// Copies an entry of another replica into the open buffer.
+    pub(crate) fn push_entry(&mut self, entry: &[u8], header: &BatchHeader) {
+        self.gather.push_stored(entry, header);
+    }
+
+    /// Writes the marker of an epoch into the open buffer.
+    pub(crate) fn push_marker(&mut self, descriptor: &[u8], stamp: &BatchStamp) {
+        self.gather.push_marker(descriptor, stamp);
+    }
+
+    /// Tells whether disk space is allocated for everything buffered and one more batch. An append therefore meets a full disk before it gets an offset, never after.
+    pub(crate) fn has_room(&self, batch_bytes: usize) -> bool {
+        let Some(active) = self.segments.active() else { return false };
+        let journaled = self.journaled.padded_bytes();
+        let needed = (self.gather.padded_bytes_with(batch_bytes) + journaled) as u64;
+        let point = active.writer.point();
+        let left = active.writer.file_bytes().saturating_sub(point.position.0);
+        // Alone in front of a segment a batch may be longer than that was made.
+        let end = self.is_next_first().then(|| first_end(batch_bytes));
+        let fits_first = |room_end: Position| end.is_some_and(|end| end <= room_end);
+        if needed <= left || (point.group == 0 && fits_first(active.room_end)) {
+            return true;
+        }
+        self.segments.next().is_some_and(|next| {
+            let room = next.made.file_bytes.saturating_sub(FIRST_GROUP_POSITION.0);
+            next.is_checkpointed && (needed <= room || fits_first(next.room_end))
+        })
+    }
+
+    /// Asks the store to allocate space for a batch that waits.
+    pub(crate) fn want_room(&mut self, batch_bytes: usize) {
+        self.segments.want_room(batch_bytes);
+    }
+
+    pub(crate) fn forget_wanted_room(&mut self) {
+        self.segments.forget_wanted_room();
+    }
+
+    /// Returns how far completed writes make the log durable beyond `durable`.
+    pub(crate) fn durable_beyond(&mut self, durable: Offset) -> Option<LogPoint> {
+        self.journaled.durable_from(durable).map(|(end, epoch)| LogPoint::new(epoch, end))
+    }
+
+    /// Tells whether every entry is durable in its final place and no file is changing.
+    pub(crate) fn is_drained(&self) -> bool {
+        self.gather.is_empty()
+            && self.in_flight.is_empty()
+            && self.journaled.is_empty()
+            && !self.segments.is_rolling()
+            && self.segments.retiring().is_none()
+    }
+
+    /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME.
+    pub(crate) fn oldest_write(&self) -> Option<Duration> {
+        self.in_flight.oldest().map(|end| end.submitted)
+    }
+
+    /// The latest entries, which are still in memory.
+    pub(crate) fn cache(&self) -> &TailCache {
+        &self.tail
+    }
+
+    /// Empties the cache of a log that now ends at `end`.
+    pub(crate) fn restart_cache(&mut self, end: LogPoint) {
+        self.tail.restart(end);
+    }
+
+    /// Evicts cached entries up to `point`, except those that cannot be read from disk yet.
+    pub(crate) fn evict_cache(&mut self, point: LogPoint) {
+        self.tail.forget_until(point, self.stored);
+    }
+
+    /// Closes the files that are open only because they may be needed later.
+    pub(crate) fn close_idle_files(&mut self) {
+        self.segments.close_idle_next();
+    }
+
+    /// The offsets of the log in units that are cheap to read in order, up to the last roll.
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = Range<Offset>> {
+        self.segments.closed().iter().map(|closed| closed.base_offset..closed.end_offset)
+    }
+
+    /// The units that retention can free, oldest first, and the bytes behind them.
+    pub(crate) fn retention_spans(&self) -> (Vec<SegmentSpan>, u64) {
+        let spans = self.segments.closed().iter().map(|closed| SegmentSpan {
+            end: closed.end_offset,
+            bytes: closed.end_position.0,
+            last_time: closed.last_time,
+        });
+        (spans.collect(), self.segments.written_bytes())
+    }
+
+    /// The first append times of the records that retention can free only after a roll.
+    pub(crate) fn unrolled_times(&self) -> impl Iterator<Item = WallTime> {
+        let writer = self.segments.active().map(|active| &active.writer);
+        let active = writer.filter(|writer| writer.point().offset > writer.base_offset());
+        active.map(SegmentWriter::first_time).into_iter().chain(self.journaled.first_time())
+    }
+
+    /// Gives a group its place in the active segment.
+    pub(super) fn frame(&mut self, extent: &mut Extent, filled_bytes: usize) -> ReservedWrite {
+        // What is durable by the journal alone does not count: the walk finds it elsewhere.
+        self.segments.frame(extent, filled_bytes, self.stored)
+    }
+
+    /// Takes the oldest group that is durable in its segment.
+    pub(super) fn pop_stored(&mut self) -> Option<GroupEnd> {
+        let end = self.in_flight.pop_durable()?;
+        assert!(self.stored <= end.after.offset, "groups become durable in order");
+        self.stored = end.after.offset;
+        self.journaled.release(self.stored);
+        self.segments.mark_durable(end.segment, end.after);
+        Some(end)
+    }
+
+    /// Applies a durable truncation or reset to a drained log that then ends at `end`. Returns the dropped segments.
+    pub(super) fn drop_suffix(&mut self, plan: &Shortening, end: Offset) -> Vec<ClosedSegment> {
+        assert!(self.in_flight.is_empty(), "the log must be drained");
+        self.stored = end;
+        self.segments.shorten(plan, self.segments.closed().len())
+    }
+
+    /// The bytes that the active segment holds or is about to hold.
+    pub(super) fn filled_bytes(&self, active: &WrittenSegment<D>) -> u64 {
+        let coming = self.gather.bytes() + self.journaled.unstored_bytes();
+        active.writer.point().position.0 + coming as u64
+    }
+
+    /// The segment that must be extended before the longest waiting batch can be its first group.
+    pub(super) fn short_segment(&self) -> Option<ShortSegment> {
+        let wanted_bytes = self.segments.wanted_bytes();
+        if !self.is_next_first() || self.has_room(wanted_bytes) {
+            return None;
+        }
+        let active = self.segments.active()?;
+        let (segment, room_end) = match self.segments.next() {
+            _ if active.writer.point().group == 0 => (active.writer.segment(), active.room_end),
+            Some(next) if next.is_checkpointed => (next.made.segment, next.room_end),
+            _ => return None,
+        };
+        let needed_end = first_end(wanted_bytes);
+        (room_end < needed_end).then_some(ShortSegment { segment, room_end, needed_end })
+    }
+
+    /// Tells whether the next batch would be the next thing written to a segment.
+    fn is_next_first(&self) -> bool {
+        self.gather.is_empty() && !self.journaled.has_unstored()
+    }
+}
+
+/// Where the first group of a segment ends if it holds one batch.
+fn first_end(batch_bytes: usize) -> Position {
+    FIRST_GROUP_POSITION.plus(Gather::room_least(batch_bytes) as u64)
+}

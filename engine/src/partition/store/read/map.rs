@@ -1,0 +1,76 @@
+//! Finds the closed segment that a caller may map into memory.
+
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::id::{Offset, SegmentId};
+use crate::io::disk::Disk;
+use crate::partition::api::read::ReadError;
+use crate::partition::log::PartitionLog;
+use crate::resources::SegmentHold;
+use crate::segment::{SegmentEnd, SparseIndex, segment_path};
+
+/// A closed segment that a caller may map, and what it may read of it.
+#[derive(Debug)]
+pub(crate) struct MapSource {
+    pub(crate) path: PathBuf,
+    pub(crate) segment: SegmentId,
+    pub(crate) base_offset: Offset,
+    /// The first readable record.
+    pub(crate) first_offset: Offset,
+    pub(crate) end: SegmentEnd,
+    pub(crate) index: Arc<SparseIndex>,
+    pub(crate) hold: SegmentHold,
+}
+
+impl<D: Disk> PartitionLog<D> {
+    /// Finds the closed segment that holds `offset`, for a caller to map. `None` when no closed one does, or some of
+    /// it is damaged.
+    pub(crate) async fn map_source(
+        self: &Rc<Self>,
+        offset: Offset,
+    ) -> Result<Option<MapSource>, ReadError> {
+        let (closed, hold) = {
+            let state = self.state.borrow();
+            self.check_read(&state, offset)?;
+            let place =
+                state.store.segments.closed().partition_point(|closed| closed.end_offset <= offset);
+            let Some(closed) = state.store.segments.closed().get(place).copied() else {
+                return Ok(None);
+            };
+            let is_whole = state
+                .store
+                .segments
+                .quarantined()
+                .iter()
+                .all(|range| range.segment != closed.segment);
+            if !is_whole
+                || closed.base_offset > offset
+                || offset >= state.sequencer.watermarks().committed
+            {
+                return Ok(None);
+            }
+            (closed, self.files.read_segments.hold(closed.segment))
+        };
+        let open = self.open_closed(closed, closed.base_offset, hold.clone()).await?;
+        let state = self.state.borrow();
+        self.check_read(&state, offset)?;
+        if !state.store.segments.closed().contains(&closed) {
+            return Err(ReadError::Busy { retry_after: Duration::ZERO });
+        }
+        Ok(Some(MapSource {
+            path: segment_path(&self.directory, closed.segment),
+            segment: closed.segment,
+            base_offset: closed.base_offset,
+            first_offset: closed.base_offset.max(state.sequencer.watermarks().log_start),
+            end: SegmentEnd {
+                position: closed.end_position,
+                offset: closed.end_offset.min(state.sequencer.watermarks().committed),
+            },
+            index: open.index.clone(),
+            hold,
+        }))
+    }
+}

@@ -1,0 +1,78 @@
+//! Finds the first record that was appended at or after a time.
+
+use std::rc::Rc;
+
+use super::disk_read::{INDEX_READ_BYTES, Source};
+use crate::format::ClosedSegment;
+use crate::id::Offset;
+use crate::io::clock::WallTime;
+use crate::io::disk::Disk;
+use crate::partition::api::read::ReadError;
+use crate::partition::log::PartitionLog;
+use crate::resources::Urgency;
+use crate::segment::SegmentCursor;
+
+impl<D: Disk> PartitionLog<D> {
+    /// Returns the offset of the first record appended at or after `time`.
+    pub(crate) async fn offset_at(self: &Rc<Self>, time: WallTime) -> Result<Offset, ReadError> {
+        let mut offset = {
+            let state = self.state.borrow();
+            self.check_read(&state, state.sequencer.watermarks().log_start)?;
+            let is_before = |closed: &ClosedSegment| closed.last_time < time;
+            let skipped =
+                state.store.segments.closed().iter().rev().find(|closed| is_before(closed));
+            let start = skipped.map_or(Offset::ZERO, |closed| closed.end_offset);
+            start.max(state.sequencer.watermarks().log_start)
+        };
+        loop {
+            {
+                let state = self.state.borrow();
+                let committed = state.sequencer.watermarks().committed;
+                // A trim may have passed the search while it waited for the disk.
+                offset = offset.max(state.sequencer.watermarks().log_start);
+                if offset >= committed {
+                    return Ok(committed);
+                }
+                // What only the journal has is in memory, and in no segment.
+                if state.store.tail.start().is_some_and(|start| start <= offset) {
+                    let found = state.store.tail.find_time(offset, time);
+                    return Ok(found.map_or(committed, |found| found.max(offset).min(committed)));
+                }
+            }
+            let source = match self.source_of(offset).await {
+                Ok(source) => source,
+                Err(ReadError::Corrupt { offsets, .. }) if offsets.end > offset => {
+                    offset = offsets.end;
+                    continue;
+                }
+                Err(_) if offset < self.state.borrow().sequencer.watermarks().log_start => continue,
+                Err(error) => return Err(error),
+            };
+            match self.find_time(&source, time).await? {
+                // The walk may have begun at a group in front of the log start.
+                Some(found) => {
+                    let marks = self.state.borrow().sequencer.watermarks();
+                    return Ok(found.max(offset).max(marks.log_start).min(marks.committed));
+                }
+                None => offset = source.end.offset.max(Offset(offset.0 + 1)),
+            }
+        }
+    }
+
+    /// Finds the first record of a segment that was appended at or after `time`.
+    async fn find_time(
+        &self,
+        source: &Source<D>,
+        time: WallTime,
+    ) -> Result<Option<Offset>, ReadError> {
+        let lane = &self.context.cold_lane;
+        let _passage = lane.enter(INDEX_READ_BYTES, Urgency::Demanded).await;
+        // Append times never fall, so what the index has before `time` lies before what is sought.
+        let before = self.look_up(source, |index| index.locate_time(time));
+        let before = before.map(SegmentCursor::from);
+        let cursor = before.filter(|before| before.offset > source.cursor.offset);
+        let found =
+            source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end).await;
+        found.map_err(|error| self.read_failed(error))
+    }
+}

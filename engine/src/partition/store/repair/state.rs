@@ -1,0 +1,121 @@
+//! Which segments of a partition are damaged, and when the next repair may start. It does no I/O.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, MutexGuard};
+
+use crate::id::{NodeId, SegmentId};
+use crate::replica::message::Body;
+
+/// The pause after a segment that could not be mended; it doubles up to the longest.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The repair state of one partition.
+#[derive(Debug, Default)]
+pub(crate) struct Repairs {
+    /// Segments in which a read or a scrub found damage, beside those that the checkpoint quarantines.
+    found: RefCell<BTreeSet<SegmentId>>,
+    is_running: Cell<bool>,
+    /// Repairs take turns, so that a segment which no replica can supply does not block the others.
+    last_tried: Cell<Option<SegmentId>>,
+    backoff: Cell<Duration>,
+    /// No repair starts before this time, on CLOCK_BOOTTIME.
+    next_at: Cell<Duration>,
+    files: Mutex<()>,
+    /// The node that was asked for records, and its answer once there is one.
+    request: RefCell<Option<(NodeId, Option<Body>)>>,
+}
+
+impl Repairs {
+    /// Records damage in a segment. Returns `false` if it was known.
+    pub(crate) fn note_damage(&self, segment: SegmentId) -> bool {
+        self.found.borrow_mut().insert(segment)
+    }
+
+    pub(crate) fn forget_damage(&self, segment: SegmentId) {
+        self.found.borrow_mut().remove(&segment);
+    }
+
+    pub(crate) fn has_damage(&self) -> bool {
+        !self.found.borrow().is_empty()
+    }
+
+    pub(crate) fn damaged(&self) -> BTreeSet<SegmentId> {
+        self.found.borrow().clone()
+    }
+
+    /// Chooses the next of the `damaged` segments and starts its repair, if one may start `now`.
+    pub(crate) fn begin(&self, damaged: &BTreeSet<SegmentId>, now: Duration) -> Option<SegmentId> {
+        if self.is_running.get() || now < self.next_at.get() {
+            return None;
+        }
+        let is_next = |segment: &&SegmentId| Some(**segment) > self.last_tried.get();
+        let segment = *damaged.iter().find(is_next).or(damaged.first())?;
+        self.is_running.set(true);
+        self.last_tried.set(Some(segment));
+        Some(segment)
+    }
+
+    /// Ends the repair of a segment that needs no more.
+    pub(crate) fn succeed(&self, segment: SegmentId, now: Duration) {
+        self.forget_damage(segment);
+        self.end(Duration::ZERO, now);
+    }
+
+    /// Ends a failed repair and backs off. Returns `true` for the first failure in a row.
+    pub(crate) fn fail(&self, now: Duration) -> bool {
+        let before = self.backoff.get();
+        self.end((2 * before).clamp(PAUSE_MIN, PAUSE_MAX), now);
+        before.is_zero()
+    }
+
+    fn end(&self, backoff: Duration, now: Duration) {
+        assert!(self.is_running.replace(false), "no repair is running");
+        self.backoff.set(backoff);
+        self.next_at.set(now + backoff);
+    }
+
+    /// Held while a repair creates files. It is taken before the partition's `changing` lock, never after.
+    pub(crate) async fn lock_files(&self) -> MutexGuard<'_, ()> {
+        self.files.lock().await
+    }
+
+    /// Records which node is asked for records, or that none is.
+    pub(crate) fn ask(&self, node: Option<NodeId>) {
+        self.request.replace(node.map(|node| (node, None)));
+    }
+
+    pub(crate) fn receive(&self, from: NodeId, body: Body) {
+        if let Some((node, answer)) = &mut *self.request.borrow_mut()
+            && *node == from
+        {
+            *answer = Some(body);
+        }
+    }
+
+    pub(crate) fn take_answer(&self) -> Option<Body> {
+        self.request.borrow_mut().as_mut()?.1.take()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_repair_backs_off_and_lets_the_next_segment_go_first() {
+        let (repairs, damaged) = (Repairs::default(), BTreeSet::from([SegmentId(1), SegmentId(2)]));
+        assert_eq!(repairs.begin(&damaged, Duration::ZERO), Some(SegmentId(1)));
+        assert_eq!(repairs.begin(&damaged, Duration::ZERO), None);
+
+        assert!(repairs.fail(Duration::ZERO));
+
+        assert_eq!(repairs.begin(&damaged, Duration::ZERO), None);
+        assert_eq!(repairs.begin(&damaged, PAUSE_MIN), Some(SegmentId(2)));
+        assert!(!repairs.fail(PAUSE_MIN));
+    }
+}

@@ -1,0 +1,82 @@
+//! Removes segment files that no checkpoint names, and moves aside those that may not be ours.
+
+use std::path::Path;
+
+use crate::format::{FormatError, SegmentHeader};
+use crate::id::{BLOCK_BYTES, PartitionId, Position, SegmentId};
+use crate::io::arena::Extent;
+use crate::io::disk::DiskFile;
+use crate::io::disk::{Disk, DiskError, OpenMode};
+use crate::partition::api::open_report::{SetAside, SetAsideReason};
+use crate::partition::log::LogContext;
+use crate::segment::segment_path;
+
+/// The directory, in the data directory, of files that were put aside.
+pub(crate) const SET_ASIDE: &str = "set-aside";
+
+/// When a file is removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Removal {
+    /// Before the call returns: somebody waits for the room.
+    Now,
+    /// Soon.
+    Later,
+}
+
+/// Removes a segment file that nothing names any more. One whose header cannot be believed is put aside instead:
+/// it is never deleted (SCENARIOS L24).
+pub(crate) async fn remove_or_set_aside<D: Disk>(
+    context: &LogContext<D>,
+    directory: &Path,
+    partition: PartitionId,
+    segment: SegmentId,
+    removal: Removal,
+) -> Result<Option<SetAside>, DiskError> {
+    let disk = &context.disk;
+    let path = segment_path(directory, segment);
+    let head = match read_head(context, &path).await {
+        Err(error) if error.is_missing() => return Ok(None),
+        head => head?,
+    };
+    let Some(reason) = reason_to_keep(head.as_slice(), partition, segment) else {
+        match removal {
+            Removal::Now => disk.remove(&path).await?,
+            Removal::Later => context.store.cleaner.remove(path).await?,
+        }
+        return Ok(None);
+    };
+    let aside = context.directory.join(SET_ASIDE);
+    disk.create_directory(&aside).await?;
+    let kept = aside.join(format!("{}-{}-{segment}.segment", partition.stream, partition.index));
+    disk.rename(&path, &kept).await?;
+    context.with_descriptor(async || disk.sync_directory(&aside).await).await?;
+    tracing::error!(from = %path.display(), to = %kept.display(), ?reason, "set aside");
+    Ok(Some(SetAside { path: kept, partition: None, reason }))
+}
+
+async fn read_head<D: Disk>(context: &LogContext<D>, path: &Path) -> Result<Extent, DiskError> {
+    let open = async || context.disk.open(path, OpenMode::Read).await;
+    let file = context.with_descriptor(open).await?;
+    let two_blocks = context.memory.allocate_waiting(2 * BLOCK_BYTES).await;
+    file.read(two_blocks, Position::ZERO).await
+}
+
+/// Why a file that begins like this must not be removed; `None` for one of ours. Judges by one look: a killed process may
+/// still be writing the header, and a second one would see more than the first.
+fn reason_to_keep(
+    head: &[u8],
+    partition: PartitionId,
+    segment: SegmentId,
+) -> Option<SetAsideReason> {
+    match SegmentHeader::decode(&head[..head.len().min(BLOCK_BYTES)]) {
+        Ok(found) if found.partition == partition && found.segment == segment => None,
+        Ok(_) => Some(SetAsideReason::UnknownFile),
+        // Nothing is in a segment before its header is: without one, zeros are a file that never held anything.
+        Err(FormatError::Magic { found: 0, .. } | FormatError::Truncated { .. })
+            if head.iter().all(|byte| *byte == 0) =>
+        {
+            None
+        }
+        Err(source) => Some(SetAsideReason::BadSegmentHeader(source)),
+    }
+}

@@ -1,0 +1,117 @@
+//! The files of removed segments that one partition keeps for its next segments. It does no I/O.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use crate::id::SegmentId;
+
+/// A file without a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RecycledFile {
+    /// The segment it was.
+    pub(crate) former: SegmentId,
+    pub(crate) bytes: u64,
+}
+
+/// The files of one partition that wait to become segments again.
+#[derive(Debug, Default)]
+pub(crate) struct RecycledFiles {
+    /// The segments whose files this run has made: only those may be written again.
+    made: RefCell<BTreeSet<SegmentId>>,
+    files: RefCell<Vec<RecycledFile>>,
+}
+
+impl RecycledFiles {
+    /// Notes a file that this run has made.
+    pub(crate) fn note_made(&self, segment: SegmentId) {
+        self.made.borrow_mut().insert(segment);
+    }
+
+    /// Tells whether any wait.
+    pub(crate) fn has_files(&self) -> bool {
+        !self.files.borrow().is_empty()
+    }
+
+    /// Forgets a removed segment. Returns whether this run created its file.
+    pub(crate) fn forget_made(&self, segment: SegmentId) -> bool {
+        self.made.borrow_mut().remove(&segment)
+    }
+
+    pub(crate) fn extend(&self, files: Vec<RecycledFile>) {
+        self.files.borrow_mut().extend(files);
+    }
+
+    pub(crate) fn take_all(&self) -> Vec<RecycledFile> {
+        self.files.take()
+    }
+
+    /// Takes out the file that suits a segment of `wanted_bytes` best, of those that `is_free`.
+    pub(crate) fn take(
+        &self,
+        wanted_bytes: u64,
+        is_free: impl Fn(SegmentId) -> bool,
+    ) -> Option<RecycledFile> {
+        let mut files = self.files.borrow_mut();
+        let suits =
+            |file: &RecycledFile| does_suit(file.bytes, wanted_bytes) && is_free(file.former);
+        let candidates = files.iter().enumerate().filter(|(_, file)| suits(file));
+        let best = candidates.min_by_key(|(_, file)| file.bytes.abs_diff(wanted_bytes));
+        let place = best.map(|(place, _)| place)?;
+        Some(files.swap_remove(place))
+    }
+}
+
+/// Tells whether a file of `file_bytes` is worth being written again as a segment of `wanted_bytes`: a shorter one is
+/// filled up with zeros, of a longer one the rest lies idle.
+pub(crate) fn does_suit(file_bytes: u64, wanted_bytes: u64) -> bool {
+    file_bytes >= wanted_bytes / 2 && file_bytes <= wanted_bytes.saturating_mul(2)
+}
+
+/// Tells whether a file of `file_bytes` may be kept beside `held_bytes`.
+pub(crate) fn has_room(held_bytes: u64, file_bytes: u64, bytes_max: u64) -> bool {
+    held_bytes.checked_add(file_bytes).is_some_and(|bytes| bytes <= bytes_max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn files(lengths: &[u64]) -> RecycledFiles {
+        let recycled = RecycledFiles::default();
+        for (number, bytes) in (1..).zip(lengths) {
+            let file = RecycledFile { former: SegmentId(number), bytes: *bytes };
+            recycled.files.borrow_mut().push(file);
+        }
+        recycled
+    }
+
+    #[test]
+    fn file_of_the_nearest_length_is_taken_once() {
+        let recycled = files(&[600, 900, 1_100, 3_000]);
+
+        let taken = |wanted| recycled.take(wanted, |_| true).map(|file| file.bytes);
+
+        assert_eq!(taken(1_000), Some(900));
+        assert_eq!(taken(1_000), Some(1_100));
+        assert_eq!(taken(1_000), Some(600));
+        assert_eq!(taken(1_000), None, "3,000 is more than twice as long");
+    }
+
+    #[test]
+    fn file_that_somebody_reads_is_not_taken() {
+        let recycled = files(&[1_000, 800]);
+
+        let taken = recycled.take(1_000, |former| former != SegmentId(1));
+
+        assert_eq!(taken.map(|file| file.bytes), Some(800));
+        assert_eq!(recycled.take(1_000, |former| former != SegmentId(1)), None);
+    }
+
+    #[test]
+    fn files_are_kept_up_to_the_limit() {
+        assert!(has_room(900, 100, 1_000));
+        assert!(!has_room(901, 100, 1_000));
+        assert!(!has_room(u64::MAX, 1, u64::MAX), "an overflow is no room");
+        assert!(!has_room(0, 1, 0));
+    }
+}

@@ -1,0 +1,390 @@
+//! The segments of one partition: closed, being closed, active and preallocated. It does no I/O.
+//!
+//! ```text
+//! closed ... closed | retiring | active | next
+//! ```
+//!
+//! At most one roll is missing from the checkpoint, so there is at most one retiring segment.
+
+use super::drop_plan::{Replacement, Shortening};
+use super::open_segment::{PreparedSegment, WrittenSegment};
+use crate::format::{
+    ActiveSegment, Chain, ClosedSegment, DurableMark, NextSegment, QuarantinedRange, SegmentPoint,
+};
+use crate::id::{Offset, Position, SegmentId};
+use crate::io::arena::Extent;
+use crate::io::disk::Disk;
+use crate::segment::{ReservedWrite, SparseIndex};
+
+/// The state of the task that preallocates or opens the next segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Allocation {
+    None,
+    Working,
+    /// It waits for its turn or for disk space. The log may be changed in the meantime.
+    Waiting,
+}
+
+/// The segment files of one partition, in log order.
+#[derive(Debug)]
+pub(crate) struct SegmentSet<D: Disk> {
+    closed: Vec<ClosedSegment>,
+    quarantined: Vec<QuarantinedRange>,
+    /// A full segment that waits for its last groups to become durable.
+    retiring: Option<WrittenSegment<D>>,
+    active: Option<WrittenSegment<D>>,
+    next: Option<PreparedSegment<D>>,
+    allocation: Allocation,
+    /// A task is writing the footer of the retiring segment, or the checkpoint that names it closed.
+    is_retiring: bool,
+    /// A group did not fit into the active segment, and no roll was possible.
+    needs_roll: bool,
+    /// The longest batch that waits for a segment with space for it.
+    wanted_bytes: usize,
+}
+
+impl<D: Disk> SegmentSet<D> {
+    pub(crate) fn new(
+        closed: Vec<ClosedSegment>,
+        quarantined: Vec<QuarantinedRange>,
+        active: Option<&ActiveSegment>,
+        next: Option<NextSegment>,
+    ) -> SegmentSet<D> {
+        SegmentSet {
+            closed,
+            quarantined,
+            retiring: None,
+            active: active.map(WrittenSegment::resumed),
+            next: next.map(PreparedSegment::stored),
+            allocation: Allocation::None,
+            is_retiring: false,
+            needs_roll: false,
+            wanted_bytes: 0,
+        }
+    }
+
+    pub(crate) fn closed(&self) -> &[ClosedSegment] {
+        &self.closed
+    }
+
+    pub(crate) fn quarantined(&self) -> &[QuarantinedRange] {
+        &self.quarantined
+    }
+
+    pub(crate) fn retiring(&self) -> Option<&WrittenSegment<D>> {
+        self.retiring.as_ref()
+    }
+
+    pub(crate) fn active(&self) -> Option<&WrittenSegment<D>> {
+        self.active.as_ref()
+    }
+
+    pub(crate) fn next(&self) -> Option<&PreparedSegment<D>> {
+        self.next.as_ref()
+    }
+
+    /// The active and the retiring segment.
+    pub(crate) fn written(&self) -> impl Iterator<Item = &WrittenSegment<D>> {
+        self.active.iter().chain(&self.retiring)
+    }
+
+    fn written_mut(&mut self) -> impl Iterator<Item = &mut WrittenSegment<D>> {
+        self.active.iter_mut().chain(&mut self.retiring)
+    }
+
+    pub(crate) fn find_written(&self, segment: SegmentId) -> Option<&WrittenSegment<D>> {
+        self.written().find(|written| written.writer.segment() == segment)
+    }
+
+    /// The bytes in the active and the retiring segment.
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.written().map(|written| written.writer.point().position.0).sum()
+    }
+
+    pub(crate) fn needs_roll(&self) -> bool {
+        self.needs_roll
+    }
+
+    pub(crate) fn wanted_bytes(&self) -> usize {
+        self.wanted_bytes
+    }
+
+    pub(crate) fn is_allocating(&self) -> bool {
+        self.allocation != Allocation::None
+    }
+
+    /// Tells whether the last roll is missing from the checkpoint.
+    pub(crate) fn has_open_roll(&self) -> bool {
+        self.retiring.is_some() || self.is_retiring
+    }
+
+    /// Tells whether a task is preallocating, opening or closing a segment, and will write a checkpoint.
+    pub(crate) fn is_rolling(&self) -> bool {
+        self.allocation == Allocation::Working || self.is_retiring
+    }
+
+    /// The active and the next segment as a checkpoint names them. Until the full segment is closed, it still counts as active.
+    pub(crate) fn for_checkpoint(&self) -> (Option<ActiveSegment>, Option<NextSegment>) {
+        match (&self.retiring, &self.active) {
+            (Some(retiring), Some(active)) => (Some(retiring.as_active()), Some(active.as_next())),
+            (_, active) => (
+                active.as_ref().map(WrittenSegment::as_active),
+                self.next.as_ref().map(|next| next.made),
+            ),
+        }
+    }
+
+    pub(crate) fn want_room(&mut self, batch_bytes: usize) {
+        self.wanted_bytes = self.wanted_bytes.max(batch_bytes);
+    }
+
+    pub(crate) fn forget_wanted_room(&mut self) {
+        self.wanted_bytes = 0;
+    }
+
+    /// Gives a group its place in the active segment and writes its header. Everything below `stored` is durable in segments.
+    pub(crate) fn frame(
+        &mut self,
+        extent: &mut Extent,
+        filled_bytes: usize,
+        stored: Offset,
+    ) -> ReservedWrite {
+        let active = self.active.as_mut().expect("a running log has an active segment");
+        // While nothing of this segment is durable its marks say 0.
+        let position = match active.durable.group {
+            0 => Position::ZERO,
+            _ => active.durable.position,
+        };
+        let durable = DurableMark { offset: stored, position };
+        active
+            .writer
+            .frame(extent, filled_bytes, durable)
+            .expect("a group that fits, or the first of its segment")
+    }
+
+    pub(crate) fn mark_durable(&mut self, segment: SegmentId, point: SegmentPoint) {
+        for written in self.written_mut().filter(|written| written.writer.segment() == segment) {
+            assert!(written.durable.offset <= point.offset, "groups become durable in order");
+            written.durable = point;
+        }
+    }
+
+    /// Makes the next segment active, chained to the full one. Returns `false` until the next segment is open and a checkpoint names it.
+    pub(crate) fn roll(&mut self) -> bool {
+        let is_ready = self.next.as_ref().is_some_and(PreparedSegment::is_ready);
+        self.needs_roll = !is_ready || self.has_open_roll();
+        if self.needs_roll {
+            return false;
+        }
+        let next = self.next.take().expect("the next segment is ready");
+        let full = self.active.take().expect("a running log has an active segment");
+        let before = full.writer.point();
+        self.active = Some(WrittenSegment::begun(next, before.offset, before.chain));
+        self.retiring = Some(full);
+        true
+    }
+
+    /// Claims the closing of the retiring segment once all its groups are durable.
+    pub(crate) fn begin_retiring(&mut self) -> bool {
+        let is_due = !self.is_retiring && self.retiring().is_some_and(WrittenSegment::is_durable);
+        self.is_retiring |= is_due;
+        is_due
+    }
+
+    /// Records that the retiring segment has its footer.
+    pub(crate) fn close_retiring(&mut self) {
+        assert!(self.is_retiring, "the closing was claimed");
+        self.closed.push(self.retiring.take().expect("only one task closes it").as_closed());
+    }
+
+    pub(crate) fn end_retiring(&mut self) {
+        self.is_retiring = false;
+    }
+
+    /// Records that the active segment of a drained log has its footer.
+    pub(crate) fn close_active(&mut self) {
+        assert!(self.retiring.is_none(), "segments are closed in order");
+        self.closed.push(self.active.take().expect("the log has an active segment").as_closed());
+    }
+
+    /// Makes a new segment active at `base_offset`, behind the closed ones.
+    pub(crate) fn activate(&mut self, prepared: PreparedSegment<D>, base_offset: Offset) {
+        assert!(self.active.is_none(), "only one segment is active");
+        let before = self.closed.last().map_or(Chain::default(), |closed| closed.last_chain);
+        self.active = Some(WrittenSegment::begun(prepared, base_offset, before));
+    }
+
+    /// Deactivates an active segment without groups, because the log may be truncated before the segment is needed. It becomes the next one. If there is one already, it is returned, to be removed once no checkpoint names it.
+    #[must_use]
+    pub(crate) fn put_back_unused(&mut self) -> Option<ClosedSegment> {
+        let unused = self.active.take_if(|active| active.writer.point().group == 0)?;
+        if self.next.is_some() {
+            return Some(unused.as_closed());
+        }
+        let made = unused.as_next();
+        self.next = Some(PreparedSegment::new(unused.file, made));
+        None
+    }
+
+    pub(crate) fn begin_allocation(&mut self) {
+        assert!(!self.is_allocating(), "only one task allocates");
+        self.allocation = Allocation::Working;
+    }
+
+    pub(crate) fn set_allocation_waiting(&mut self, is_waiting: bool) {
+        assert!(self.is_allocating(), "the allocation was claimed");
+        self.allocation = if is_waiting { Allocation::Waiting } else { Allocation::Working };
+    }
+
+    pub(crate) fn end_allocation(&mut self) {
+        self.allocation = Allocation::None;
+    }
+
+    pub(crate) fn set_next(&mut self, next: Option<PreparedSegment<D>>) {
+        self.next = next;
+    }
+
+    pub(crate) fn take_next(&mut self) -> Option<PreparedSegment<D>> {
+        self.next.take()
+    }
+
+    /// Records that a durable checkpoint names `named` as the next segment.
+    pub(crate) fn note_next_named(&mut self, named: Option<NextSegment>) {
+        if let Some(next) = self.next.as_mut().filter(|next| named == Some(next.made)) {
+            next.is_checkpointed = true;
+        }
+    }
+
+    /// Records the open file of the active segment, which has space for groups up to `room_end`.
+    pub(crate) fn open_active(&mut self, file: D::File, room_end: Position) {
+        if let Some(active) = &mut self.active {
+            active.room_end = active.room_end.min(room_end);
+            active.file = Some(file);
+        }
+    }
+
+    /// The same for the next segment that an earlier run left. A small file stays closed until it is needed.
+    pub(crate) fn open_stored_next(&mut self, file: D::File, room_end: Position) {
+        let Some(next) = &mut self.next else { return };
+        next.room_end = next.room_end.min(room_end);
+        if self.active.is_none() || !next.is_opened_late() {
+            next.file = Some(file);
+        }
+    }
+
+    pub(crate) fn open_next(&mut self, file: D::File) {
+        if let Some(next) = &mut self.next {
+            next.file = Some(file);
+        }
+    }
+
+    /// Closes the file of a small next segment unless a roll or a start is about to use it.
+    pub(crate) fn close_idle_next(&mut self) {
+        let is_awaited = (self.needs_roll && !self.has_open_roll()) || self.active.is_none();
+        if let Some(next) = &mut self.next
+            && next.is_opened_late()
+            && !is_awaited
+        {
+            next.file = None;
+        }
+    }
+
+    pub(crate) fn close_files(&mut self) {
+        self.active.iter_mut().for_each(|active| active.file = None);
+        self.next.iter_mut().for_each(|next| next.file = None);
+    }
+
+    /// Records that a segment without groups was extended to `room_end`.
+    pub(crate) fn note_room(&mut self, segment: SegmentId, room_end: Position) {
+        if let Some(active) = self.active.as_mut().filter(|it| it.writer.segment() == segment) {
+            active.room_end = room_end;
+        }
+        if let Some(next) = self.next.as_mut().filter(|it| it.made.segment == segment) {
+            next.room_end = room_end;
+        }
+    }
+
+    /// Adds the rebuilt index of `unindexed`, unless its segment was closed or truncated in the meantime.
+    pub(crate) fn add_index(&mut self, unindexed: &ClosedSegment, index: &SparseIndex) {
+        let found =
+            self.written_mut().find(|written| written.writer.unindexed() == Some(unindexed));
+        if let Some(found) = found {
+            found.writer.add_index(index);
+        }
+    }
+
+    /// Applies a durable trim, truncation or reset to the first `count` closed segments, and returns those that it drops.
+    pub(crate) fn shorten(&mut self, plan: &Shortening, count: usize) -> Vec<ClosedSegment> {
+        let later = self.closed.split_off(count);
+        let dropped = plan.drop_segments(&mut self.closed, &mut self.quarantined);
+        self.closed.extend(later);
+        dropped
+    }
+
+    pub(crate) fn replace(&mut self, replacement: &Replacement) {
+        replacement.apply(&mut self.closed, &mut self.quarantined);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::blocking::BlockingDisk;
+
+    type Segments = SegmentSet<BlockingDisk>;
+
+    fn made(id: u64) -> NextSegment {
+        NextSegment { segment: SegmentId(id), file_bytes: 1 << 20 }
+    }
+
+    fn with_active() -> Segments {
+        let mut segments = Segments::new(Vec::new(), Vec::new(), None, None);
+        segments.activate(PreparedSegment::new(None, made(1)), Offset(5));
+        segments
+    }
+
+    #[test]
+    fn roll_waits_for_a_next_segment_that_is_named_and_open() {
+        let mut segments = with_active();
+        segments.set_next(Some(PreparedSegment::new(None, made(2))));
+
+        segments.note_next_named(Some(made(3)));
+        assert!(!segments.next().unwrap().is_checkpointed);
+        segments.note_next_named(Some(made(2)));
+
+        assert!(segments.next().unwrap().is_closed());
+        assert!(!segments.roll());
+        assert!(segments.needs_roll());
+    }
+
+    #[test]
+    fn unused_active_segment_becomes_the_next_one_or_is_given_up() {
+        let mut segments = with_active();
+
+        assert_eq!(segments.put_back_unused(), None);
+        assert_eq!(segments.for_checkpoint(), (None, Some(made(1))));
+        segments.activate(PreparedSegment::new(None, made(2)), Offset(5));
+        assert_eq!(segments.put_back_unused().unwrap().segment, SegmentId(2));
+    }
+
+    #[test]
+    fn trim_spares_a_segment_that_its_checkpoint_does_not_name_closed() {
+        let mut segments = with_active();
+        segments.close_active();
+
+        assert!(segments.shorten(&Shortening::Trim(Offset(5)), 0).is_empty());
+        assert_eq!(segments.shorten(&Shortening::Trim(Offset(5)), 1).len(), 1);
+    }
+
+    #[test]
+    fn waiting_allocation_does_not_hold_up_a_drain() {
+        let mut segments = with_active();
+
+        segments.begin_allocation();
+        assert!(segments.is_rolling());
+        segments.set_allocation_waiting(true);
+
+        assert!(segments.is_allocating());
+        assert!(!segments.is_rolling());
+    }
+}

@@ -1,0 +1,98 @@
+//! The part of the store that the partitions of a shard share. Only the store uses its fields.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+
+use crate::id::JournalId;
+use crate::io::disk::Disk;
+use crate::io::runtime::Runtime;
+use crate::journal::{Journal, Replay};
+use crate::partition::store::checkpoint::promise_queue::Ledgers;
+use crate::partition::store::journal::write_back_queue::Storing;
+use crate::partition::store::segments::allocator::SegmentAllocator;
+use crate::partition::store::write::work::Work;
+use crate::resources::{FileCleaner, Gauge, GaugeGuard, JournalWriter, SharedSyncs, TaskPool};
+
+/// The share of the arena that frames of the journal may take: one in this many.
+const JOURNAL_MEMORY_SHARE: usize = 4;
+
+/// The shard-wide state of the store. `L` is the type of a partition's log.
+pub(crate) struct ShardStore<D: Disk, L> {
+    pub(super) journal: JournalWriter<D, L>,
+    pub(super) storing: Storing<D, L>,
+    pub(super) tasks: TaskPool<Work<D, L>>,
+    pub(super) ledgers: Ledgers<L>,
+    pub(super) syncs: SharedSyncs<D>,
+    pub(super) cleaner: Rc<FileCleaner<D>>,
+    pub(super) allocator: SegmentAllocator,
+    /// Small groups that are being written to segments.
+    pub(super) small_writes: Gauge,
+    /// Segments whose index is being rebuilt.
+    pub(super) index_rebuilds: Gauge,
+    /// Partitions that have accepted appends since the shard opened.
+    pub(super) started: Gauge,
+    /// Held by a recovery scan that is short of memory, so that such scans run one at a time.
+    pub(super) large_scan: Mutex<()>,
+    /// The journals of earlier runs, while partitions are recovered from them.
+    pub(super) replays: Mutex<BTreeMap<JournalId, Rc<Replay>>>,
+    /// A recovered partition found no disk space for its checkpoint.
+    has_unsaved_recovery: Cell<bool>,
+}
+
+impl<D: Disk, L> ShardStore<D, L> {
+    pub(crate) fn new(
+        disk: &D,
+        runtime: Rc<dyn Runtime>,
+        journal: JournalId,
+        journal_bytes: u64,
+    ) -> ShardStore<D, L> {
+        let memory_bytes = disk.arena().capacity_bytes() / JOURNAL_MEMORY_SHARE;
+        ShardStore {
+            journal: JournalWriter::new(Journal::new(journal, journal_bytes, memory_bytes)),
+            storing: Storing::default(),
+            tasks: TaskPool::default(),
+            ledgers: Ledgers::default(),
+            syncs: SharedSyncs::new(disk.clone()),
+            cleaner: FileCleaner::new(disk.clone(), runtime),
+            allocator: SegmentAllocator::default(),
+            small_writes: Gauge::default(),
+            index_rebuilds: Gauge::default(),
+            started: Gauge::default(),
+            large_scan: Mutex::default(),
+            replays: Mutex::default(),
+            has_unsaved_recovery: Cell::new(false),
+        }
+    }
+
+    /// Removes files that are no longer part of any log.
+    pub(crate) fn cleaner(&self) -> &Rc<FileCleaner<D>> {
+        &self.cleaner
+    }
+
+    /// Counts a partition that activates an epoch. Many such partitions share one write for their promises.
+    pub(crate) fn count_activation(&self) -> GaugeGuard<'_> {
+        self.ledgers.activating().enter()
+    }
+
+    /// Tells whether a write is in flight that is short enough to poll for.
+    pub(crate) fn has_short_write(&self) -> bool {
+        self.small_writes.get() > 0 || self.journal.borrow().frames_in_flight() > 0
+    }
+
+    /// When the oldest shared write in flight was submitted, on CLOCK_BOOTTIME.
+    pub(crate) fn oldest_write(&self) -> Option<Duration> {
+        self.journal.borrow().oldest_submitted()
+    }
+
+    pub(super) fn note_unsaved_recovery(&self) {
+        self.has_unsaved_recovery.set(true);
+    }
+
+    pub(super) fn has_unsaved_recovery(&self) -> bool {
+        self.has_unsaved_recovery.get()
+    }
+}

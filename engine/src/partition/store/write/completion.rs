@@ -1,0 +1,109 @@
+//! Takes the completions of segment writes and journal frames, and reports to the log how far it is durable.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use super::group::GroupKind;
+use super::in_flight::GroupNumber;
+use crate::io::disk::{Disk, DiskError};
+use crate::partition::log::{LogContext, LogState, PartitionLog};
+use crate::partition::write::pipeline::AckAt;
+use crate::replica::LogPoint;
+
+impl<D: Disk> PartitionLog<D> {
+    /// Takes the completion of a group.
+    pub(in crate::partition::store) fn complete(
+        self: &Rc<Self>,
+        number: GroupNumber,
+        kind: GroupKind,
+        written: Result<(), DiskError>,
+    ) {
+        let context = &self.context;
+        context.uncount_group(kind);
+        match written {
+            Ok(()) => {
+                self.state.borrow_mut().store.in_flight.complete(number);
+                self.advance();
+            }
+            Err(error) => self.stop(Arc::new(error)),
+        }
+        if kind.was_journaled {
+            context.run_queue.push_journal();
+        }
+        // What was gathered is smaller now: what waited for that may fit.
+        self.resume();
+    }
+
+    /// Takes what has become durable out of flight, and answers whom that concerns.
+    pub(in crate::partition::store) fn advance(self: &Rc<Self>) {
+        let mut state = self.state.borrow_mut();
+        // After the first error nothing counts any more (I9).
+        if state.lifecycle.is_stopped() {
+            return;
+        }
+        let committed_before = state.sequencer.watermarks().committed;
+        let waiting_before = state.pipeline.acks(AckAt::Durable);
+        let mut submitted = None;
+        while let Some(end) = state.store.pop_stored() {
+            submitted = Some(end.submitted);
+            let after = LogPoint::new(end.epoch, end.after.offset);
+            self.note_durable(&mut state, after);
+            self.context.memory.note_cached(self, after, end.bytes);
+        }
+        let Some(submitted) = submitted else { return };
+        self.answer(state, committed_before);
+        let mut state = self.state.borrow_mut();
+        let answered = waiting_before - state.pipeline.acks(AckAt::Durable);
+        let now = self.context.clock.now().boottime;
+        state.pipeline.note_acknowledged(answered, now, now.saturating_sub(submitted));
+    }
+
+    /// Takes note that a frame of the journal with groups of this log is durable.
+    pub(in crate::partition::store) fn advance_by_journal(self: &Rc<Self>) {
+        let state = self.state.borrow_mut();
+        let is_at_rest = state.is_at_rest();
+        let committed_before = state.sequencer.watermarks().committed;
+        match state.lifecycle.is_stopped() {
+            false => self.answer(state, committed_before),
+            true => drop(state),
+        }
+        match is_at_rest {
+            true => self.progress.notify_waiters(),
+            false => self.resume(),
+        }
+    }
+
+    /// Drops the entries that are not durable, after a disk error has stopped the log.
+    pub(crate) fn stop_store(&self, state: &mut LogState<D>) {
+        state.store.gather.clear();
+        state.store.tail.truncate(state.sequencer.watermarks().durable);
+        if !state.store.journaled.is_empty() {
+            // Nothing will take its groups to a segment in this run, so they must stay where they are; what
+            // lies in memory serves readers until then.
+            let mut journal = self.context.store.journal.borrow_mut();
+            journal.note_stored(state.store.journaled.unstored_bytes());
+            journal.freeze();
+            drop(journal);
+            self.context.run_queue.push_journal();
+        }
+    }
+}
+
+impl<D: Disk> LogContext<D> {
+    /// Counts a stopped partition. The first one leaves a note for the next open that a write may be torn.
+    pub(crate) fn count_stopped(self: &Rc<Self>) {
+        self.counters.stopped.add(1);
+        if self.counters.stopped.get() == 1 {
+            let context = self.clone();
+            self.runtime.spawn(Box::pin(async move { context.note_failure().await }));
+        }
+    }
+
+    /// Notes that a group is not in flight any more.
+    pub(in crate::partition::store) fn uncount_group(&self, kind: GroupKind) {
+        self.counters.groups_in_flight.set(self.counters.groups_in_flight.get() - 1);
+        if kind.is_small {
+            self.store.small_writes.subtract(1);
+        }
+    }
+}

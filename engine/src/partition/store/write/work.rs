@@ -1,0 +1,26 @@
+//! The disk operations that a shard's write tasks wait for.
+
+use std::rc::Rc;
+
+use super::group::GroupWrite;
+use crate::id::Position;
+use crate::io::arena::SharedExtent;
+use crate::io::disk::Disk;
+use crate::journal::FrameNumber;
+use crate::partition::store::journal::write_back_queue::Batch;
+
+/// One disk operation, and the partition that receives its completion.
+pub(crate) enum Work<D: Disk, L> {
+    Group { log: Rc<L>, write: GroupWrite<D> },
+    Sync { log: Rc<L>, file: D::File },
+    Frame(FrameWrite<D>),
+    StoredSync(Batch<D, L>),
+}
+
+/// A frame on its way to the device.
+pub(crate) struct FrameWrite<D: Disk> {
+    pub(crate) file: D::File,
+    pub(crate) bytes: SharedExtent,
+    pub(crate) position: Position,
+    pub(crate) number: FrameNumber,
+}

@@ -1,0 +1,191 @@
+//! The appends of one partition whose callers still wait: for admission, or for their acknowledgement.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::batch::AppendBatch;
+use crate::id::Offset;
+use crate::partition::api::append::{AppendError, AppendOptions, Appended, Durability};
+use crate::partition::api::reply::Reply;
+use crate::resources::Callers;
+
+/// Where the answer to an append goes.
+pub(crate) type AppendReply = Reply<Result<Appended, AppendError>>;
+
+/// An append that waits for the start.
+#[derive(Debug)]
+pub(crate) struct WaitingAppend {
+    pub(crate) batch: AppendBatch,
+    pub(crate) options: AppendOptions,
+    pub(crate) reply: AppendReply,
+}
+
+/// An admitted append that waits for its acknowledgement.
+#[derive(Debug)]
+pub(crate) struct PendingAck {
+    pub(crate) appended: Appended,
+    pub(crate) end: Offset,
+    pub(crate) reply: AppendReply,
+}
+
+/// What an admitted append waits for before it is acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AckAt {
+    /// Less buffered data: this is the backpressure on `Durability::Accepted`.
+    Accepted,
+    /// Durability on this node.
+    Durable,
+    /// Durability on the ack quorum.
+    Quorum,
+}
+
+impl AckAt {
+    /// A replica that leads no other replicas is its own quorum.
+    pub(crate) fn of(durability: Durability, is_leader: bool) -> AckAt {
+        match durability {
+            Durability::Accepted => AckAt::Accepted,
+            Durability::Committed if is_leader => AckAt::Quorum,
+            Durability::Committed | Durability::Local => AckAt::Durable,
+        }
+    }
+}
+
+/// The unanswered appends of one partition. Each queue of acknowledgements is ordered by offset.
+#[derive(Debug, Default)]
+pub(crate) struct WritePipeline {
+    waiting: VecDeque<WaitingAppend>,
+    waiting_bytes: usize,
+    /// One queue for each [`AckAt`].
+    acks: [VecDeque<PendingAck>; 3],
+    linger: Callers,
+}
+
+impl WritePipeline {
+    /// Queues an append that cannot get its offset yet.
+    pub(crate) fn push_waiting(&mut self, append: WaitingAppend) {
+        self.waiting_bytes += append.batch.bytes();
+        self.waiting.push_back(append);
+    }
+
+    /// The size of the batch that is admitted next.
+    pub(crate) fn next_waiting_bytes(&self) -> Option<usize> {
+        self.waiting.front().map(|append| append.batch.bytes())
+    }
+
+    pub(crate) fn pop_waiting(&mut self) -> Option<WaitingAppend> {
+        let append = self.waiting.pop_front()?;
+        self.waiting_bytes -= append.batch.bytes();
+        assert!(!self.waiting.is_empty() || self.waiting_bytes == 0, "every batch is counted once");
+        Some(append)
+    }
+
+    pub(crate) fn take_waiting(&mut self) -> VecDeque<WaitingAppend> {
+        self.waiting_bytes = 0;
+        std::mem::take(&mut self.waiting)
+    }
+
+    pub(crate) fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.waiting_bytes
+    }
+
+    /// Queues the acknowledgement of the append at the log end.
+    pub(crate) fn push_ack(&mut self, at: AckAt, ack: PendingAck) {
+        let acks = &mut self.acks[at as usize];
+        debug_assert!(acks.back().is_none_or(|last| last.end <= ack.end), "ordered by offset");
+        acks.push_back(ack);
+    }
+
+    /// Queues the acknowledgement of a retry, behind that of its first attempt.
+    pub(crate) fn insert_ack(&mut self, at: AckAt, ack: PendingAck) {
+        let acks = &mut self.acks[at as usize];
+        acks.insert(acks.partition_point(|earlier| earlier.end <= ack.end), ack);
+    }
+
+    /// Takes the oldest acknowledgement if its append ends at or below `reached`.
+    pub(crate) fn pop_ack(&mut self, at: AckAt, reached: Offset) -> Option<PendingAck> {
+        self.acks[at as usize].pop_front_if(|ack| ack.end <= reached)
+    }
+
+    pub(crate) fn take_acks(&mut self, at: AckAt) -> VecDeque<PendingAck> {
+        std::mem::take(&mut self.acks[at as usize])
+    }
+
+    /// Counts the appends that wait at `at`.
+    pub(crate) fn acks(&self, at: AckAt) -> usize {
+        self.acks[at as usize].len()
+    }
+
+    /// Tells whether the next group should wait for the callers that the last group acknowledged.
+    pub(crate) fn wants_linger(&self, now: impl FnOnce() -> Duration) -> bool {
+        self.linger.is_expecting(self.acks(AckAt::Durable), now)
+    }
+
+    pub(crate) fn note_linger_turn(&mut self) {
+        self.linger.note_turn();
+    }
+
+    /// Records that a write which took `took` acknowledged `count` appends at `now`.
+    pub(crate) fn note_acknowledged(&mut self, count: usize, now: Duration, took: Duration) {
+        self.linger.note_answered(count, now, took);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::RecordBatch;
+    use crate::id::Epoch;
+    use crate::io::clock::WallTime;
+    use crate::partition::Answers;
+
+    fn ack(end: u64) -> PendingAck {
+        let appended = Appended {
+            base_offset: Offset(end - 1),
+            records: 1,
+            epoch: Epoch::NONE,
+            append_time: WallTime::UNKNOWN,
+        };
+        PendingAck { appended, end: Offset(end), reply: Answers::new().pair().0 }
+    }
+
+    #[test]
+    fn acknowledgements_leave_in_offset_order_and_only_up_to_the_watermark() {
+        let mut pipeline = WritePipeline::default();
+        for end in [1, 2, 3] {
+            pipeline.push_ack(AckAt::Durable, ack(end));
+        }
+        pipeline.insert_ack(AckAt::Durable, ack(1));
+        pipeline.push_ack(AckAt::Quorum, ack(1));
+
+        let due = std::iter::from_fn(|| pipeline.pop_ack(AckAt::Durable, Offset(2)));
+
+        assert_eq!(due.map(|ack| ack.end.0).collect::<Vec<_>>(), [1, 1, 2]);
+        assert_eq!((pipeline.acks(AckAt::Durable), pipeline.acks(AckAt::Quorum)), (1, 1));
+    }
+
+    #[test]
+    fn committed_append_waits_for_the_quorum_only_on_a_leader() {
+        assert_eq!(AckAt::of(Durability::Committed, true), AckAt::Quorum);
+        assert_eq!(AckAt::of(Durability::Committed, false), AckAt::Durable);
+        assert_eq!(AckAt::of(Durability::Local, true), AckAt::Durable);
+    }
+
+    #[test]
+    fn waiting_bytes_follow_the_queue() {
+        let mut pipeline = WritePipeline::default();
+        let mut builder = RecordBatch::builder();
+        builder.push(b"record").unwrap();
+        let batch = AppendBatch::Callers(builder.finish());
+        let (bytes, reply) = (batch.bytes(), Answers::new().pair().0);
+
+        pipeline.push_waiting(WaitingAppend { batch, options: AppendOptions::default(), reply });
+
+        assert_eq!((pipeline.waiting_bytes(), pipeline.next_waiting_bytes()), (bytes, Some(bytes)));
+        assert!(pipeline.pop_waiting().is_some());
+        assert_eq!((pipeline.waiting(), pipeline.waiting_bytes()), (0, 0));
+    }
+}

@@ -1,0 +1,139 @@
+//! The connections of a shard to other nodes, and the partitions that use them or wait to send.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
+
+use crate::format::{DirectoryMode, Identity};
+use crate::id::{NodeId, PartitionId};
+use crate::io::Environment;
+use crate::io::disk::Disk;
+use crate::io::transport::Transport;
+use crate::replica::link::{Link, LinkOwner, keep_link};
+use crate::replica::message::Hello;
+
+/// The most bytes of entries that wait on one link, and the share of the shard's memory they may hold.
+const LINK_BYTES_MAX: usize = 8 << 20;
+
+const LINK_ARENA_SHARE: usize = 16;
+
+/// Starts the task that keeps a link connected.
+type Opener = Box<dyn Fn(Rc<Link>, Weak<dyn LinkOwner>)>;
+
+/// The links of one shard.
+pub(crate) struct Connections<L> {
+    opener: Opener,
+    /// The bytes that may wait on one link.
+    link_bytes_max: usize,
+    by_node: RefCell<BTreeMap<NodeId, Rc<Link>>>,
+    /// Partitions that use links: those this node owns in a set of several, or is about to.
+    subscribers: RefCell<BTreeMap<PartitionId, Weak<L>>>,
+    /// Partitions that may have something to send at the end of this turn.
+    senders: RefCell<Vec<Rc<L>>>,
+    /// Partitions that had more to send than a link had room for.
+    blocked: RefCell<Vec<Weak<L>>>,
+    /// Partitions whose followers may not know what is committed.
+    announcers: RefCell<Vec<Weak<L>>>,
+}
+
+impl<L> Connections<L> {
+    pub(crate) fn new<D: Disk, T: Transport>(
+        environment: &Environment<D, T>,
+        identity: &Identity,
+    ) -> Connections<L> {
+        let (transport, runtime) = (environment.transport.clone(), environment.runtime.clone());
+        let cluster = match identity.mode {
+            DirectoryMode::Standalone => 0,
+            DirectoryMode::Cluster { cluster } => cluster,
+        };
+        let hello = Hello { cluster, node: identity.node, storage: identity.storage };
+        let opener = move |link, owner| {
+            let task = keep_link(transport.clone(), runtime.clone(), hello, link, owner);
+            runtime.spawn(Box::pin(task));
+        };
+        let arena_bytes = environment.disk.arena().capacity_bytes();
+        Connections {
+            link_bytes_max: LINK_BYTES_MAX.min(arena_bytes / LINK_ARENA_SHARE),
+            opener: Box::new(opener),
+            by_node: RefCell::default(),
+            subscribers: RefCell::default(),
+            senders: RefCell::default(),
+            blocked: RefCell::default(),
+            announcers: RefCell::default(),
+        }
+    }
+
+    /// The link to `node`. The first call opens it, and `owner` then receives its events.
+    pub(crate) fn link(
+        &self,
+        node: NodeId,
+        owner: impl FnOnce() -> Weak<dyn LinkOwner>,
+    ) -> Rc<Link> {
+        if let Some(link) = self.by_node.borrow().get(&node) {
+            return link.clone();
+        }
+        let link = Rc::new(Link::new(node));
+        self.by_node.borrow_mut().insert(node, link.clone());
+        (self.opener)(link.clone(), owner());
+        link
+    }
+
+    pub(crate) fn close(&self) {
+        self.by_node.borrow().values().for_each(|link| link.close());
+    }
+
+    /// Tells whether a link applies backpressure: nothing more may be queued on it.
+    pub(crate) fn is_full(&self, link: &Link) -> bool {
+        link.waiting_bytes() >= self.link_bytes_max
+    }
+
+    /// Routes the messages about partition `id` to `log`.
+    pub(crate) fn subscribe(&self, id: PartitionId, log: &Rc<L>) {
+        self.subscribers.borrow_mut().insert(id, Rc::downgrade(log));
+    }
+
+    pub(crate) fn unsubscribe(&self, id: PartitionId) {
+        self.subscribers.borrow_mut().remove(&id);
+    }
+
+    pub(crate) fn subscriber(&self, id: &PartitionId) -> Option<Rc<L>> {
+        self.subscribers.borrow().get(id).and_then(Weak::upgrade)
+    }
+
+    pub(crate) fn subscribers(&self) -> Vec<Rc<L>> {
+        self.subscribers.borrow().values().filter_map(Weak::upgrade).collect()
+    }
+
+    /// Queues a partition that has entries to send at the end of this turn.
+    pub(crate) fn push_sender(&self, log: Rc<L>) {
+        self.senders.borrow_mut().push(log);
+    }
+
+    pub(crate) fn has_senders(&self) -> bool {
+        !self.senders.borrow().is_empty()
+    }
+
+    pub(crate) fn take_senders(&self) -> Vec<Rc<L>> {
+        self.senders.take()
+    }
+
+    /// Queues a partition that waits for a full link to drain.
+    pub(crate) fn push_blocked(&self, log: &Rc<L>) {
+        self.blocked.borrow_mut().push(Rc::downgrade(log));
+    }
+
+    pub(crate) fn take_blocked(&self) -> Vec<Weak<L>> {
+        self.blocked.take()
+    }
+
+    /// Queues a partition whose followers lack its committed offset. Returns `true` for the first one: the caller then schedules the announcement.
+    pub(crate) fn push_announcer(&self, log: &Rc<L>) -> bool {
+        let mut announcers = self.announcers.borrow_mut();
+        announcers.push(Rc::downgrade(log));
+        announcers.len() == 1
+    }
+
+    pub(crate) fn take_announcers(&self) -> Vec<Weak<L>> {
+        self.announcers.take()
+    }
+}

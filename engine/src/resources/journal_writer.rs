@@ -1,0 +1,97 @@
+//! The journal (write-ahead log) of a shard, with the linger state and the reusable lists of its frames.
+
+use std::cell::{Cell, Ref, RefCell, RefMut};
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use super::linger::Callers;
+use crate::id::{Epoch, Offset};
+use crate::io::arena::Extent;
+use crate::io::disk::Disk;
+use crate::journal::{FrameBuilder, FrameNumber, FramePiece, Journal};
+
+/// The offsets that one partition has in a frame.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FrameEntry {
+    pub(crate) base_offset: Offset,
+    pub(crate) next_offset: Offset,
+    pub(crate) epoch: Epoch,
+}
+
+/// An entry of a frame, with its partition.
+pub(crate) type FrameContent<L> = (Weak<L>, FrameEntry);
+
+/// The journal of one shard. Its lists are reused, so that a frame allocates nothing in steady state.
+pub(crate) struct JournalWriter<D: Disk, L> {
+    journal: RefCell<Journal<D, Weak<L>>>,
+    linger: Cell<Callers>,
+    pieces: Cell<Vec<FramePiece<FrameContent<L>>>>,
+    visited: Cell<Vec<Rc<L>>>,
+    owners: Cell<Vec<Weak<L>>>,
+}
+
+impl<D: Disk, L> JournalWriter<D, L> {
+    pub(crate) fn new(journal: Journal<D, Weak<L>>) -> JournalWriter<D, L> {
+        JournalWriter {
+            journal: RefCell::new(journal),
+            linger: Cell::default(),
+            pieces: Cell::default(),
+            visited: Cell::default(),
+            owners: Cell::default(),
+        }
+    }
+
+    pub(crate) fn borrow(&self) -> Ref<'_, Journal<D, Weak<L>>> {
+        self.journal.borrow()
+    }
+
+    pub(crate) fn borrow_mut(&self) -> RefMut<'_, Journal<D, Weak<L>>> {
+        self.journal.borrow_mut()
+    }
+
+    /// Decides whether a frame below `target_bytes` waits one more turn for the partitions that were in the last frame.
+    pub(crate) fn lingers(&self, target_bytes: usize, now: impl FnOnce() -> Duration) -> bool {
+        let journal = self.journal.borrow();
+        let mut linger = self.linger.get();
+        let lingers = journal.frames_in_flight() == 0
+            && journal.waiting_bytes() < target_bytes
+            && linger.is_expecting(journal.waiting(), now);
+        if lingers {
+            linger.note_turn();
+            self.linger.set(linger);
+        }
+        lingers
+    }
+
+    /// Starts a frame in `extent`. Also returns an empty list for the partitions that fill it.
+    pub(crate) fn begin_frame(
+        &self,
+        extent: Extent,
+    ) -> (FrameBuilder<FrameContent<L>>, Vec<Rc<L>>) {
+        (FrameBuilder::new(extent, self.pieces.take()), self.visited.take())
+    }
+
+    pub(crate) fn reuse_pieces(&self, pieces: Vec<FramePiece<FrameContent<L>>>) {
+        assert!(pieces.is_empty(), "a reused list must be empty");
+        self.pieces.set(pieces);
+    }
+
+    pub(crate) fn reuse_visited(&self, visited: Vec<Rc<L>>) {
+        assert!(visited.is_empty(), "a reused list must be empty");
+        self.visited.set(visited);
+    }
+
+    /// Records that a frame is durable, and calls `advance` for each partition that gains by it.
+    pub(crate) fn complete(&self, number: FrameNumber, now: Duration, advance: impl Fn(&Rc<L>)) {
+        let submitted = self.journal.borrow().oldest_submitted().unwrap_or(now);
+        let mut owners = self.owners.take();
+        self.journal.borrow_mut().complete(number, &mut owners);
+        let mut linger = self.linger.get();
+        linger.note_answered(owners.len(), now, now.saturating_sub(submitted));
+        self.linger.set(linger);
+        for log in owners.drain(..).filter_map(|owner| owner.upgrade()) {
+            advance(&log);
+        }
+        self.owners.set(owners);
+    }
+}

@@ -1,0 +1,38 @@
+//! The partitions of a shard as its resources see them. No resource knows the type of a log.
+
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
+
+use crate::replica::LogPoint;
+
+/// What a shard asks of a partition when memory or file descriptors run short.
+pub(crate) trait ShardMember: 'static {
+    /// Evicts cached groups up to `point`. Returns `false`, having done nothing, if the partition's state is borrowed.
+    fn evict_tail(&self, point: LogPoint) -> bool;
+
+    /// Closes the files that are open only because they may be needed later.
+    fn close_idle_files(&self);
+}
+
+/// The live partitions of a shard, in the order they were opened.
+pub(crate) struct Members<L>(RefCell<Vec<Weak<L>>>);
+
+impl<L> Default for Members<L> {
+    fn default() -> Self {
+        Members(RefCell::default())
+    }
+}
+
+impl<L> Members<L> {
+    pub(crate) fn add(&self, log: &Rc<L>) {
+        let mut logs = self.0.borrow_mut();
+        if logs.len() == logs.capacity() {
+            logs.retain(|log| log.strong_count() > 0);
+        }
+        logs.push(Rc::downgrade(log));
+    }
+
+    pub(crate) fn all(&self) -> Vec<Rc<L>> {
+        self.0.borrow().iter().filter_map(Weak::upgrade).collect()
+    }
+}

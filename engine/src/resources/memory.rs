@@ -1,0 +1,322 @@
+//! The memory budget of a shard: who gets the arena, and what is evicted when it is full.
+//!
+//! Appends come first. They evict read-ahead, then the tail cache, and leave a share to background work.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use super::counters::LogCounters;
+use super::limits::ShardLimits;
+use super::members::ShardMember;
+use super::pin_budget::may_lend;
+use super::read_ahead::ReadAhead;
+use crate::io::arena::{Arena, Extent};
+use crate::io::clock::Clock;
+use crate::io::runtime::Runtime;
+use crate::replica::LogPoint;
+use crate::segment::Sharing;
+
+/// How long a task that needs memory waits before it asks again.
+const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
+
+/// What is kept in memory of the tail while nobody reads there: half of a core's own cache, so that the next groups are
+/// gathered in memory that is still in it (ADR-0029).
+const TAIL_BYTES_UNREAD: usize = 1 << 20;
+
+/// Watchdog rounds after a read at the tail until nobody is taken to read there any more: 10 s.
+const TAIL_ROUNDS: u32 = 100;
+
+/// The arena of one shard, and the caches that live in it.
+pub(crate) struct MemoryBudget<L> {
+    arena: Arena,
+    runtime: Rc<dyn Runtime>,
+    limits: ShardLimits,
+    counters: Arc<LogCounters>,
+    read_ahead: Rc<ReadAhead>,
+    reserved: ReservedBytes,
+    /// A buffer kept for write-back, so that the journal can always be emptied.
+    spare: RefCell<Option<Extent>>,
+    /// The durable groups in the tail caches of all partitions, oldest first.
+    tail: RefCell<VecDeque<CachedTail<L>>>,
+    tail_bytes: Cell<usize>,
+    /// The watchdog rounds for which the tail cache keeps its full size.
+    tail_rounds: Cell<u32>,
+}
+
+/// A durable group that is kept for tail readers.
+struct CachedTail<L> {
+    log: Weak<L>,
+    /// Behind the group: a cut may have taken it from the log since.
+    after: LogPoint,
+    bytes: usize,
+}
+
+/// The bytes of a shard's memory that are reserved.
+#[derive(Clone, Debug, Default)]
+struct ReservedBytes(Arc<AtomicUsize>);
+
+impl ReservedBytes {
+    fn get(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Counts `bytes` until the claim drops, on whatever thread.
+    fn claim(&self, bytes: usize) -> Claim {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+        Claim { reserved: self.clone(), bytes }
+    }
+}
+
+/// Counts reserved memory until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Claim {
+    reserved: ReservedBytes,
+    bytes: usize,
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        self.reserved.0.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+impl<L: ShardMember> MemoryBudget<L> {
+    pub(crate) fn new(
+        arena: Arena,
+        runtime: Rc<dyn Runtime>,
+        clock: Arc<dyn Clock>,
+        limits: ShardLimits,
+        counters: Arc<LogCounters>,
+    ) -> MemoryBudget<L> {
+        let read_ahead = ReadAhead::new(limits.read_ahead_bytes_max, arena.capacity_bytes(), clock);
+        MemoryBudget {
+            arena,
+            runtime,
+            limits,
+            counters,
+            read_ahead,
+            reserved: ReservedBytes::default(),
+            spare: RefCell::default(),
+            tail: RefCell::default(),
+            tail_bytes: Cell::new(0),
+            tail_rounds: Cell::new(0),
+        }
+    }
+
+    pub(crate) fn read_ahead(&self) -> &Rc<ReadAhead> {
+        &self.read_ahead
+    }
+
+    /// The most bytes that reservations may hold together.
+    pub(crate) fn reserved_bytes_max(&self) -> usize {
+        self.arena.capacity_bytes() * self.limits.reserved_percent_max / 100
+    }
+
+    /// Allocates memory that a caller fills itself. Returns `None` at the limit.
+    pub(crate) fn reserve(&self, bytes: usize) -> Option<(Extent, Claim)> {
+        if self.reserved.get() + bytes > self.reserved_bytes_max() {
+            return None;
+        }
+        Some((self.allocate_for_append(bytes)?, self.reserved.claim(bytes)))
+    }
+
+    /// Lends memory to move groups out of the journal, from the spare if there is no other.
+    pub(crate) fn allocate_to_store(&self, bytes: usize) -> Option<Extent> {
+        let lent = self.allocate(bytes);
+        lent.or_else(|| self.spare.borrow_mut().take_if(|spare| spare.len() >= bytes))
+    }
+
+    /// Puts memory by for [`allocate_to_store`](Self::allocate_to_store) if there is none and some is free.
+    pub(crate) fn keep_spare(&self, bytes: usize) {
+        let mut spare = self.spare.borrow_mut();
+        if spare.is_none() {
+            *spare = self.arena.allocate(bytes);
+        }
+    }
+
+    /// Lends memory for writing, taking it from what was read ahead and then from tail readers if there is no
+    /// other.
+    pub(crate) fn allocate(&self, bytes: usize) -> Option<Extent> {
+        loop {
+            if let Some(extent) = self.arena.allocate(bytes) {
+                return Some(extent);
+            }
+            if !self.evict_one() {
+                return None;
+            }
+        }
+    }
+
+    /// Lends memory for a caller's records, all but what the background needs to go on.
+    pub(crate) fn allocate_for_append(&self, bytes: usize) -> Option<Extent> {
+        let arena = &self.arena;
+        let kept_bytes = arena.capacity_bytes() / self.limits.background_share.max(2);
+        while arena.available_bytes() < bytes + kept_bytes {
+            if !self.evict_one() {
+                return None;
+            }
+        }
+        self.allocate(bytes)
+    }
+
+    /// Tells whether records of `bytes` will find memory at all. In an arena only just large enough they would wait for
+    /// every reader and every other partition to have let go of theirs at once.
+    pub(crate) fn could_take(&self, bytes: usize) -> bool {
+        self.arena.could_lend(2 * bytes)
+    }
+
+    fn evict_one(&self) -> bool {
+        self.read_ahead.evict_oldest() || self.evict_oldest()
+    }
+
+    /// Waits until there may be memory again, once nothing is left that is only kept for readers. For work in the
+    /// background only.
+    pub(crate) async fn wait_for_memory(&self) {
+        if !self.evict_one() {
+            self.runtime.sleep(MEMORY_RETRY_AFTER).await;
+        }
+    }
+
+    /// Whose memory the next `bytes` for a reader come in: the arena's, until readers hold their share of it.
+    pub(crate) fn sharing(&self, bytes: usize) -> Sharing {
+        let arena = &self.arena;
+        let lent_max = arena.capacity_bytes() / 100 * self.limits.lent_percent_max;
+        if may_lend(arena.lent_bytes(), lent_max, bytes) {
+            return Sharing::Lend;
+        }
+        self.counters.copied_reads.add(1);
+        Sharing::Copy
+    }
+
+    /// Lends memory, waiting until there is some. For work in the background only.
+    pub(crate) async fn allocate_waiting(&self, bytes: usize) -> Extent {
+        loop {
+            if let Some(extent) = self.allocate(bytes) {
+                return extent;
+            }
+            self.wait_for_memory().await;
+        }
+    }
+
+    /// Notes a durable group kept for tail readers, and lets go of the oldest ones beyond the budget.
+    pub(crate) fn note_cached(&self, log: &Rc<L>, after: LogPoint, bytes: usize) {
+        self.tail.borrow_mut().push_back(CachedTail { log: Rc::downgrade(log), after, bytes });
+        self.tail_bytes.set(self.tail_bytes.get() + bytes);
+    }
+
+    /// Keeps more in memory from now on: somebody reads what was just written.
+    pub(crate) fn want_tail(&self) {
+        self.tail_rounds.set(TAIL_ROUNDS);
+    }
+
+    /// A round of the watchdog has passed.
+    pub(crate) fn age_tail(&self) {
+        self.tail_rounds.set(self.tail_rounds.get().saturating_sub(1));
+    }
+
+    pub(crate) fn keep_tail_budget(&self) {
+        let bytes_max = match self.tail_rounds.get() {
+            0 => self.limits.tail_bytes_max.min(TAIL_BYTES_UNREAD),
+            _ => self.limits.tail_bytes_max,
+        };
+        while self.tail_bytes.get() > bytes_max && self.evict_oldest() {}
+        self.counters.tail_bytes.set(self.tail_bytes.get() as u64);
+    }
+
+    /// Lets go of the oldest durable group. Those of a log whose state is borrowed now are passed over: memory may be lent
+    /// for what that log is about to write.
+    fn evict_oldest(&self) -> bool {
+        let mut tail = self.tail.borrow_mut();
+        let is_gone = |cached: &CachedTail<L>| {
+            cached.log.upgrade().is_none_or(|log| log.evict_tail(cached.after))
+        };
+        let Some(place) = tail.iter().position(is_gone) else { return false };
+        let evicted = tail.remove(place).expect("it was just found");
+        self.tail_bytes.set(self.tail_bytes.get() - evicted.bytes);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::SystemClock;
+    use crate::io::runtime::{LocalFuture, Turn};
+
+    const ARENA_BYTES: usize = 1 << 20;
+
+    #[derive(Debug)]
+    struct NoTasks;
+
+    impl Runtime for NoTasks {
+        fn spawn(&self, _: LocalFuture<()>) {
+            panic!("the budget spawns no task");
+        }
+
+        fn sleep(&self, _: Duration) -> LocalFuture<()> {
+            Box::pin(async {})
+        }
+
+        fn turn(&self) -> Turn {
+            Turn::new(Box::pin(async {}))
+        }
+    }
+
+    /// A partition that caches one group.
+    struct Cache {
+        group: RefCell<Option<Extent>>,
+        is_borrowed: Cell<bool>,
+    }
+
+    impl ShardMember for Cache {
+        fn evict_tail(&self, _: LogPoint) -> bool {
+            if !self.is_borrowed.get() {
+                self.group.take();
+            }
+            !self.is_borrowed.get()
+        }
+
+        fn close_idle_files(&self) {}
+    }
+
+    fn budget() -> MemoryBudget<Cache> {
+        let (arena, clock) = (Arena::new(ARENA_BYTES), Arc::new(SystemClock));
+        MemoryBudget::new(arena, Rc::new(NoTasks), clock, ShardLimits::default(), Arc::default())
+    }
+
+    #[test]
+    fn allocation_evicts_the_tail_cache_unless_its_partition_is_borrowed() {
+        let budget = budget();
+        let group = RefCell::new(budget.allocate(ARENA_BYTES));
+        let cache = Rc::new(Cache { group, is_borrowed: Cell::new(true) });
+        budget.note_cached(&cache, LogPoint::START, ARENA_BYTES);
+
+        assert!(budget.allocate(4096).is_none());
+        cache.is_borrowed.set(false);
+        assert!(budget.allocate(4096).is_some());
+    }
+
+    #[test]
+    fn appends_leave_a_share_to_background_work() {
+        let budget = budget();
+
+        let _appends: Vec<_> = std::iter::from_fn(|| budget.allocate_for_append(4096)).collect();
+
+        assert!(budget.allocate(ARENA_BYTES / 16).is_some());
+    }
+
+    #[test]
+    fn reservation_counts_until_it_is_dropped() {
+        let budget = budget();
+        let all = budget.reserve(budget.reserved_bytes_max());
+
+        assert!(all.is_some());
+        assert!(budget.reserve(4096).is_none());
+        drop(all);
+        assert!(budget.reserve(4096).is_some());
+    }
+}

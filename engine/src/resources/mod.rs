@@ -1,0 +1,42 @@
+//! What the partitions of one shard share: memory, the run queue, connections, the journal, the disk
+//! read queue and their limits.
+//!
+//! Each resource owns its state and is generic over the type of a log, so nothing here depends on
+//! `partition`.
+
+mod connections;
+mod counters;
+mod file_budget;
+mod file_cleaner;
+mod gauge;
+mod io_queue;
+mod journal_writer;
+pub(crate) mod limits;
+mod linger;
+mod members;
+mod memory;
+mod pin_budget;
+mod read_ahead;
+mod resource_wait;
+mod run_queue;
+mod segment_hold;
+mod shared_sync;
+mod task_pool;
+
+pub(crate) use connections::Connections;
+pub(crate) use counters::{Counter, LogCounters};
+pub(crate) use file_budget::{FileBudget, FilePermit};
+pub(crate) use file_cleaner::FileCleaner;
+pub(crate) use gauge::{Gauge, GaugeGuard};
+pub(crate) use io_queue::{ColdLane, LaneLimits, Urgency};
+pub(crate) use journal_writer::{FrameContent, FrameEntry, JournalWriter};
+pub(crate) use limits::{LIMIT_RETRY_AFTER, SEQUENTIAL_READERS_MAX, ShardLimits};
+pub(crate) use linger::Callers;
+pub(crate) use members::{Members, ShardMember};
+pub(crate) use memory::{Claim, MemoryBudget};
+pub(crate) use read_ahead::{Piece, PieceSource};
+pub(crate) use resource_wait::{DESCRIPTOR_RETRY_AFTER, DescriptorWait, ResourceWaits};
+pub(crate) use run_queue::RunQueue;
+pub(crate) use segment_hold::SegmentHold;
+pub(crate) use shared_sync::SharedSyncs;
+pub(crate) use task_pool::TaskPool;

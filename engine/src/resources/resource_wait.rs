@@ -1,0 +1,121 @@
+//! Decides how long background work waits for file descriptors and disk space. It reads no clock.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use super::file_budget::FileBudget;
+use crate::io::disk::DiskError;
+
+/// How long a task that needs a file descriptor waits before it asks again.
+pub(crate) const DESCRIPTOR_RETRY_AFTER: Duration = Duration::from_millis(50);
+
+/// How long an engine that closes waits for file descriptors, or room on its disk. A partition that got none is left unclean,
+/// and walked by the next open.
+const CLOSING_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// How long an engine that opens waits while no file can be opened at all: then other parts of the process keep the descriptors.
+const OPENING_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// How long a running engine waits for a file descriptor before it answers the caller with an
+/// error. Partitions that roll together give theirs back within a few syncs.
+const RUNNING_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// How often at most the log says that file descriptors are wanting.
+const WARNING_EVERY: Duration = Duration::from_secs(10);
+
+/// Since when one operation has been waiting for a file descriptor.
+#[derive(Debug, Default)]
+pub(crate) struct DescriptorWait(Option<Duration>);
+
+/// Whether a shard is opening, running or closing, and since when it has lacked file descriptors.
+#[derive(Debug, Default)]
+pub(crate) struct ResourceWaits {
+    has_opened: Cell<bool>,
+    closing_since: Cell<Option<Duration>>,
+    without_files_since: Cell<Option<Duration>>,
+    last_warning: Cell<Option<Duration>>,
+    file_budget: Cell<Option<FileBudget>>,
+}
+
+impl ResourceWaits {
+    /// Records that all partitions are open. From now on they start within `file_budget`.
+    pub(crate) fn end_opening(&self, file_budget: Option<FileBudget>) {
+        self.file_budget.set(file_budget);
+        self.has_opened.set(true);
+    }
+
+    pub(crate) fn file_budget(&self) -> Option<FileBudget> {
+        self.file_budget.get()
+    }
+
+    /// Records that the engine is closing. From now on nothing waits for long.
+    pub(crate) fn begin_closing(&self, now: Duration) {
+        self.closing_since.set(Some(now));
+    }
+
+    pub(crate) fn is_closing(&self) -> bool {
+        self.closing_since.get().is_some()
+    }
+
+    /// Tells whether background work may keep waiting for descriptors or disk space.
+    pub(crate) fn may_wait(&self, now: Duration) -> bool {
+        self.closing_since.get().is_none_or(|since| now < since + CLOSING_WAIT_MAX)
+    }
+
+    /// Records that a file was opened, or that a recovery advances and will close its files.
+    pub(crate) fn note_progress(&self) {
+        self.without_files_since.set(None);
+    }
+
+    /// Decides whether an operation that found no descriptor tries again. A running engine always retries once, so that a task which loops does not spin.
+    pub(crate) fn retries(&self, wait: &mut DescriptorWait, now: Duration) -> bool {
+        let since = self.without_files_since.get().unwrap_or(now);
+        self.without_files_since.set(Some(since));
+        let retries = if self.is_closing() {
+            self.may_wait(now)
+        } else if self.has_opened.get() {
+            wait.0.is_none_or(|own| now < own.min(since) + RUNNING_WAIT_MAX)
+        } else {
+            now < since + OPENING_WAIT_MAX
+        };
+        if retries {
+            wait.0.get_or_insert(now);
+        }
+        retries
+    }
+
+    /// Logs the shortage of descriptors, unless it was logged a moment ago.
+    pub(crate) fn warn(&self, error: &DiskError, now: Duration) {
+        if self.last_warning.get().is_none_or(|last| now >= last + WARNING_EVERY) {
+            self.last_warning.set(Some(now));
+            tracing::warn!(%error, "no file descriptors are left: raise the limit on open files");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn running_shard_gives_up_but_every_operation_retries_once() {
+        let (waits, mut first) = (ResourceWaits::default(), DescriptorWait::default());
+        waits.end_opening(None);
+
+        assert!(waits.retries(&mut first, Duration::ZERO));
+        assert!(!waits.retries(&mut first, RUNNING_WAIT_MAX));
+        let mut second = DescriptorWait::default();
+        assert!(waits.retries(&mut second, RUNNING_WAIT_MAX));
+        assert!(!waits.retries(&mut second, RUNNING_WAIT_MAX));
+    }
+
+    #[test]
+    fn closing_shard_waits_only_until_its_deadline() {
+        let waits = ResourceWaits::default();
+
+        waits.begin_closing(Duration::ZERO);
+
+        assert!(waits.may_wait(CLOSING_WAIT_MAX / 2));
+        assert!(!waits.retries(&mut DescriptorWait::default(), CLOSING_WAIT_MAX));
+    }
+}

@@ -1,0 +1,145 @@
+//! What the shard's loop has to do at the end of this turn and of the next one.
+//!
+//! Partitions submit their writes once per turn, which is what makes a group commit.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use atomic_waker::AtomicWaker;
+
+/// The partitions, and the journal, that wait for the shard's loop.
+pub(crate) struct RunQueue<L> {
+    waker: Arc<AtomicWaker>,
+    /// These partitions submit at the end of this turn.
+    ready: RefCell<VecDeque<Rc<L>>>,
+    /// These partitions wait one turn of the ring for more appends.
+    lingering: RefCell<Vec<Rc<L>>>,
+    is_journal_ready: Cell<bool>,
+    is_journal_lingering: Cell<bool>,
+    /// The turns left in which the shard polls for a short write instead of sleeping.
+    polling_turns: Cell<u32>,
+}
+
+impl<L> RunQueue<L> {
+    pub(crate) fn new(waker: Arc<AtomicWaker>) -> RunQueue<L> {
+        RunQueue {
+            waker,
+            ready: RefCell::default(),
+            lingering: RefCell::default(),
+            is_journal_ready: Cell::new(false),
+            is_journal_lingering: Cell::new(false),
+            polling_turns: Cell::new(0),
+        }
+    }
+
+    /// Makes the shard's loop take a turn.
+    pub(crate) fn wake(&self) {
+        self.waker.wake();
+    }
+
+    /// Lets a partition submit at the end of this turn. The caller avoids duplicates.
+    pub(crate) fn push(&self, log: Rc<L>) {
+        let mut ready = self.ready.borrow_mut();
+        // The loop does not sleep while the queue has entries.
+        if ready.is_empty() {
+            self.waker.wake();
+        }
+        ready.push_back(log);
+    }
+
+    pub(crate) fn pop(&self) -> Option<Rc<L>> {
+        self.ready.borrow_mut().pop_front()
+    }
+
+    /// Tells whether a partition or the journal has work at the end of this turn.
+    pub(crate) fn has_work(&self) -> bool {
+        !self.ready.borrow().is_empty() || self.is_journal_ready.get()
+    }
+
+    /// Tells whether a partition other than `log` submits at the end of this turn.
+    pub(crate) fn has_other_than(&self, log: &L) -> bool {
+        self.ready.borrow().iter().any(|ready| !std::ptr::eq(Rc::as_ptr(ready), log))
+    }
+
+    /// Lets the journal submit at the end of this turn.
+    pub(crate) fn push_journal(&self) {
+        if !self.is_journal_ready.replace(true) {
+            self.waker.wake();
+        }
+    }
+
+    pub(crate) fn pop_journal(&self) -> bool {
+        self.is_journal_ready.replace(false)
+    }
+
+    /// Lets a partition submit after one more turn of the ring.
+    pub(crate) fn linger(&self, log: Rc<L>) {
+        self.lingering.borrow_mut().push(log);
+    }
+
+    /// Lets the journal submit after one more turn of the ring.
+    pub(crate) fn linger_journal(&self) {
+        self.is_journal_lingering.set(true);
+    }
+
+    pub(crate) fn has_lingering(&self) -> bool {
+        self.is_journal_lingering.get() || !self.lingering.borrow().is_empty()
+    }
+
+    /// Ends all lingering at the start of a turn, and passes each partition to `schedule`.
+    pub(crate) fn end_linger(&self, schedule: impl Fn(&Rc<L>)) {
+        if self.is_journal_lingering.take() {
+            self.push_journal();
+        }
+        for log in self.lingering.borrow_mut().drain(..) {
+            schedule(&log);
+        }
+    }
+
+    /// Keeps the shard from sleeping for the next `turns` idle turns.
+    pub(crate) fn poll_for(&self, turns: u32) {
+        self.polling_turns.set(turns);
+    }
+
+    /// Uses up one polling turn. Returns `false` if none was left.
+    pub(crate) fn take_polling_turn(&self) -> bool {
+        let left = self.polling_turns.get();
+        self.polling_turns.set(left.saturating_sub(1));
+        left > 0
+    }
+
+    /// Empties the queue, and returns its partitions for the caller to drop.
+    pub(crate) fn take_all(&self) -> (VecDeque<Rc<L>>, Vec<Rc<L>>) {
+        (self.ready.take(), self.lingering.take())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lingering_partition_runs_after_those_that_are_ready() {
+        let queue = RunQueue::new(Arc::default());
+        queue.linger(Rc::new("lingering"));
+        assert!(!queue.has_work());
+
+        queue.push(Rc::new("ready"));
+        queue.end_linger(|log| queue.push(log.clone()));
+
+        let order: Vec<_> = std::iter::from_fn(|| queue.pop()).map(|log| *log).collect();
+        assert_eq!(order, ["ready", "lingering"]);
+        assert!(!queue.has_lingering());
+    }
+
+    #[test]
+    fn polling_ends_after_its_turns() {
+        let queue = RunQueue::<()>::new(Arc::default());
+
+        queue.poll_for(2);
+
+        assert_eq!([(); 3].map(|()| queue.take_polling_turn()), [true, true, false]);
+    }
+}
