@@ -10,7 +10,7 @@ use crate::format::StoredBatch;
 use crate::id::Offset;
 use crate::io::FileMap;
 use crate::io::disk::{DiskError, DiskOperation};
-use crate::partition::{MapSource, ReadError, SegmentHold, segment_read_error};
+use crate::partition::{MapSource, ReadError, SegmentPin, segment_read_error};
 use crate::segment::{PayloadCheck, SegmentMap};
 
 /// A memory-mapped closed segment, from [`Partition::map_closed`](super::Partition::map_closed).
@@ -33,7 +33,7 @@ pub struct MappedSegment {
 /// Owns the map, and prevents its file from being recycled.
 struct MapOwner {
     map: FileMap,
-    _hold: SegmentHold,
+    _hold: SegmentPin,
 }
 
 impl AsRef<[u8]> for MapOwner {

@@ -26,7 +26,7 @@ use crate::io::ring::RingRuntime;
 use crate::io::transport::Transport;
 use crate::io::{Environment, FailedSyncs, ShardMain, SystemClock, ThreadOptions};
 use crate::journal::JournalFault;
-use crate::partition::{Answers, FileBudget, GateState, SetAside};
+use crate::partition::{FileBudget, GateState, ReplyPool, SetAside};
 use crate::replica::rules::Rule;
 use crate::shard::{
     EndOnDrop, Mailbox, PartitionOpened, Request, Shard, ShardCounters, ShardKey, ShardOpened,
@@ -291,8 +291,8 @@ impl Plan {
                 index: ShardIndex(index),
                 key: ShardKey(NEXT_KEY.fetch_add(1, Ordering::Relaxed)),
                 mailbox: Arc::new(Mailbox::new(config.limits.mailbox_slots)),
-                appends: Answers::new(),
-                reservations: Answers::new(),
+                appends: ReplyPool::new(),
+                reservations: ReplyPool::new(),
             })
             .collect();
         let counters = shards.iter().map(|_| Arc::default()).collect();
@@ -431,12 +431,14 @@ impl Plan {
         let mut records = Vec::new();
         let first = opened.first();
         let mut journals = first.map(|shard| shard.stale_journals.clone()).unwrap_or_default();
-        let mut ledgers = first.map(|shard| shard.stale_ledgers.clone()).unwrap_or_default();
+        let mut promise_batches =
+            first.map(|shard| shard.stale_promise_batches.clone()).unwrap_or_default();
         let mut lists = first.map(|shard| shard.stale_lists.clone()).unwrap_or_default();
         // Keep all earlier journals and promise batches if a replica is missing, because its files
         // may come back and need any of them. Partitions that had no space for their checkpoint
         // need them too.
-        let keeps_all = opened.iter().any(|shard| !shard.missing.is_empty() || shard.has_unstored);
+        let keeps_all =
+            opened.iter().any(|shard| !shard.missing.is_empty() || shard.keeps_old_journals);
         let random = self.stream_ids(opened.iter().any(|shard| shard.had_streams));
         for shard in opened {
             records.extend(shard.records);
@@ -468,17 +470,17 @@ impl Plan {
         report.missing.sort_unstable();
         // Likewise, keep the promise batches: they may hold the promise of an offline partition.
         if !report.set_aside.is_empty() || keeps_all {
-            ledgers.clear();
+            promise_batches.clear();
         }
         if keeps_all {
             journals.clear();
         }
-        ledgers.append(&mut lists);
-        if !journals.is_empty() || !ledgers.is_empty() {
+        promise_batches.append(&mut lists);
+        if !journals.is_empty() || !promise_batches.is_empty() {
             let faults = report.journal_faults.iter().filter(|fault| fault.kind.is_damage());
             let kept: BTreeSet<_> = faults.map(|fault| fault.journal).collect();
             let (damaged, whole) = journals.into_iter().partition(|id| kept.contains(id));
-            let retire = Request::RetireJournals { damaged, whole, ledgers };
+            let retire = Request::RemoveOldJournals { damaged, whole, promise_batches };
             // If the shard has already ended, the next open removes these files.
             let _ = self.shards[0].mailbox.send(retire);
         }

@@ -216,7 +216,7 @@ impl From<OpenLogError> for OpenError {
                 }
                 source => OpenError::BadPromises { path, source },
             },
-            OpenLogError::Copies { path, source } => match source {
+            OpenLogError::ReplicaList { path, source } => match source {
                 source @ FormatError::NewerVersion { .. } => {
                     OpenError::NewerVersion { path, source }
                 }

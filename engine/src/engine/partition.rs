@@ -148,7 +148,7 @@ impl Partition {
     /// # }
     /// ```
     pub fn append(&self, batch: RecordBatch, options: AppendOptions) -> Append {
-        self.append_batch(AppendBatch::Callers(batch), options)
+        self.append_batch(AppendBatch::CallerOwned(batch), options)
     }
 
     /// Reserves `payload_bytes` of the shard's arena for a zero-copy append.

@@ -6,7 +6,7 @@ use super::mapped::MappedSegment;
 use super::partition::{Partition, PendingRead};
 use crate::format::StoredBatch;
 use crate::id::Offset;
-use crate::partition::{CutWatch, Read, ReadAnswer, ReadError, Verification, Wait};
+use crate::partition::{Read, ReadAnswer, ReadError, TruncationWatch, Verification, Wait};
 
 /// The size of each read that the reader submits.
 const READ_BYTES: usize = 1 << 20;
@@ -70,7 +70,7 @@ pub struct Reader {
     ready: VecDeque<StoredBatch>,
     /// The prefetched read of the batches after `ready`.
     pending: Option<PendingRead>,
-    cuts: CutWatch,
+    cuts: TruncationWatch,
     progress: Progress,
 }
 

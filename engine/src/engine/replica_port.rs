@@ -23,7 +23,7 @@ use crate::io::runtime::Runtime;
 use crate::io::transport::{Connection, Listener, Transport, TransportError};
 use crate::io::{Environment, ShardMain};
 use crate::partition::{PartitionSettings, PromiseError, PromiseRequest, Promised};
-use crate::replica::link::{GREETING_WAIT, HELLO_BYTES_MAX, LinkError, converse};
+use crate::replica::link::{HANDSHAKE_TIMEOUT, HELLO_BYTES_MAX, LinkError, run_connection};
 use crate::replica::message::{Begin, Body, Hello, Message, Unable};
 use crate::replica::outbox::Outbox;
 use crate::shard::{Request, shard_of};
@@ -115,7 +115,7 @@ impl ReplicaPort {
         connection.send(vec![self.hello.encode()]).await?;
         let outbox = Arc::new(Outbox::default());
         let received = async |messages| self.dispatch(&runtime, messages, &outbox).await;
-        let ended = converse(&connection, runtime.as_ref(), &outbox, || {}, received).await;
+        let ended = run_connection(&connection, runtime.as_ref(), &outbox, || {}, received).await;
         outbox.close();
         connection.close();
         ended
@@ -251,7 +251,7 @@ async fn handshake_and_serve<C: Connection>(
     connection: C,
 ) {
     let greeting = pin!(connection.receive_up_to(HELLO_BYTES_MAX));
-    let first = match select(greeting, runtime.sleep(GREETING_WAIT)).await {
+    let first = match select(greeting, runtime.sleep(HANDSHAKE_TIMEOUT)).await {
         futures_util::future::Either::Left((Ok(Some(first)), _)) => first,
         _ => return,
     };

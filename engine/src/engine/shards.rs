@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::partition::{Answers, AppendError, Appended, Reserved};
+use crate::partition::{AppendError, Appended, ReplyPool, Reserved};
 use crate::shard::{Mailbox, Request, Sent, ShardKey, find_local};
 
 /// The index of a shard, starting at 0.
@@ -23,9 +23,9 @@ pub(crate) struct ShardHandle {
     pub(crate) key: ShardKey,
     pub(crate) mailbox: Arc<Mailbox>,
     /// The pool of reply slots for appends.
-    pub(crate) appends: Answers<Result<Appended, AppendError>>,
+    pub(crate) appends: ReplyPool<Result<Appended, AppendError>>,
     /// The pool of reply slots for reservations.
-    pub(crate) reservations: Answers<Result<Reserved, AppendError>>,
+    pub(crate) reservations: ReplyPool<Result<Reserved, AppendError>>,
 }
 
 impl ShardHandle {

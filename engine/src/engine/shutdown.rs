@@ -77,8 +77,9 @@ impl OpenEngine {
     fn end(&self) {
         self.gate.events.close();
         let Running { threads } = std::mem::take(&mut *self.running());
-        let is_part_of =
-            |shard: &ShardHandle| find_local(shard.key).is_some() || shard.mailbox.is_of_runtime();
+        let is_part_of = |shard: &ShardHandle| {
+            find_local(shard.key).is_some() || shard.mailbox.is_on_shard_runtime()
+        };
         if self.shards.iter().any(is_part_of) {
             return;
         }

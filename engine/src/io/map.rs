@@ -32,7 +32,7 @@ impl FileMap {
         let length = usize::try_from(length_bytes).map_err(io::Error::other)?;
         let mut options = MmapOptions::new();
         options.len(length);
-        // SAFETY: a closed segment is never written while a `SegmentHold` on it exists, and the
+        // SAFETY: a closed segment is never written while a `SegmentPin` on it exists, and the
         // caller keeps one next to the map. The lock on the data directory excludes the engines of
         // other processes.
         let map = unsafe { options.map(&file) }?;

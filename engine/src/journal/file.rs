@@ -136,7 +136,7 @@ async fn names<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>, DiskE
 
 /// Creates the file, and returns it once its content and name are durable. After an error the file
 /// is either gone or unreferenced, and the next open removes it.
-pub(crate) async fn make_journal<D: Disk>(
+pub(crate) async fn create_journal<D: Disk>(
     disk: &D,
     runtime: &dyn Runtime,
     directory: &Path,

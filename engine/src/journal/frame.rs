@@ -9,7 +9,7 @@ use crate::io::arena::Extent;
 /// One partition's batches in a frame: their table entry, their byte range, and the caller's data
 /// `O`.
 #[derive(Debug)]
-pub(crate) struct FramePiece<O> {
+pub(crate) struct FrameChunk<O> {
     entry: FrameEntry,
     pub(crate) range: Range<usize>,
     pub(crate) owner: O,
@@ -20,25 +20,25 @@ pub(crate) struct FramePiece<O> {
 pub(crate) struct FrameBuilder<O> {
     extent: Extent,
     filled_bytes: usize,
-    pieces: Vec<FramePiece<O>>,
+    chunks: Vec<FrameChunk<O>>,
 }
 
 impl<O> FrameBuilder<O> {
-    /// Starts a frame in `extent`, whose length must be whole blocks. `pieces` must be empty; it is
+    /// Starts a frame in `extent`, whose length must be whole blocks. `chunks` must be empty; it is
     /// passed in to reuse an earlier frame's allocation.
-    pub(crate) fn new(extent: Extent, pieces: Vec<FramePiece<O>>) -> FrameBuilder<O> {
+    pub(crate) fn new(extent: Extent, chunks: Vec<FrameChunk<O>>) -> FrameBuilder<O> {
         assert!(extent.len().is_multiple_of(BLOCK_BYTES) && !extent.is_empty());
-        assert!(pieces.is_empty(), "a new frame must be empty");
-        FrameBuilder { extent, filled_bytes: FRAME_HEADER_BYTES, pieces }
+        assert!(chunks.is_empty(), "a new frame must be empty");
+        FrameBuilder { extent, filled_bytes: FRAME_HEADER_BYTES, chunks }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.pieces.is_empty()
+        self.chunks.is_empty()
     }
 
     /// Returns whether batches of that size and their table entry still fit.
     pub(crate) fn fits(&self, batches_bytes: usize) -> bool {
-        let table_bytes = (self.pieces.len() + 1) * FRAME_ENTRY_BYTES;
+        let table_bytes = (self.chunks.len() + 1) * FRAME_ENTRY_BYTES;
         self.filled_bytes + batches_bytes + table_bytes <= self.extent.len()
     }
 
@@ -56,27 +56,27 @@ impl<O> FrameBuilder<O> {
         self.filled_bytes = range.end;
         let batches_bytes = u32::try_from(batches.len()).expect("shorter than a frame");
         let entry = FrameEntry { partition, batches_bytes, base_offset };
-        self.pieces.push(FramePiece { entry, range, owner });
+        self.chunks.push(FrameChunk { entry, range, owner });
     }
 
     /// Returns the frame's size in the file: header, batches, table and padding.
     pub(super) fn padded_bytes(&self) -> usize {
-        (self.filled_bytes + self.pieces.len() * FRAME_ENTRY_BYTES).next_multiple_of(BLOCK_BYTES)
+        (self.filled_bytes + self.chunks.len() * FRAME_ENTRY_BYTES).next_multiple_of(BLOCK_BYTES)
     }
 
     /// Fills in the entry count and table position of `header`, then writes the header, table and
     /// padding.
-    pub(super) fn finish(mut self, header: FrameHeader) -> (Extent, Vec<FramePiece<O>>) {
+    pub(super) fn finish(mut self, header: FrameHeader) -> (Extent, Vec<FrameChunk<O>>) {
         let header = FrameHeader {
-            entries: u32::try_from(self.pieces.len()).expect("fewer than blocks in a frame"),
+            entries: u32::try_from(self.chunks.len()).expect("fewer than blocks in a frame"),
             table_at: u32::try_from(self.filled_bytes).expect("shorter than a frame"),
             ..header
         };
         let padded_bytes = self.padded_bytes();
         let frame = self.extent.as_mut_slice();
-        header.write(frame, self.pieces.iter().map(|piece| piece.entry));
+        header.write(frame, self.chunks.iter().map(|chunk| chunk.entry));
         frame[header.length_bytes()..padded_bytes].fill(0);
         self.extent.truncate(padded_bytes);
-        (self.extent, self.pieces)
+        (self.extent, self.chunks)
     }
 }

@@ -17,10 +17,10 @@ mod state;
 
 pub use fault::{JournalFault, JournalFaultKind};
 pub(crate) use file::{
-    has_failed, list_journals, make_journal, note_failure, remove_journal,
+    create_journal, has_failed, list_journals, note_failure, remove_journal,
     remove_unfinished_journals, set_journal_aside,
 };
-pub(crate) use frame::{FrameBuilder, FramePiece};
-pub(crate) use replay::{Behind, DamagedPlace, Following, Replay, replay};
+pub(crate) use frame::{FrameBuilder, FrameChunk};
+pub(crate) use replay::{DamagedRange, Replay, ReplayItem, ReplayedTail, replay};
 pub(crate) use scan::ReplayError;
-pub(crate) use state::{FRAME_ROOM_LARGE, FrameHold, FrameNumber, Journal, shorter_frame};
+pub(crate) use state::{FRAME_BYTES_LARGE, FrameHold, FrameNumber, Journal, shorter_frame};

@@ -15,7 +15,7 @@ use crate::io::runtime::Runtime;
 
 /// An unreadable byte range that held, or may have held, records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DamagedPlace {
+pub(crate) struct DamagedRange {
     pub(crate) path: PathBuf,
     /// The byte range, which is empty if the file is missing.
     pub(crate) positions: Range<Position>,
@@ -23,28 +23,28 @@ pub(crate) struct DamagedPlace {
 
 /// An item that extends a log during replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Following<'a> {
+pub(crate) enum ReplayItem<'a> {
     /// An intact batch.
     Batch(BatchHeader, &'a [u8]),
     /// Records that had been durable and cannot be read.
-    Lost { offsets: Range<Offset>, place: DamagedPlace },
+    Lost { offsets: Range<Offset>, place: DamagedRange },
 }
 
 /// The journal's content past the end of a partition's segments.
 #[derive(Debug)]
-pub(crate) struct Behind<'a> {
+pub(crate) struct ReplayedTail<'a> {
     /// The items in log order. Each starts where the previous one ends.
-    pub(crate) following: Vec<Following<'a>>,
+    pub(crate) following: Vec<ReplayItem<'a>>,
     /// The log end offset after those items.
     pub(crate) end: Offset,
     /// A corrupt range that may have held an unknown number of records from `end` on.
-    pub(crate) doubt: Option<DamagedPlace>,
+    pub(crate) doubt: Option<DamagedRange>,
 }
 
-impl Behind<'_> {
-    fn lose(&mut self, until: Offset, place: DamagedPlace) {
+impl ReplayedTail<'_> {
+    fn lose(&mut self, until: Offset, place: DamagedRange) {
         if until > self.end {
-            self.following.push(Following::Lost { offsets: self.end..until, place });
+            self.following.push(ReplayItem::Lost { offsets: self.end..until, place });
             self.end = until;
         }
     }
@@ -67,8 +67,8 @@ impl Replay {
         &self.path
     }
 
-    fn place(&self, positions: &Range<Position>) -> DamagedPlace {
-        DamagedPlace { path: self.path.clone(), positions: positions.clone() }
+    fn place(&self, positions: &Range<Position>) -> DamagedRange {
+        DamagedRange { path: self.path.clone(), positions: positions.clone() }
     }
 
     /// Returns a partition's records from frame `from` on that follow `end`, the end of its
@@ -79,9 +79,9 @@ impl Replay {
         partition: PartitionId,
         from: FrameSequence,
         end: Offset,
-        mut gap: Option<DamagedPlace>,
-    ) -> Behind<'_> {
-        let mut behind = Behind { following: Vec::new(), end, doubt: None };
+        mut gap: Option<DamagedRange>,
+    ) -> ReplayedTail<'_> {
+        let mut behind = ReplayedTail { following: Vec::new(), end, doubt: None };
         let Some(journal) = &self.classified else {
             // A mark above the first frame also proves that the file existed.
             let was_there = self.was_created || from > FrameSequence(1);
@@ -94,7 +94,7 @@ impl Replay {
         let mut lost = journal.lost.iter().filter(|lost| lost.sequence >= from).peekable();
         // A corrupt range since the last part. Any records that it held for this partition end
         // where the next part starts.
-        let mut doubt: Option<DamagedPlace> = None;
+        let mut doubt: Option<DamagedRange> = None;
         for part in &parts[first..] {
             while let Some(frame) = lost.next_if(|lost| lost.sequence < part.sequence) {
                 doubt.get_or_insert_with(|| self.place(&frame.positions));
@@ -126,7 +126,7 @@ impl Replay {
     }
 
     /// Returns whether the journal ends in a torn frame.
-    pub(crate) fn is_end_broken(&self) -> bool {
+    pub(crate) fn has_torn_tail(&self) -> bool {
         self.classified.as_ref().is_some_and(|classified| classified.torn_tail.is_some())
     }
 
@@ -157,14 +157,14 @@ impl Replay {
     }
 }
 
-fn take_batches<'a>(behind: &mut Behind<'a>, mut batches: &'a [u8]) {
+fn take_batches<'a>(behind: &mut ReplayedTail<'a>, mut batches: &'a [u8]) {
     while !batches.is_empty() {
         let header = BatchHeader::decode(batches).expect("the scan validated this batch");
         let (batch, rest) = batches.split_at(header.total_bytes());
         batches = rest;
         if header.stamp.base_offset == behind.end {
             behind.end = header.next_offset();
-            behind.following.push(Following::Batch(header, batch));
+            behind.following.push(ReplayItem::Batch(header, batch));
         }
     }
 }

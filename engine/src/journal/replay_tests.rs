@@ -41,7 +41,7 @@ fn behind_gap(
     parts: Vec<Part>,
     lost: &[u64],
     from: u64,
-    gap: Option<DamagedPlace>,
+    gap: Option<DamagedRange>,
 ) -> (Vec<(u64, u64, bool)>, bool) {
     let lost_frame =
         |sequence: &u64| LostFrame { sequence: FrameSequence(*sequence), positions: HERE };
@@ -53,9 +53,9 @@ fn behind_gap(
     let (journal, path) = (JournalId(7), "/d".into());
     let replay = Replay { journal, path, classified: Some(classified), was_created: true };
     let behind = replay.behind(PARTITION, FrameSequence(from), Offset(10), gap);
-    let range = |following: &Following<'_>| match following {
-        Following::Batch(header, _) => (header.stamp.base_offset.0, header.next_offset().0, true),
-        Following::Lost { offsets, .. } => (offsets.start.0, offsets.end.0, false),
+    let range = |following: &ReplayItem<'_>| match following {
+        ReplayItem::Batch(header, _) => (header.stamp.base_offset.0, header.next_offset().0, true),
+        ReplayItem::Lost { offsets, .. } => (offsets.start.0, offsets.end.0, false),
     };
     (behind.following.iter().map(range).collect(), behind.doubt.is_some())
 }
@@ -95,7 +95,7 @@ fn lost_frame_after_the_last_part_makes_the_end_uncertain() {
 
 #[test]
 fn missing_journal_is_a_loss_only_if_it_is_known_to_have_existed() {
-    let place = DamagedPlace { path: "/d".into(), positions: Position::ZERO..Position::ZERO };
+    let place = DamagedRange { path: "/d".into(), positions: Position::ZERO..Position::ZERO };
     for (was_created, from, doubt) in
         [(false, 1, None), (false, 2, Some(place.clone())), (true, 1, Some(place))]
     {
@@ -108,7 +108,7 @@ fn missing_journal_is_a_loss_only_if_it_is_known_to_have_existed() {
 
 #[test]
 fn truncated_segment_leaves_a_hole_before_the_journaled_records() {
-    let gap = || Some(DamagedPlace { path: "/s".into(), positions: HERE });
+    let gap = || Some(DamagedRange { path: "/s".into(), positions: HERE });
     let old = || whole(1, 9);
     let expected = (vec![(10, 13, false), (13, 14, true)], false);
     assert_eq!(behind_gap(vec![old(), whole(2, 13)], &[], 1, gap()), expected);

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::frame::{FrameBuilder, FramePiece};
+use super::frame::{FrameBuilder, FrameChunk};
 use super::space::Space;
 use crate::format::{
     FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FRAME_HEADER_BYTES, FrameHeader, FrameSequence,
@@ -16,7 +16,7 @@ use crate::io::arena::SharedExtent;
 use crate::io::disk::Disk;
 
 /// A frame size that fits the largest group that is ever journaled.
-pub(crate) const FRAME_ROOM_LARGE: usize = 40 << 10;
+pub(crate) const FRAME_BYTES_LARGE: usize = 40 << 10;
 
 /// With this many bytes waiting, a frame is submitted even while others are in flight.
 const FRAME_BYTES_TARGET: usize = 64 << 10;
@@ -27,7 +27,7 @@ const FRAMES_IN_FLIGHT_MAX: usize = 4;
 
 /// Halves a frame size, but keeps it large enough for any journaled group.
 pub(crate) fn shorter_frame(frame_bytes: usize) -> usize {
-    (frame_bytes / 2).next_multiple_of(BLOCK_BYTES).max(FRAME_ROOM_LARGE)
+    (frame_bytes / 2).next_multiple_of(BLOCK_BYTES).max(FRAME_BYTES_LARGE)
 }
 
 /// The maximum number of released frame records that are kept for reuse.
@@ -94,7 +94,7 @@ pub(crate) struct SealedFrame<F, O> {
     pub(crate) position: Position,
     pub(crate) number: FrameNumber,
     pub(crate) hold: FrameHold,
-    pub(crate) pieces: Vec<FramePiece<O>>,
+    pub(crate) chunks: Vec<FrameChunk<O>>,
 }
 
 /// The journal of one shard. `O` is the owner of a group and must be cheap to clone.
@@ -132,7 +132,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         Journal {
             id,
             file_bytes: file_bytes.next_multiple_of(BLOCK_BYTES as u64),
-            memory_bytes_max: memory_bytes_max.max(2 * FRAME_ROOM_LARGE),
+            memory_bytes_max: memory_bytes_max.max(2 * FRAME_BYTES_LARGE),
             file: if file_bytes < JOURNAL_BYTES_MIN {
                 JournalFile::Frozen
             } else {
@@ -168,7 +168,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     }
 
     /// Returns whether the caller must create the file. If so, the file is marked as being created.
-    pub(crate) fn begin_making(&mut self) -> bool {
+    pub(crate) fn begin_create(&mut self) -> bool {
         let is_due = matches!(self.file, JournalFile::NotCreated);
         if is_due {
             self.file = JournalFile::Creating;
@@ -178,7 +178,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
 
     /// Records the result of creating the file. After a failure (`None`), creation may be tried
     /// again.
-    pub(crate) fn end_making(&mut self, file: Option<D::File>) {
+    pub(crate) fn finish_create(&mut self, file: Option<D::File>) {
         self.file = match file {
             Some(file) => JournalFile::Ready { file, space: Space::new(self.file_bytes) },
             None => JournalFile::NotCreated,
@@ -231,7 +231,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     }
 
     /// Changes the size of an already queued owner from `before` to `bytes`.
-    pub(crate) fn wait_on(&mut self, before: usize, bytes: usize) {
+    pub(crate) fn resize_waiting(&mut self, before: usize, bytes: usize) {
         self.waiting_bytes = self.waiting_bytes - before + bytes;
     }
 
@@ -254,7 +254,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     }
 
     /// Returns the buffer size for the next frame, or `None` if no frame should be submitted now.
-    pub(crate) fn frame_room_due(&self) -> Option<usize> {
+    pub(crate) fn next_frame_bytes(&self) -> Option<usize> {
         let JournalFile::Ready { space, .. } = &self.file else { return None };
         let in_flight = self.frames_in_flight();
         let is_due = in_flight == 0
@@ -268,7 +268,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
         let wanted = FRAME_HEADER_BYTES + self.waiting_bytes + table_bytes;
         let mut frame_bytes = wanted.next_multiple_of(BLOCK_BYTES).min(FRAME_BYTES_MAX);
         while !self.fits(space, frame_bytes) {
-            if frame_bytes <= FRAME_ROOM_LARGE {
+            if frame_bytes <= FRAME_BYTES_LARGE {
                 return None;
             }
             frame_bytes = shorter_frame(frame_bytes);
@@ -282,7 +282,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     }
 
     /// Assigns a filled frame its position and sequence number.
-    /// [`frame_room_due`](Self::frame_room_due) must have confirmed that there is space.
+    /// [`next_frame_bytes`](Self::next_frame_bytes) must have confirmed that there is space.
     pub(crate) fn seal<P>(
         &mut self,
         builder: FrameBuilder<(O, P)>,
@@ -305,7 +305,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
             tail,
             table_at: 0,
         };
-        let (extent, pieces) = builder.finish(header);
+        let (extent, chunks) = builder.finish(header);
         let live = LiveFrame { sequence: number, submitted: now, is_durable: Cell::new(false) };
         let (hold, mut owners) = match self.spare.pop() {
             Some(mut spare) => {
@@ -314,9 +314,9 @@ impl<D: Disk, O: Clone> Journal<D, O> {
             }
             None => (Rc::new(live), Vec::new()),
         };
-        owners.extend(pieces.iter().map(|piece| piece.owner.0.clone()));
+        owners.extend(chunks.iter().map(|chunk| chunk.owner.0.clone()));
         self.memory_bytes += bytes;
-        self.journal_only_bytes += pieces.iter().map(|piece| piece.range.len()).sum::<usize>();
+        self.journal_only_bytes += chunks.iter().map(|chunk| chunk.range.len()).sum::<usize>();
         self.frames.push_back(Submitted {
             hold: hold.clone(),
             is_written: false,
@@ -325,7 +325,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
             owners,
         });
         let bytes = extent.freeze();
-        SealedFrame { file: file.clone(), bytes, position, number, hold, pieces }
+        SealedFrame { file: file.clone(), bytes, position, number, hold, chunks }
     }
 
     fn tail(&self) -> FrameSequence {
@@ -383,16 +383,16 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     }
 
     /// Records that `bytes` of groups are being written back to their segments, or were discarded.
-    pub(crate) fn note_stored(&mut self, bytes: usize) {
+    pub(crate) fn note_written_back(&mut self, bytes: usize) {
         self.journal_only_bytes -= bytes;
     }
 
     /// Returns whether the oldest groups should be written back now, to free journal space or
     /// memory.
-    pub(crate) fn wants_room(&self) -> bool {
+    pub(crate) fn needs_write_back(&self) -> bool {
         let is_occupied = match &self.file {
             JournalFile::Ready { space, .. } => {
-                let is_blocked = !self.waiting.is_empty() && !self.fits(space, FRAME_ROOM_LARGE);
+                let is_blocked = !self.waiting.is_empty() && !self.fits(space, FRAME_BYTES_LARGE);
                 is_blocked || space.occupied_bytes() > self.file_bytes / 2
             }
             _ => false,
@@ -405,7 +405,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
 
     /// Returns an owner from the oldest durable frame whose groups may not have been written back
     /// yet.
-    pub(crate) fn next_to_store(&mut self) -> Option<(O, FrameSequence)> {
+    pub(crate) fn next_write_back(&mut self) -> Option<(O, FrameSequence)> {
         let first = self.frames.front()?.hold.sequence;
         self.write_back_from = self.write_back_from.max(first);
         loop {
@@ -419,7 +419,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     }
 
     /// Requeues an owner that could not start its write-back.
-    pub(crate) fn store_later(&mut self, owner: O, sequence: FrameSequence) {
+    pub(crate) fn defer_write_back(&mut self, owner: O, sequence: FrameSequence) {
         let found = self.frames.iter_mut().find(|frame| frame.hold.sequence == sequence);
         if let Some(frame) = found {
             frame.owners.push(owner);

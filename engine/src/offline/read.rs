@@ -14,7 +14,7 @@ use crate::format::{Checkpoint, JournalMark, StoredBatch};
 use crate::id::{Offset, PartitionName};
 use crate::io::disk::{Disk, DiskFile, OpenMode};
 use crate::io::runtime::Runtime;
-use crate::journal::{DamagedPlace, Following, Replay, replay};
+use crate::journal::{DamagedRange, Replay, ReplayItem, replay};
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentRead, SegmentReadError, SegmentReader, Sharing, load_index,
     open_segment,
@@ -106,23 +106,23 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         let Some(behind) = behind else { return Ok(ReadOutcome { log_start, end }) };
         for following in &behind.following {
             match following {
-                Following::Batch(header, batch) => {
+                ReplayItem::Batch(header, batch) => {
                     let batch = StoredBatch::from_checked(Bytes::copy_from_slice(batch), *header);
                     if header.next_offset() > from && (self.visit)(&batch).is_break() {
                         return Ok(ReadOutcome { log_start, end });
                     }
                 }
-                Following::Lost { offsets, place } if offsets.end > from => {
-                    let DamagedPlace { path, positions } = place.clone();
+                ReplayItem::Lost { offsets, place } if offsets.end > from => {
+                    let DamagedRange { path, positions } = place.clone();
                     let offsets = offsets.clone();
                     return Err(SegmentReadError::Corrupt { path, positions, offsets }.into());
                 }
-                Following::Lost { .. } => {}
+                ReplayItem::Lost { .. } => {}
             }
         }
         match behind.doubt {
             None => Ok(ReadOutcome { log_start, end }),
-            Some(DamagedPlace { path, positions }) => {
+            Some(DamagedRange { path, positions }) => {
                 let (name, end) = (self.name, end.0);
                 Err(OfflineError::EndInDoubt { name, end, path, positions })
             }

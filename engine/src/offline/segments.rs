@@ -9,7 +9,7 @@ use crate::format::{
 };
 use crate::id::{Offset, SegmentId};
 use crate::io::disk::{Disk, OpenMode};
-use crate::journal::DamagedPlace;
+use crate::journal::DamagedRange;
 use crate::segment::{
     ScanRange, ScanReport, SegmentEnd, Tail, durable_claim, missing_bytes, open_segment,
     scan_segment, segment_path,
@@ -21,7 +21,7 @@ pub(super) struct LogSegment {
     pub(super) base_offset: Offset,
     pub(super) end: SegmentEnd,
     /// The missing range, if another program has truncated the file.
-    pub(super) gap: Option<DamagedPlace>,
+    pub(super) gap: Option<DamagedRange>,
 }
 
 /// The result of scanning one segment beyond the checkpoint's durable point.
@@ -34,7 +34,7 @@ pub(super) struct TailScan {
 }
 
 impl TailScan {
-    fn gap(&self, directory: &Path) -> Option<DamagedPlace> {
+    fn gap(&self, directory: &Path) -> Option<DamagedRange> {
         let bytes = match self.report.tail {
             Tail::CutShort { bytes, .. } => self.missing_bytes.max(bytes),
             _ if self.missing_bytes > 0 => self.missing_bytes,
@@ -42,7 +42,7 @@ impl TailScan {
         };
         let end = self.report.end.position;
         let path = segment_path(directory, self.segment);
-        Some(DamagedPlace { path, positions: end..end.plus(bytes) })
+        Some(DamagedRange { path, positions: end..end.plus(bytes) })
     }
 }
 

@@ -16,14 +16,14 @@ use crate::format::{
 use crate::id::{JournalId, Offset, PartitionName, Position, SegmentId};
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::io::runtime::Runtime;
-use crate::journal::{DamagedPlace, Following, Replay, ReplayError, replay};
+use crate::journal::{DamagedRange, Replay, ReplayError, ReplayItem, replay};
 use crate::partition::partition_directory;
 use crate::segment::{
     CorruptRange, PayloadCheck, ScanRange, ScanReport, SegmentCursor, SegmentEnd, SegmentRead,
     SegmentReadError, SegmentReader, Sharing, Tail, is_recycled_name, load_footer, open_segment,
     scan_segment, segment_id_of_name, segment_path,
 };
-use crate::shard::{CopyListError, listed_copies};
+use crate::shard::{ReplicaListError, listed_replicas};
 
 /// The size of each read when a damaged range is checked batch by batch.
 const READ_BYTES: usize = 1 << 20;
@@ -157,13 +157,13 @@ async fn missing_copies<D: Disk>(
         faults: vec![Fault { path: path.clone(), positions: None, kind }],
         ..PartitionReport::new(path, None)
     };
-    let listed = match listed_copies(disk, directory).await {
+    let listed = match listed_replicas(disk, directory).await {
         Ok(listed) => listed,
-        Err(CopyListError::Unreadable { path, source }) => {
+        Err(ReplicaListError::Unreadable { path, source }) => {
             let reason = source.to_string();
             return Ok(vec![gone(path, FaultKind::CopyListUnreadable { reason })]);
         }
-        Err(CopyListError::Disk(error)) => return Err(error.into()),
+        Err(ReplicaListError::Disk(error)) => return Err(error.into()),
     };
     let places = listed.keys().map(|id| partition_directory(directory, id));
     let missing = places.filter(|path| !found.iter().any(|found| found.path == *path));
@@ -320,17 +320,17 @@ impl<D: Disk> PartitionVerifier<'_, D> {
         let behind = journal.behind(checkpoint.partition, mark.from, stored, gap);
         for following in behind.following {
             match following {
-                Following::Batch(header, batch) => {
+                ReplayItem::Batch(header, batch) => {
                     self.report.records += u64::from(header.records);
                     self.report.bytes += batch.len() as u64;
                 }
-                Following::Lost { offsets, place } => {
+                ReplayItem::Lost { offsets, place } => {
                     self.fault(place.path, Some(place.positions), FaultKind::Corrupt { offsets });
                 }
             }
         }
         // A file that lacks durable records has already been reported, with their offsets.
-        let is_reported = |place: &DamagedPlace| {
+        let is_reported = |place: &DamagedRange| {
             let is_truncated = |fault: &Fault| matches!(fault.kind, FaultKind::CutShort { .. });
             self.report.faults.iter().any(|fault| fault.path == place.path && is_truncated(fault))
         };

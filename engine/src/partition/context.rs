@@ -1,6 +1,7 @@
 //! Wires the environment and the resources of one shard together for its partitions.
 //!
-//! Each resource owns its state. The context is generic over the type of a log, so it knows no partition code.
+//! Each resource owns its state. The context is generic over the type of a log, so it knows no
+//! partition code.
 
 use std::cell::RefCell;
 use std::path::PathBuf;
@@ -21,8 +22,8 @@ use crate::partition::fencing::gate::GateState;
 use crate::partition::lifecycle::retention_scheduler::RetentionScheduler;
 use crate::partition::store::shard_store::ShardStore;
 use crate::resources::{
-    ColdLane, Connections, DESCRIPTOR_RETRY_AFTER, DescriptorWait, FileBudget, Gauge, LaneLimits,
-    LogCounters, Members, MemoryBudget, ResourceWaits, RunQueue, ShardLimits, ShardMember,
+    Connections, DESCRIPTOR_RETRY_AFTER, DescriptorWait, FileBudget, Gauge, LogCounters, Members,
+    MemoryBudget, ReadQueue, ReadQueueLimits, ResourceWaits, RunQueue, ShardLimits, ShardMember,
 };
 
 /// What the partitions of one shard share. `L` is the type of a partition's log.
@@ -37,7 +38,7 @@ pub(crate) struct ShardContext<D: Disk, L> {
     pub(crate) counters: Arc<LogCounters>,
     pub(crate) admission_clock: AdmissionClock,
     pub(crate) load: ShardLoad,
-    pub(crate) cold_lane: Rc<ColdLane>,
+    pub(crate) read_queue: Rc<ReadQueue>,
     pub(crate) memory: MemoryBudget<L>,
     pub(crate) connections: Connections<L>,
     pub(crate) run_queue: RunQueue<L>,
@@ -70,13 +71,14 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
     ) -> Rc<ShardContext<D, L>> {
         let Environment { disk, runtime, clock, .. } = environment;
         let arena = disk.arena().clone();
-        // The time is mixed in so that a run with a fixed seed does not draw its predecessor's names.
+        // Mix in the time, so that an incarnation with a fixed seed does not generate its
+        // predecessor's file names.
         let mut random =
             fastrand::Rng::with_seed(seed ^ clock.wall().0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let journal = JournalId(random.u64(1..));
         Rc::new(ShardContext {
-            cold_lane: ColdLane::new(
-                LaneLimits::of(&limits, arena.capacity_bytes()),
+            read_queue: ReadQueue::new(
+                ReadQueueLimits::of(&limits, arena.capacity_bytes()),
                 clock.clone(),
             ),
             memory: MemoryBudget::new(
@@ -106,30 +108,31 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
         })
     }
 
-    /// Tells whether the engine grants itself.
+    /// Returns whether the engine runs without a coordinator and grants its own epochs.
     pub(crate) fn is_standalone(&self) -> bool {
         self.identity.mode == DirectoryMode::Standalone
     }
 
-    /// A name no segment ever had: 64 random bits.
+    /// Returns a new segment id of 64 random bits.
     pub(crate) fn new_segment_id(&self) -> SegmentId {
         SegmentId(self.random.borrow_mut().u64(1..))
     }
 
-    /// Lets go of the partitions that were to be looked at: the shard has ended, in order or not. They hold this context, so
-    /// else nobody who waits for one of them would ever be answered.
-    pub(crate) fn let_go_of_logs(&self) {
-        // Moved out first: what is dropped may look here.
+    /// Drops the queued partitions when the shard ends, cleanly or not. They hold this context, and
+    /// the reference cycle would leave their callers waiting forever.
+    pub(crate) fn release_logs(&self) {
+        // Move them out first, because their destructors may borrow these queues.
         drop((self.run_queue.take_all(), self.connections.take_senders()));
     }
 
-    /// Notes that a small group or frame is on its way: the shard stays awake for as long as its write usually takes.
+    /// Records that a small group or frame is in flight. The shard then polls instead of parking,
+    /// for as long as such a write usually takes.
     pub(crate) fn note_short_write(&self) {
         self.run_queue.poll_for(self.runtime.awake_turns_max());
     }
 
-    /// Tells whether the shard is to take one more turn of the ring instead of sleeping.
-    pub(crate) fn stays_awake(&self) -> bool {
+    /// Returns whether the shard should poll the ring once more instead of parking.
+    pub(crate) fn keeps_polling(&self) -> bool {
         self.run_queue.take_polling_turn() && self.store.has_short_write()
     }
 
@@ -148,13 +151,13 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
         self.waits.may_wait(self.clock.now().boottime)
     }
 
-    /// Tells whether an error is a lack of file descriptors that is worth another attempt later.
+    /// Returns whether an error is a file descriptor shortage that should be retried.
     pub(crate) fn is_shortage(&self, error: &DiskError) -> bool {
         error.is_out_of_files() && self.may_wait()
     }
 
-    /// Runs an operation that needs a file descriptor, again for a while if the process has none
-    /// left: nothing was done then. For work in the background only.
+    /// Runs an operation that opens a file, and retries it until a timeout while the process has no
+    /// free descriptor. For background work only.
     pub(crate) async fn with_descriptor<T>(
         &self,
         operation: impl AsyncFn() -> Result<T, DiskError>,
@@ -175,7 +178,8 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
         }
     }
 
-    /// Closes idle files and waits until descriptors may be available again. Returns `false` once the operation, or the whole shard, has waited too long.
+    /// Closes idle files and waits until descriptors may be available again. Returns `false` once
+    /// the operation, or the whole shard, has waited too long.
     pub(crate) async fn wait_for_descriptors(
         &self,
         error: &DiskError,

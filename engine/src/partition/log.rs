@@ -1,6 +1,9 @@
-//! One partition on its shard: the components that hold its state, and the locks and signals around them.
+//! One partition on its shard: the components that hold its state, and the locks and signals around
+//! them.
 //!
-//! Each component keeps its fields private and never awaits. The workflows in the folders beside this file borrow the state for a stretch without awaits. A workflow that changes the log across awaits holds `changing`.
+//! Each component keeps its fields private and never awaits. The workflows in the folders beside
+//! this file borrow the state for a stretch without awaits. A workflow that changes the log across
+//! awaits holds `changing`.
 
 use std::cell::RefCell;
 use std::path::PathBuf;
@@ -21,7 +24,7 @@ use crate::partition::fencing::fence::Fence;
 use crate::partition::fencing::role::Role;
 use crate::partition::lifecycle::state::Lifecycle;
 use crate::partition::lifecycle::task_flags::{Task, TaskFlags};
-use crate::partition::replication::follower::Following;
+use crate::partition::replication::follower::Follower;
 use crate::partition::sequencing::sequencer::Sequencer;
 use crate::partition::store::files::StoreFiles;
 use crate::partition::store::log_store::LogStore;
@@ -55,7 +58,8 @@ pub(crate) struct PartitionLog<D: Disk> {
     pub(super) tasks: TaskFlags,
     /// Held by a workflow that changes the log across awaits: a grant, truncation, trim or close.
     pub(super) changing: Mutex<()>,
-    /// Notified when a write completes, a peer answers, the store has space again, or the log stops.
+    /// Notified when a write completes, a peer answers, the store has space again, or the log
+    /// stops.
     pub(super) progress: Notify,
     /// Notified when the committed offset moves, and when the log or an epoch of this node ends.
     pub(super) tail_moved: Notify,
@@ -94,7 +98,7 @@ impl<D: Disk> PartitionLog<D> {
         self.id
     }
 
-    /// How often a loss was accepted here.
+    /// The loss generation, which rises with each unclean election.
     pub(crate) fn loss_generation(&self) -> u64 {
         self.state.borrow().fence.loss_generation()
     }
@@ -104,50 +108,51 @@ impl<D: Disk> PartitionLog<D> {
         &self.name
     }
 
-    /// What other threads may know.
+    /// The status that other threads can read.
     pub(crate) fn status(&self) -> &Arc<SharedStatus> {
         &self.status
     }
 
-    /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME. One that failed stays in front of those behind it,
-    /// and is not in flight any more.
+    /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME. Returns `None` for a
+    /// stopped log, whose failed write stays at the front of the queue.
     pub(crate) fn oldest_write(&self) -> Option<Duration> {
         let state = self.state.borrow();
         state.store.oldest_write().filter(|_| !state.lifecycle.is_stopped())
     }
 
-    /// Tells whether the log was closed or has stopped.
+    /// Returns whether the log is closed or has stopped.
     pub(crate) fn has_ended(&self) -> bool {
         self.state.borrow().lifecycle.has_ended()
     }
 
-    /// What decides about authority.
+    /// The inputs of the gate. An epoch that another thread has revoked counts as not owned.
     pub(crate) fn standing(&self, state: &LogState<D>) -> Standing {
-        let is_owned = |owned: &Ownership| !self.status.is_taken_back(owned.epoch);
+        let is_owned = |owned: &Ownership| !self.status.is_revoked(owned.epoch);
         Standing { promised: state.fence.promised(), owned: state.role.owned().filter(is_owned) }
     }
 
-    /// Shows the state to other threads.
+    /// Publishes the watermarks and epochs to other threads.
     pub(crate) fn publish(&self, state: &LogState<D>) {
         self.status.watermarks.publish(state.sequencer.watermarks());
         if self.status.promised() != state.fence.promised() {
-            let electing = state.fence.descriptor().filter(|d| d.policy == Policy::SelfElect);
-            self.status.set_successors(electing.map_or(&[], |descriptor| &descriptor.successors));
+            let election = state.fence.descriptor().filter(|d| d.policy == Policy::SelfElect);
+            self.status.set_successors(election.map_or(&[], |descriptor| &descriptor.successors));
         }
-        // Whoever has promised a higher epoch owns nothing, though nobody may be there to take the old one back.
+        // A replica that has promised a higher epoch owns nothing, even if no revocation ever
+        // arrives.
         let owned = state
             .role
             .owned()
             .map(|owned| owned.epoch)
             .filter(|owned| *owned >= state.fence.promised());
         if self.status.set_epochs(state.fence.promised(), owned) {
-            // Who waits for more waits at the wrong node now.
+            // Wake the tail readers, which must move to the new owner.
             self.tail_moved.notify_waiters();
         }
     }
 
     /// Schedules the partition to submit its writes at the end of this turn.
-    pub(crate) fn mark_dirty(self: &Rc<Self>) {
+    pub(crate) fn schedule_submit(self: &Rc<Self>) {
         if self.tasks.claim(Task::Submit) {
             self.context.run_queue.push(self.clone());
         }
@@ -168,13 +173,14 @@ impl<D: Disk> ShardMember for PartitionLog<D> {
 }
 
 impl<D: Disk> LogState<D> {
-    /// Tells whether entries wait to be appended, from callers or from the owner that this replica follows.
+    /// Tells whether entries wait to be appended, from callers or from the owner that this replica
+    /// follows.
     pub(super) fn has_waiting(&self) -> bool {
-        self.pipeline.waiting() > 0 || self.role.follower().is_some_and(Following::has_waiting)
+        self.pipeline.waiting() > 0 || self.role.follower().is_some_and(Follower::has_waiting)
     }
 }
 
-/// Tells whether this storage alone is the replica set: then what is durable here is committed.
+/// Returns whether this storage is the only replica, so that durable means committed.
 pub(crate) fn is_sole<D: Disk>(context: &LogContext<D>, descriptor: Option<&Descriptor>) -> bool {
     let Some(descriptor) = descriptor else { return context.is_standalone() };
     match descriptor.set.members.as_slice() {

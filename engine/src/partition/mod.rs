@@ -7,7 +7,7 @@
 //! | `read` | bounds of a read, tailing, linearizable reads | |
 //! | `sequencing` | offsets, watermarks, epochs, producers | `Sequencer` |
 //! | `fencing` | promises, grants, leases, roles | `Fence`, `Role` |
-//! | `replication` | leader, follower, reconciliation, self-election | `Leading`, `Following` |
+//! | `replication` | leader, follower, reconciliation, self-election | `Leader`, `Follower` |
 //! | `lifecycle` | start, trim, retention, truncation, close | `Lifecycle` |
 //! | `store` | journal, segments, checkpoints, recovery, repair | `LogStore`, `SegmentSet` |
 
@@ -24,7 +24,7 @@ mod write;
 
 pub(crate) use crate::resources::DESCRIPTOR_RETRY_AFTER;
 pub(crate) use crate::resources::FileBudget;
-pub(crate) use crate::resources::SegmentHold;
+pub(crate) use crate::resources::SegmentPin;
 pub use crate::resources::limits::ShardLimits;
 pub(crate) use crate::resources::{Counter, LogCounters};
 pub use api::append::{AppendError, AppendOptions, Appended, Durability, UnknownReason};
@@ -35,12 +35,12 @@ pub(crate) use api::promise::FirstPromise;
 pub use api::promise::{HeldTerm, PromiseError, PromiseRequest, Promised, UnknownLog};
 pub(crate) use api::read::UncheckedAnswer;
 pub use api::read::{Freshness, Read, ReadAnswer, ReadError, Verification, Wait};
-pub(crate) use api::reply::{Answer, Answers};
+pub(crate) use api::reply::{Answer, ReplyPool};
 pub use api::settings::PartitionSpec;
 pub use api::settings::{PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 pub use api::status::CopyFault;
 pub(crate) use api::status::SharedStatus;
-pub(crate) use api::truncation_watch::CutWatch;
+pub(crate) use api::truncation_watch::TruncationWatch;
 pub use fencing::events::GateEvent;
 pub(crate) use fencing::gate::GateState;
 pub use fencing::gate::Renewal;
@@ -52,7 +52,7 @@ pub(crate) use log::PartitionLog;
 pub use replication::lag_meter::ReplicaLag;
 pub use sequencing::watermarks::Watermarks;
 pub(crate) use store::{
-    CHECKPOINT, FoundPartition, MapSource, OpenLogError, SET_ASIDE, SHARED_PROMISES_MIN, STREAMS,
+    BATCHED_PROMISES_MIN, CHECKPOINT, FoundPartition, MapSource, OpenLogError, SET_ASIDE, STREAMS,
     find_partitions, list_streams, parse_kept_name, partition_directory, remove_stream,
     replace_file, segment_read_error,
 };

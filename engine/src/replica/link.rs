@@ -23,7 +23,7 @@ use crate::io::runtime::Runtime;
 use crate::io::transport::{Connection, Transport, TransportError};
 
 /// The timeout for connecting, including the handshake.
-pub(crate) const GREETING_WAIT: Duration = Duration::from_secs(2);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum size of a hello, which bounds the memory that a peer can use before the handshake.
 pub(crate) const HELLO_BYTES_MAX: usize = 4 << 10;
@@ -78,7 +78,7 @@ pub(crate) trait LinkOwner {
     /// Returns a node's address, or `None` if it is not known yet.
     fn address_of(&self, node: NodeId) -> Option<SocketAddr>;
     /// Resolves at the next update of the node addresses after this call.
-    fn told_addresses(&self) -> OwnedNotified;
+    fn addresses_changed(&self) -> OwnedNotified;
     /// Called when the handshake with a node succeeds, with the node's storage id.
     fn connected(self: Rc<Self>, node: NodeId, storage: StorageId);
     /// Called when the connection ends. Messages in flight may or may not have arrived.
@@ -129,7 +129,7 @@ impl Link {
 }
 
 /// Keeps a link connected for as long as its owner lives.
-pub(crate) async fn keep_link<T: Transport>(
+pub(crate) async fn maintain_link<T: Transport>(
     transport: T,
     runtime: Rc<dyn Runtime>,
     hello: Hello,
@@ -139,7 +139,7 @@ pub(crate) async fn keep_link<T: Transport>(
     let mut retry_after = RETRY_AFTER_MIN;
     loop {
         let known =
-            owner.upgrade().map(|owner| (owner.told_addresses(), owner.address_of(link.node)));
+            owner.upgrade().map(|owner| (owner.addresses_changed(), owner.address_of(link.node)));
         let Some((changed, address)) = known else { return };
         if let Some(address) = address {
             match handshake(&transport, runtime.as_ref(), &hello, link.node, address).await {
@@ -185,7 +185,7 @@ async fn handshake<T: Transport>(
         }
         Ok((connection, answer.storage))
     };
-    match select(pin!(exchange), runtime.sleep(GREETING_WAIT)).await {
+    match select(pin!(exchange), runtime.sleep(HANDSHAKE_TIMEOUT)).await {
         Either::Left((result, _)) => result,
         Either::Right(_) => Err(LinkError::Silent { address }),
     }
@@ -214,7 +214,7 @@ async fn serve<C: Connection>(
             owner.received(node, messages);
         }
     };
-    let ended = converse(connection, runtime, &outbox, sent, received).await;
+    let ended = run_connection(connection, runtime, &outbox, sent, received).await;
     outbox.close();
     link.peer.replace(None);
     if let Some(owner) = owner.upgrade() {
@@ -225,7 +225,7 @@ async fn serve<C: Connection>(
 
 /// Sends the outbox's messages and delivers received ones, both in order, until either direction
 /// ends or the peer times out.
-pub(crate) async fn converse<C: Connection>(
+pub(crate) async fn run_connection<C: Connection>(
     connection: &C,
     runtime: &dyn Runtime,
     outbox: &Outbox,

@@ -69,7 +69,7 @@ pub(crate) struct Copy {
     pub(crate) told: (LogPoint, Offset),
     /// Whether to request a report even if there is nothing to send, because the last reports may
     /// have been lost.
-    pub(crate) must_ask: bool,
+    pub(crate) needs_report: bool,
     /// The number of the last message sent.
     pub(crate) number: u64,
     /// The number of the last message that the replica answered, with any result.
@@ -90,7 +90,7 @@ impl Copy {
             sent: LogPoint::START,
             matched: LogPoint::START,
             told: (LogPoint::START, Offset::ZERO),
-            must_ask: false,
+            needs_report: false,
             number,
             answered: 0,
             attempt: 0,
@@ -104,7 +104,7 @@ impl Copy {
     pub(crate) fn send_from(&mut self, point: LogPoint) {
         self.sent = point;
         self.attempt = self.number + 1;
-        self.must_ask = true;
+        self.needs_report = true;
         self.in_flight.clear();
         self.in_flight_bytes = 0;
     }
@@ -130,7 +130,7 @@ impl Copy {
 
     /// Returns whether the committed point or the log start has advanced since it was last sent to
     /// the replica.
-    pub(crate) fn is_untold(&self, committed: LogPoint, log_start: Offset) -> bool {
+    pub(crate) fn needs_update(&self, committed: LogPoint, log_start: Offset) -> bool {
         self.told.0 < committed || self.told.1 < log_start
     }
 
@@ -162,7 +162,7 @@ impl Copy {
 /// A round of leadership confirmation. For each replica, it holds the first message number whose
 /// reply counts.
 #[derive(Clone, Debug)]
-pub(crate) struct Ask(Vec<(Member, u64)>);
+pub(crate) struct ConfirmationRound(Vec<(Member, u64)>);
 
 /// The progress of all remote replicas in one epoch.
 #[derive(Clone, Debug)]
@@ -207,7 +207,7 @@ impl Progress {
     }
 
     /// Returns the replica on `node`, if `storage` matches its storage id.
-    pub(crate) fn copy_of(&mut self, node: NodeId, storage: StorageId) -> Option<&mut Copy> {
+    pub(crate) fn replica_on(&mut self, node: NodeId, storage: StorageId) -> Option<&mut Copy> {
         let is_matched = self.rules.keeps(Rule::StorageMatched);
         self.copies.iter_mut().find(|copy| {
             copy.member.node == node && (copy.member.storage == storage || !is_matched)
@@ -253,18 +253,18 @@ impl Progress {
 
     /// Starts a confirmation round: the next message to each replica asks whether it is still in
     /// this epoch.
-    pub(crate) fn ask_all(&mut self) -> Ask {
+    pub(crate) fn begin_confirmation(&mut self) -> ConfirmationRound {
         let ask = |copy: &mut Copy| {
-            copy.must_ask = true;
+            copy.needs_report = true;
             (copy.member, copy.number + 1)
         };
-        Ask(self.copies.iter_mut().map(ask).collect())
+        ConfirmationRound(self.copies.iter_mut().map(ask).collect())
     }
 
     /// Returns whether `w` members have answered a round. A seal quorum is not enough, and is used
     /// only if a test clears `needs_quorum`: the other members may already be committing under a
     /// higher epoch.
-    pub(crate) fn is_answered(&self, ask: &Ask, needs_quorum: bool) -> bool {
+    pub(crate) fn is_answered(&self, ask: &ConfirmationRound, needs_quorum: bool) -> bool {
         let has_answered = |copy: &&Copy| {
             let asked = ask.0.iter().find(|(member, _)| *member == copy.member);
             copy.is_voter && asked.is_some_and(|(_, number)| copy.answered >= *number)
@@ -357,8 +357,8 @@ mod tests {
     fn node_with_other_storage_is_not_a_replica() {
         let mut progress = progress(3, 2, Rules::default());
 
-        assert!(progress.copy_of(member(2).node, member(2).storage).is_some());
-        assert!(progress.copy_of(member(2).node, StorageId(1)).is_none());
+        assert!(progress.replica_on(member(2).node, member(2).storage).is_some());
+        assert!(progress.replica_on(member(2).node, StorageId(1)).is_none());
     }
 
     #[test]
@@ -377,7 +377,7 @@ mod tests {
         let mut progress = progress(3, 2, Rules::default());
         let before = progress.copy(member(2)).unwrap().note_sent(at(5, 7), 100);
 
-        let ask = progress.ask_all();
+        let ask = progress.begin_confirmation();
         report(&mut progress, 2, before, at(5, 7));
         assert!(!progress.is_answered(&ask, true));
         let after = progress.copy(member(2)).unwrap().note_sent(at(5, 7), 0);

@@ -9,30 +9,32 @@ use crate::id::{NodeId, PartitionId};
 use crate::io::Environment;
 use crate::io::disk::Disk;
 use crate::io::transport::Transport;
-use crate::replica::link::{Link, LinkOwner, keep_link};
+use crate::replica::link::{Link, LinkOwner, maintain_link};
 use crate::replica::message::Hello;
 
-/// The most bytes of entries that wait on one link, and the share of the shard's memory they may hold.
+/// The most entry bytes queued on one connection. The next constant caps that at a fraction (1/n)
+/// of the arena.
 const LINK_BYTES_MAX: usize = 8 << 20;
 
 const LINK_ARENA_SHARE: usize = 16;
 
-/// Starts the task that keeps a link connected.
+/// Spawns the task that keeps a connection open.
 type Opener = Box<dyn Fn(Rc<Link>, Weak<dyn LinkOwner>)>;
 
-/// The links of one shard.
+/// One shard's replication connections.
 pub(crate) struct Connections<L> {
     opener: Opener,
     /// The bytes that may wait on one link.
     link_bytes_max: usize,
     by_node: RefCell<BTreeMap<NodeId, Rc<Link>>>,
-    /// Partitions that use links: those this node owns in a set of several, or is about to.
+    /// The partitions that receive replies: those that own a replicated epoch, are about to, or are
+    /// repairing.
     subscribers: RefCell<BTreeMap<PartitionId, Weak<L>>>,
-    /// Partitions that may have something to send at the end of this turn.
+    /// The partitions that may have entries to send at the end of this loop iteration.
     senders: RefCell<Vec<Rc<L>>>,
-    /// Partitions that had more to send than a link had room for.
+    /// The partitions that are blocked by a full connection.
     blocked: RefCell<Vec<Weak<L>>>,
-    /// Partitions whose followers may not know what is committed.
+    /// The partitions whose followers may not know the committed point.
     announcers: RefCell<Vec<Weak<L>>>,
 }
 
@@ -48,7 +50,7 @@ impl<L> Connections<L> {
         };
         let hello = Hello { cluster, node: identity.node, storage: identity.storage };
         let opener = move |link, owner| {
-            let task = keep_link(transport.clone(), runtime.clone(), hello, link, owner);
+            let task = maintain_link(transport.clone(), runtime.clone(), hello, link, owner);
             runtime.spawn(Box::pin(task));
         };
         let arena_bytes = environment.disk.arena().capacity_bytes();
@@ -126,7 +128,8 @@ impl<L> Connections<L> {
         self.blocked.take()
     }
 
-    /// Queues a partition whose followers lack its committed offset. Returns `true` for the first one: the caller then schedules the announcement.
+    /// Queues a partition whose followers lack its committed offset. Returns `true` for the first
+    /// one: the caller then schedules the announcement.
     pub(crate) fn push_announcer(&self, log: &Rc<L>) -> bool {
         let mut announcers = self.announcers.borrow_mut();
         announcers.push(Rc::downgrade(log));

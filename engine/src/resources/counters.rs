@@ -1,13 +1,15 @@
-//! What the partitions of a shard count together; written by its thread alone, read by anybody.
+//! The counters of a shard's partitions. Only the shard's thread writes them; any thread may read
+//! them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// One number that only its shard writes.
+/// A counter or gauge that only its shard writes.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(AtomicU64);
 
 impl Counter {
-    /// Adds. One thread writes, so a load and a store are enough and cost no locked instruction.
+    /// Adds `amount`. With a single writer, a load and a store suffice and avoid a locked
+    /// instruction.
     pub(crate) fn add(&self, amount: u64) {
         self.set(self.get().wrapping_add(amount));
     }
@@ -35,54 +37,59 @@ pub(crate) struct LogCounters {
     pub(crate) append_bytes: Counter,
     pub(crate) groups: Counter,
     pub(crate) group_bytes: Counter,
-    /// Syncs of groups that were only written.
+    /// Deferred fsyncs of groups that were written without one.
     pub(crate) group_syncs: Counter,
     pub(crate) busy: Counter,
     pub(crate) refused: Counter,
     pub(crate) acknowledged: Counter,
-    /// Appends answered with what their first try was answered.
+    /// Duplicate appends that were acknowledged with the original's result.
     pub(crate) repeated: Counter,
     pub(crate) withheld: Counter,
     pub(crate) appends_in_flight: Counter,
     pub(crate) groups_in_flight: Counter,
-    /// Frames written to the journal, the groups in them, their bytes, and those in memory.
+    /// Journal frames written. The next fields count their groups, their bytes, and the bytes still
+    /// in memory.
     pub(crate) journal_frames: Counter,
     pub(crate) journal_groups: Counter,
     pub(crate) journal_bytes: Counter,
     pub(crate) journal_memory_bytes: Counter,
-    /// Groups written from the journal to segments.
+    /// Groups written back from the journal to segments.
     pub(crate) stored_groups: Counter,
     pub(crate) rolls: Counter,
-    /// Bytes taken on the disk that hold no record yet: of active segments, of next ones, of the journal.
+    /// Preallocated bytes without records in active segments. The next fields count next segments
+    /// and the journal file.
     pub(crate) unfilled_bytes: Counter,
     pub(crate) next_segment_bytes: Counter,
     pub(crate) journal_file_bytes: Counter,
-    /// Segments made of recycled files, and the bytes of files that wait to be.
+    /// Segments created from recycled files. The next field counts the bytes in the recycling pool.
     pub(crate) recycled_segments: Counter,
     pub(crate) recycled_bytes: Counter,
     pub(crate) checkpoints: Counter,
     pub(crate) tail_reads: Counter,
     pub(crate) cold_reads: Counter,
-    /// Reads answered from what was read ahead.
+    /// Reads served from read-ahead.
     pub(crate) ahead_reads: Counter,
-    /// Reads answered with copies, because readers hold their share of the arena.
+    /// Reads served with copies, because readers pin their whole share of the arena.
     pub(crate) copied_reads: Counter,
     pub(crate) tail_bytes: Counter,
     pub(crate) stopped: Counter,
     pub(crate) disk_full: Counter,
-    /// Segments made shorter than due, because the disk is filling up.
+    /// Segments created smaller than planned, because disk space is low.
     pub(crate) shortened_segments: Counter,
-    /// Segments made without zeros, because large groups came faster than those.
+    /// Segments allocated without zero-fill, because large groups outpaced it.
     pub(crate) allocated_segments: Counter,
-    /// Bytes of entries taken from owners, and sent to followers from disk.
+    /// Bytes of entries received from owners. The next field counts the bytes sent to followers
+    /// from disk.
     pub(crate) followed_bytes: Counter,
     pub(crate) caught_up_bytes: Counter,
-    /// Segments found to be damaged while the shard ran, segments mended, and the records other copies had for them.
+    /// Segments found damaged while the shard ran. The next fields count the repaired segments, and
+    /// the records fetched from other replicas for them.
     pub(crate) damaged_segments: Counter,
     pub(crate) repaired_segments: Counter,
     pub(crate) repaired_records: Counter,
-    /// Bytes of segments read to find damage.
+    /// Bytes read by the scrubber.
     pub(crate) scrubbed_bytes: Counter,
-    /// When the oldest write still in flight was submitted, in microseconds of CLOCK_BOOTTIME; 0 for none.
+    /// When the oldest write still in flight was submitted, in microseconds of CLOCK_BOOTTIME; 0
+    /// for none.
     pub(crate) oldest_write_us: Counter,
 }

@@ -1,27 +1,29 @@
-//! Limits how many partitions of the process keep a segment open, so that descriptors remain for rolls, checkpoints and reads.
+//! Limits how many partitions of the process keep a segment open, so that descriptors remain for
+//! rolls, checkpoints and reads.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use rustix::process::{Resource, getrlimit};
 
-/// Descriptors of the process that started partitions leave to rolls, checkpoints, reads and the
-/// host program.
+/// The descriptors that started partitions leave free for rolls, checkpoints, reads and the host
+/// program.
 const RESERVED_FILES: u64 = 24;
 
-/// The same for each shard, which also has a ring, a journal and the files of its runtime.
+/// The additional reserve per shard, for its ring, its journal and its runtime.
 const RESERVED_FILES_PER_SHARD: u64 = 8;
 
-/// The partitions of all engines of this process that keep a segment open for appends.
+/// The number of partitions, across all engines in this process, that keep a segment open for
+/// appends.
 static STARTED: AtomicU64 = AtomicU64::new(0);
 
-/// How many partitions may keep a segment open. Were they to take every descriptor, none of them
+/// Limits how many partitions keep a segment open. If they used every descriptor, none of them
 /// could roll.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FileBudget {
     reserved_files: u64,
 }
 
-/// One partition's place in the budget, until it is dropped.
+/// One partition's slot in the budget, released on drop.
 #[derive(Debug)]
 pub(crate) struct FilePermit(());
 
@@ -30,7 +32,8 @@ impl FileBudget {
         FileBudget { reserved_files: RESERVED_FILES + RESERVED_FILES_PER_SHARD * shards as u64 }
     }
 
-    /// The limit is read each time: the host program or an operator may change it.
+    /// Takes a slot if one is free. Reads the process limit each time, because the host program or
+    /// an operator may change it.
     pub(crate) fn take_permit(self) -> Option<FilePermit> {
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let places = limit - self.reserved_files.min(limit / 2);

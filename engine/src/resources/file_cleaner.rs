@@ -1,5 +1,6 @@
-//! Removes files that nothing names any more one after the other in the background: a file system may take a tenth of a second
-//! for a long one. Not before the shard is open: a device that discards their blocks holds up all else meanwhile.
+//! Deletes unreferenced files in the background, one at a time, because deleting a large file can
+//! take 100 ms. Waits until the shard has opened, because a device that discards the freed blocks
+//! stalls other I/O.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -11,17 +12,17 @@ use tokio::sync::Notify;
 use crate::io::disk::{Disk, DiskError};
 use crate::io::runtime::Runtime;
 
-/// Free room on the disk from which on nobody needs at once what such files take.
-const ROOM_BYTES_MIN: u64 = 1 << 30;
+/// With less free disk space than this, files are deleted at once instead of in the background.
+const FREE_BYTES_MIN: u64 = 1 << 30;
 
-/// The files of a shard that wait to be removed.
+/// A shard's queue of files to delete.
 #[derive(Debug)]
 pub(crate) struct FileCleaner<D> {
     disk: D,
     runtime: Rc<dyn Runtime>,
     is_started: Cell<bool>,
     waiting: RefCell<VecDeque<PathBuf>>,
-    is_under_way: Cell<bool>,
+    is_running: Cell<bool>,
     done: Notify,
 }
 
@@ -32,7 +33,7 @@ impl<D: Disk> FileCleaner<D> {
             runtime,
             is_started: Cell::new(false),
             waiting: RefCell::default(),
-            is_under_way: Cell::new(false),
+            is_running: Cell::new(false),
             done: Notify::new(),
         })
     }
@@ -43,10 +44,10 @@ impl<D: Disk> FileCleaner<D> {
         self.remove_if_due();
     }
 
-    /// Removes a file that no checkpoint names: now where the disk is short of room, else soon. What is left when the process
-    /// ends is removed by the next open.
+    /// Deletes a file that no checkpoint names: at once if disk space is low, otherwise in the
+    /// background. The next open deletes any file that is still queued when the process exits.
     pub(crate) async fn remove(self: &Rc<Self>, path: PathBuf) -> Result<(), DiskError> {
-        if self.disk.space(&path).await?.available_bytes < ROOM_BYTES_MIN {
+        if self.disk.space(&path).await?.available_bytes < FREE_BYTES_MIN {
             return self.disk.remove(&path).await;
         }
         self.waiting.borrow_mut().push_back(path);
@@ -57,7 +58,7 @@ impl<D: Disk> FileCleaner<D> {
     fn remove_if_due(self: &Rc<Self>) {
         let cleaner = self.clone();
         let is_due = self.is_started.get() && !cleaner.waiting.borrow().is_empty();
-        if !is_due || cleaner.is_under_way.replace(true) {
+        if !is_due || cleaner.is_running.replace(true) {
             return;
         }
 
@@ -66,23 +67,24 @@ impl<D: Disk> FileCleaner<D> {
                 let next = cleaner.waiting.borrow_mut().pop_front();
                 let Some(path) = next else { break };
                 match cleaner.disk.remove(&path).await {
-                    // Gone with its partition.
+                    // A missing file was deleted with its partition.
                     Err(error) if !error.is_missing() => {
-                        tracing::warn!(%error, "a file that nothing names is left to the next open");
+                        tracing::warn!(%error,
+                            "cannot delete an unreferenced file; the next open will retry");
                     }
                     _ => {}
                 }
             }
-            cleaner.is_under_way.set(false);
+            cleaner.is_running.set(false);
             cleaner.done.notify_waiters();
         }));
     }
 
-    /// Waits until nothing is left to remove.
+    /// Waits until the queue is empty.
     pub(crate) async fn finished(&self) {
-        while self.is_under_way.get() {
+        while self.is_running.get() {
             let done = self.done.notified();
-            if self.is_under_way.get() {
+            if self.is_running.get() {
                 done.await;
             }
         }

@@ -1,6 +1,6 @@
-//! The lane on which a shard reads from its disk: so many reads and bytes at once, and fewer beside appends, so that a
-//! scan does not stand between an append and the device. The others queue: what a reader waits for goes first, in the
-//! order of asking.
+//! A shard's queue of disk reads. It limits the reads and bytes in flight, with a lower limit while
+//! there are appends, so that scans do not delay writes. Demand reads go before read-ahead;
+//! otherwise the order is FIFO.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -13,51 +13,54 @@ use tokio::sync::oneshot;
 use super::limits::ShardLimits;
 use crate::io::clock::Clock;
 
-/// How long after an append the lane stays narrow.
-const APPENDS_LINGER: Duration = Duration::from_millis(50);
+/// How long the lower limit stays in force after an append.
+const RECENT_APPEND_WINDOW: Duration = Duration::from_millis(50);
 
-/// Whether somebody waits for a read.
+/// The priority of a disk read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Urgency {
-    /// A reader does.
-    Demanded,
-    /// It is read ahead.
-    Ahead,
+pub(crate) enum ReadPriority {
+    /// A reader is waiting for the data.
+    Demand,
+    /// Read-ahead or other background work.
+    Background,
 }
 
-/// How wide the lane is.
+/// The limits on disk reads in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LaneLimits {
+pub(crate) struct ReadQueueLimits {
     pub(crate) reads_max: usize,
     pub(crate) bytes_max: usize,
-    pub(crate) bytes_beside_appends_max: usize,
+    pub(crate) bytes_during_appends_max: usize,
 }
 
-impl LaneLimits {
-    /// The limits of a shard, and never more than an eighth of its memory.
-    pub(crate) fn of(limits: &ShardLimits, arena_bytes: usize) -> LaneLimits {
+impl ReadQueueLimits {
+    /// Takes the shard's limits, capped at an eighth of its arena.
+    pub(crate) fn of(limits: &ShardLimits, arena_bytes: usize) -> ReadQueueLimits {
         let share = arena_bytes / 8;
-        LaneLimits {
+        ReadQueueLimits {
             reads_max: limits.cold_reads_in_flight_max,
             bytes_max: limits.cold_bytes_in_flight_max.min(share),
-            bytes_beside_appends_max: limits.cold_bytes_beside_appends_max.min(share),
+            bytes_during_appends_max: limits.cold_bytes_beside_appends_max.min(share),
         }
     }
 }
 
-/// What is in flight.
+/// The disk reads in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LaneLoad {
+pub(crate) struct ReadQueueLoad {
     reads: usize,
     bytes: usize,
 }
 
-impl LaneLoad {
-    /// The rule: one read may always go; more while they fit. Beside appends that have `append_bytes` in flight as many fit: that
-    /// at most doubles their wait, and with less the readers of a busy device would starve.
-    fn admits(self, bytes: usize, limits: &LaneLimits, append_bytes: Option<usize>) -> bool {
+impl ReadQueueLoad {
+    /// Returns whether a read of `bytes` may start. One read is always allowed, and more while they
+    /// fit the limits.
+    ///
+    /// While appends have `append_bytes` in flight, reads may have as many. That at most doubles
+    /// the append latency, and a lower limit would starve readers on a busy device.
+    fn admits(self, bytes: usize, limits: &ReadQueueLimits, append_bytes: Option<usize>) -> bool {
         let bytes_max = match append_bytes {
-            Some(appended) => appended.min(limits.bytes_max).max(limits.bytes_beside_appends_max),
+            Some(appended) => appended.min(limits.bytes_max).max(limits.bytes_during_appends_max),
             None => limits.bytes_max,
         };
         self.reads == 0
@@ -65,40 +68,40 @@ impl LaneLoad {
     }
 }
 
-/// A read that waits for its turn.
+/// A queued read.
 struct Waiter {
     bytes: usize,
-    /// A reader may come to what is read ahead of it before that has had its turn.
-    urgency: Rc<Cell<Urgency>>,
-    turn: oneshot::Sender<Passage>,
+    /// Shared, because a queued read-ahead becomes a demand read when its reader catches up.
+    priority: Rc<Cell<ReadPriority>>,
+    turn: oneshot::Sender<ReadPermit>,
 }
 
 #[derive(Default)]
-struct LaneState {
-    load: LaneLoad,
+struct ReadQueueState {
+    load: ReadQueueLoad,
     waiting: VecDeque<Waiter>,
 }
 
-/// The lane of one shard.
-pub(crate) struct ColdLane {
-    limits: LaneLimits,
+/// One shard's disk read queue.
+pub(crate) struct ReadQueue {
+    limits: ReadQueueLimits,
     clock: Arc<dyn Clock>,
-    /// When the last group went to the device, on CLOCK_BOOTTIME.
+    /// When the last group was submitted, on CLOCK_BOOTTIME.
     appended_at: Cell<Option<Duration>>,
-    /// About how many bytes of groups were in flight then.
+    /// An estimate of the group bytes in flight at that time.
     append_bytes: Cell<usize>,
-    state: RefCell<LaneState>,
+    state: RefCell<ReadQueueState>,
 }
 
-/// The right to have one read in flight, until dropped.
-pub(crate) struct Passage {
-    lane: Rc<ColdLane>,
+/// A permit for one disk read in flight, released on drop.
+pub(crate) struct ReadPermit {
+    read_queue: Rc<ReadQueue>,
     bytes: usize,
 }
 
-impl ColdLane {
-    pub(crate) fn new(limits: LaneLimits, clock: Arc<dyn Clock>) -> Rc<ColdLane> {
-        Rc::new(ColdLane {
+impl ReadQueue {
+    pub(crate) fn new(limits: ReadQueueLimits, clock: Arc<dyn Clock>) -> Rc<ReadQueue> {
+        Rc::new(ReadQueue {
             limits,
             clock,
             appended_at: Cell::default(),
@@ -107,31 +110,35 @@ impl ColdLane {
         })
     }
 
-    /// Waits for the turn of a read of `bytes`.
-    pub(crate) async fn enter(self: &Rc<Self>, bytes: usize, urgency: Urgency) -> Passage {
-        self.enter_as(bytes, Rc::new(Cell::new(urgency))).await
-    }
-
-    /// The same for a read whose urgency may rise while it waits.
-    pub(crate) async fn enter_as(
+    /// Waits for a permit to read `bytes`.
+    pub(crate) async fn acquire(
         self: &Rc<Self>,
         bytes: usize,
-        urgency: Rc<Cell<Urgency>>,
-    ) -> Passage {
-        let (turn, granted) = oneshot::channel();
-        self.state.borrow_mut().waiting.push_back(Waiter { bytes, urgency, turn });
-        self.grant();
-        granted.await.expect("a lane outlives its queue")
+        priority: ReadPriority,
+    ) -> ReadPermit {
+        self.acquire_with_priority(bytes, Rc::new(Cell::new(priority))).await
     }
 
-    /// Lets go whoever may. Those who have given up waiting are passed over.
+    /// Waits for a permit for a read whose priority may rise while it is queued.
+    pub(crate) async fn acquire_with_priority(
+        self: &Rc<Self>,
+        bytes: usize,
+        priority: Rc<Cell<ReadPriority>>,
+    ) -> ReadPermit {
+        let (turn, granted) = oneshot::channel();
+        self.state.borrow_mut().waiting.push_back(Waiter { bytes, priority, turn });
+        self.grant();
+        granted.await.expect("the read queue outlives its waiters")
+    }
+
+    /// Hands out permits while the limits allow. Skips reads that were cancelled.
     fn grant(self: &Rc<Self>) {
         loop {
-            let append_bytes = self.is_beside_appends().then(|| self.append_bytes.get());
+            let append_bytes = self.has_recent_appends().then(|| self.append_bytes.get());
             let waiter = {
                 let mut state = self.state.borrow_mut();
                 state.waiting.retain(|waiter| !waiter.turn.is_closed());
-                let is_demanded = |waiter: &Waiter| waiter.urgency.get() == Urgency::Demanded;
+                let is_demanded = |waiter: &Waiter| waiter.priority.get() == ReadPriority::Demand;
                 let next = state.waiting.iter().position(is_demanded).unwrap_or(0);
                 let admitted = state.waiting.get(next).is_some_and(|waiter| {
                     state.load.admits(waiter.bytes, &self.limits, append_bytes)
@@ -139,25 +146,25 @@ impl ColdLane {
                 if !admitted {
                     return;
                 }
-                let waiter = state.waiting.remove(next).expect("it was just seen");
+                let waiter = state.waiting.remove(next).expect("the waiter is in the queue");
                 state.load.reads += 1;
                 state.load.bytes += waiter.bytes;
                 waiter
             };
-            let passage = Passage { lane: self.clone(), bytes: waiter.bytes };
-            drop(waiter.turn.send(passage));
+            let permit = ReadPermit { read_queue: self.clone(), bytes: waiter.bytes };
+            drop(waiter.turn.send(permit));
         }
     }
 
-    /// Notes that a group goes to the device `now`: of a caller, or of an owner that this shard follows.
+    /// Records that a group was submitted at `now`, as an owner or as a follower.
     pub(crate) fn note_append(&self, now: Duration, in_flight_bytes: usize) {
         self.append_bytes.set(in_flight_bytes);
         self.appended_at.set(Some(now));
     }
 
-    /// Tells whether there were appends a short while ago.
-    pub(crate) fn is_beside_appends(&self) -> bool {
-        self.has_append_within(APPENDS_LINGER)
+    /// Returns whether the shard has had appends recently.
+    pub(crate) fn has_recent_appends(&self) -> bool {
+        self.has_append_within(RECENT_APPEND_WINDOW)
     }
 
     pub(crate) fn has_append_within(&self, past: Duration) -> bool {
@@ -166,14 +173,14 @@ impl ColdLane {
     }
 }
 
-impl Drop for Passage {
+impl Drop for ReadPermit {
     fn drop(&mut self) {
         {
-            let mut state = self.lane.state.borrow_mut();
+            let mut state = self.read_queue.state.borrow_mut();
             state.load.reads -= 1;
             state.load.bytes -= self.bytes;
         }
-        self.lane.grant();
+        self.read_queue.grant();
     }
 }
 
@@ -186,27 +193,27 @@ mod tests {
     use super::*;
     use crate::io::simulated::{SimulatedClock, SimulatedRuntime};
 
-    const LIMITS: LaneLimits =
-        LaneLimits { reads_max: 3, bytes_max: 100, bytes_beside_appends_max: 10 };
+    const LIMITS: ReadQueueLimits =
+        ReadQueueLimits { reads_max: 3, bytes_max: 100, bytes_during_appends_max: 10 };
 
-    fn lane() -> Rc<ColdLane> {
-        ColdLane::new(LIMITS, Arc::new(SimulatedClock::new(&SimulatedRuntime::new(1))))
+    fn read_queue() -> Rc<ReadQueue> {
+        ReadQueue::new(LIMITS, Arc::new(SimulatedClock::new(&SimulatedRuntime::new(1))))
     }
 
     fn poll<F: Future>(future: Pin<&mut F>) -> Poll<F::Output> {
         future.poll(&mut Context::from_waker(Waker::noop()))
     }
 
-    fn expect_turn<F: Future<Output = Passage>>(future: Pin<&mut F>) -> Passage {
+    fn expect_permit<F: Future<Output = ReadPermit>>(future: Pin<&mut F>) -> ReadPermit {
         match poll(future) {
-            Poll::Ready(passage) => passage,
-            Poll::Pending => panic!("the read should have its turn"),
+            Poll::Ready(permit) => permit,
+            Poll::Pending => panic!("the read should have its permit"),
         }
     }
 
     #[test]
-    fn one_read_may_always_go_and_more_while_they_fit() {
-        let load = |reads, bytes| LaneLoad { reads, bytes };
+    fn one_read_is_always_admitted_and_more_while_they_fit() {
+        let load = |reads, bytes| ReadQueueLoad { reads, bytes };
 
         assert!(load(0, 0).admits(1000, &LIMITS, Some(1)));
         assert!(load(1, 60).admits(40, &LIMITS, None));
@@ -219,80 +226,80 @@ mod tests {
     }
 
     #[test]
-    fn what_a_reader_waits_for_goes_before_what_is_read_ahead() {
-        let lane = lane();
-        let first = expect_turn(pin!(lane.enter(100, Urgency::Ahead)));
-        let mut ahead = pin!(lane.enter(100, Urgency::Ahead));
-        let mut demanded = pin!(lane.enter(100, Urgency::Demanded));
+    fn demand_read_goes_before_read_ahead() {
+        let read_queue = read_queue();
+        let first = expect_permit(pin!(read_queue.acquire(100, ReadPriority::Background)));
+        let mut ahead = pin!(read_queue.acquire(100, ReadPriority::Background));
+        let mut demanded = pin!(read_queue.acquire(100, ReadPriority::Demand));
         assert!(poll(ahead.as_mut()).is_pending());
         assert!(poll(demanded.as_mut()).is_pending());
 
         drop(first);
 
         assert!(poll(ahead.as_mut()).is_pending());
-        let second = expect_turn(demanded.as_mut());
+        let second = expect_permit(demanded.as_mut());
         drop(second);
-        drop(expect_turn(ahead.as_mut()));
-        assert_eq!(lane.state.borrow().load, LaneLoad::default());
+        drop(expect_permit(ahead.as_mut()));
+        assert_eq!(read_queue.state.borrow().load, ReadQueueLoad::default());
     }
 
-    // Others may never leave the lane without somebody who waits.
+    // Otherwise a steady flow of demand reads could starve it.
     #[test]
-    fn what_is_read_ahead_keeps_its_place_once_a_reader_waits_for_it() {
-        let lane = lane();
-        let first = expect_turn(pin!(lane.enter(100, Urgency::Demanded)));
-        let urgency = Rc::new(Cell::new(Urgency::Ahead));
-        let mut ahead = pin!(lane.enter_as(100, urgency.clone()));
+    fn promoted_read_ahead_keeps_its_queue_position() {
+        let read_queue = read_queue();
+        let first = expect_permit(pin!(read_queue.acquire(100, ReadPriority::Demand)));
+        let priority = Rc::new(Cell::new(ReadPriority::Background));
+        let mut ahead = pin!(read_queue.acquire_with_priority(100, priority.clone()));
         assert!(poll(ahead.as_mut()).is_pending());
-        let mut later = pin!(lane.enter(100, Urgency::Demanded));
+        let mut later = pin!(read_queue.acquire(100, ReadPriority::Demand));
         assert!(poll(later.as_mut()).is_pending());
 
-        urgency.set(Urgency::Demanded);
+        priority.set(ReadPriority::Demand);
         drop(first);
 
         assert!(poll(later.as_mut()).is_pending());
-        drop(expect_turn(ahead.as_mut()));
-        drop(expect_turn(later.as_mut()));
+        drop(expect_permit(ahead.as_mut()));
+        drop(expect_permit(later.as_mut()));
     }
 
     #[test]
-    fn reader_that_went_away_holds_nobody_up() {
-        let lane = lane();
-        let first = expect_turn(pin!(lane.enter(100, Urgency::Demanded)));
+    fn cancelled_read_does_not_block_the_queue() {
+        let read_queue = read_queue();
+        let first = expect_permit(pin!(read_queue.acquire(100, ReadPriority::Demand)));
         {
-            let mut gone = pin!(lane.enter(100, Urgency::Demanded));
+            let mut gone = pin!(read_queue.acquire(100, ReadPriority::Demand));
             assert!(poll(gone.as_mut()).is_pending());
         }
-        let mut next = pin!(lane.enter(1, Urgency::Ahead));
+        let mut next = pin!(read_queue.acquire(1, ReadPriority::Background));
         assert!(poll(next.as_mut()).is_pending());
 
         drop(first);
 
-        drop(expect_turn(next.as_mut()));
-        assert_eq!(lane.state.borrow().load, LaneLoad::default());
+        drop(expect_permit(next.as_mut()));
+        assert_eq!(read_queue.state.borrow().load, ReadQueueLoad::default());
     }
 
     #[test]
-    fn appends_of_long_ago_do_not_count_at_the_first_look() {
+    fn old_appends_do_not_count_as_recent() {
         let runtime = SimulatedRuntime::new(1);
-        let lane = ColdLane::new(LIMITS, Arc::new(SimulatedClock::new(&runtime)));
-        lane.note_append(lane.clock.now().boottime, 1);
+        let read_queue = ReadQueue::new(LIMITS, Arc::new(SimulatedClock::new(&runtime)));
+        read_queue.note_append(read_queue.clock.now().boottime, 1);
 
-        runtime.run_for(2 * APPENDS_LINGER);
+        runtime.run_for(2 * RECENT_APPEND_WINDOW);
 
-        assert!(!lane.is_beside_appends());
+        assert!(!read_queue.has_recent_appends());
     }
 
     #[test]
-    fn lane_is_narrow_beside_appends() {
-        let lane = lane();
-        lane.note_append(lane.clock.now().boottime, 1);
-        let first = expect_turn(pin!(lane.enter(8, Urgency::Demanded)));
-        let mut second = pin!(lane.enter(8, Urgency::Demanded));
+    fn recent_appends_lower_the_read_limit() {
+        let read_queue = read_queue();
+        read_queue.note_append(read_queue.clock.now().boottime, 1);
+        let first = expect_permit(pin!(read_queue.acquire(8, ReadPriority::Demand)));
+        let mut second = pin!(read_queue.acquire(8, ReadPriority::Demand));
 
         assert!(poll(second.as_mut()).is_pending());
 
         drop(first);
-        drop(expect_turn(second.as_mut()));
+        drop(expect_permit(second.as_mut()));
     }
 }

@@ -1,14 +1,15 @@
-//! The journal (write-ahead log) of a shard, with the linger state and the reusable lists of its frames.
+//! The journal (write-ahead log) of a shard, with the linger state and the reusable lists of its
+//! frames.
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use super::linger::Callers;
+use super::linger::Linger;
 use crate::id::{Epoch, Offset};
 use crate::io::arena::Extent;
 use crate::io::disk::Disk;
-use crate::journal::{FrameBuilder, FrameNumber, FramePiece, Journal};
+use crate::journal::{FrameBuilder, FrameChunk, FrameNumber, Journal};
 
 /// The offsets that one partition has in a frame.
 #[derive(Clone, Copy, Debug)]
@@ -21,11 +22,12 @@ pub(crate) struct FrameEntry {
 /// An entry of a frame, with its partition.
 pub(crate) type FrameContent<L> = (Weak<L>, FrameEntry);
 
-/// The journal of one shard. Its lists are reused, so that a frame allocates nothing in steady state.
+/// The journal of one shard. Its lists are reused, so that a frame allocates nothing in steady
+/// state.
 pub(crate) struct JournalWriter<D: Disk, L> {
     journal: RefCell<Journal<D, Weak<L>>>,
-    linger: Cell<Callers>,
-    pieces: Cell<Vec<FramePiece<FrameContent<L>>>>,
+    linger: Cell<Linger>,
+    chunks: Cell<Vec<FrameChunk<FrameContent<L>>>>,
     visited: Cell<Vec<Rc<L>>>,
     owners: Cell<Vec<Weak<L>>>,
 }
@@ -35,7 +37,7 @@ impl<D: Disk, L> JournalWriter<D, L> {
         JournalWriter {
             journal: RefCell::new(journal),
             linger: Cell::default(),
-            pieces: Cell::default(),
+            chunks: Cell::default(),
             visited: Cell::default(),
             owners: Cell::default(),
         }
@@ -49,7 +51,8 @@ impl<D: Disk, L> JournalWriter<D, L> {
         self.journal.borrow_mut()
     }
 
-    /// Decides whether a frame below `target_bytes` waits one more turn for the partitions that were in the last frame.
+    /// Decides whether a frame below `target_bytes` waits one more turn for the partitions that
+    /// were in the last frame.
     pub(crate) fn lingers(&self, target_bytes: usize, now: impl FnOnce() -> Duration) -> bool {
         let journal = self.journal.borrow();
         let mut linger = self.linger.get();
@@ -68,12 +71,12 @@ impl<D: Disk, L> JournalWriter<D, L> {
         &self,
         extent: Extent,
     ) -> (FrameBuilder<FrameContent<L>>, Vec<Rc<L>>) {
-        (FrameBuilder::new(extent, self.pieces.take()), self.visited.take())
+        (FrameBuilder::new(extent, self.chunks.take()), self.visited.take())
     }
 
-    pub(crate) fn reuse_pieces(&self, pieces: Vec<FramePiece<FrameContent<L>>>) {
-        assert!(pieces.is_empty(), "a reused list must be empty");
-        self.pieces.set(pieces);
+    pub(crate) fn reuse_pieces(&self, chunks: Vec<FrameChunk<FrameContent<L>>>) {
+        assert!(chunks.is_empty(), "a reused list must be empty");
+        self.chunks.set(chunks);
     }
 
     pub(crate) fn reuse_visited(&self, visited: Vec<Rc<L>>) {
@@ -87,7 +90,7 @@ impl<D: Disk, L> JournalWriter<D, L> {
         let mut owners = self.owners.take();
         self.journal.borrow_mut().complete(number, &mut owners);
         let mut linger = self.linger.get();
-        linger.note_answered(owners.len(), now, now.saturating_sub(submitted));
+        linger.record_acknowledged(owners.len(), now, now.saturating_sub(submitted));
         self.linger.set(linger);
         for log in owners.drain(..).filter_map(|owner| owner.upgrade()) {
             advance(&log);

@@ -7,52 +7,71 @@ use crate::format::BATCH_BYTES_MAX;
 /// The sequential readers of one partition that get read-ahead at the same time.
 pub(crate) const SEQUENTIAL_READERS_MAX: usize = 8;
 
-/// The limits of one shard. Reaching one is `Busy`, never growth.
+/// The resource limits of one shard. Each shard of an engine gets these limits for itself.
+///
+/// A request that reaches a queue limit fails with a `Busy` error; no queue grows without bound.
+/// The *arena* is the shard's fixed pool of I/O memory
+/// ([`EngineConfig::arena_bytes`](crate::EngineConfig::arena_bytes)).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShardLimits {
-    /// Requests waiting in the mailbox.
+    /// The capacity of the queue that carries requests from other threads to the shard. Default:
+    /// 4,096.
     pub mailbox_slots: usize,
-    /// Appends admitted and not acknowledged.
+    /// The most appends that are queued or waiting for their acknowledgement. Default: 65,536.
     pub appends_in_flight_max: usize,
-    /// Bytes one partition may have gathered and not submitted.
+    /// The most bytes in one partition's write buffer, admitted but not yet submitted to the
+    /// device. Default: 8 MiB.
     pub gathered_bytes_max: usize,
-    /// Bytes of written groups kept in memory for tail readers, over all partitions of the shard. While nobody reads there
-    /// it is 1 MiB at most.
+    /// The size of the tail cache, which keeps recently written groups of all partitions in memory.
+    /// It shrinks to at most 1 MiB while there are no tail readers or followers. Default: 24 MiB.
     pub tail_bytes_max: usize,
-    /// The length of the journal's file, made when a second partition takes appends; 0 for none.
+    /// The size of the shard's journal, a write-ahead log in which small appends to different
+    /// partitions share one synchronous write. It is created when a second partition starts
+    /// appending. 0 turns it off. Default: 64 MiB.
     pub journal_bytes: u64,
-    /// The bytes of removed segments' files kept to be written again, over all partitions; 0 for none.
+    /// The total size of the files of deleted segments that are kept for reuse, which avoids
+    /// zero-filling new ones. 0 turns recycling off. Default: 256 MiB.
     pub recycled_bytes_max: u64,
-    /// Reads that wait for the disk, the ones in flight included.
+    /// The most read requests that are queued for the disk or being served from it. Default: 64.
     pub reads_in_flight_max: usize,
-    /// Operations of reads in flight on the disk.
+    /// The most disk read operations in flight, including read-ahead. Default: 32.
     pub cold_reads_in_flight_max: usize,
-    /// Their bytes, at most an eighth of the arena.
+    /// The most bytes of disk reads in flight, capped at an eighth of the arena. Default: 4 MiB.
     pub cold_bytes_in_flight_max: usize,
-    /// Their bytes while there are appends: what is in flight stands before an append at the device. Where the appends
-    /// have more than this in flight themselves, reads may have as much.
+    /// The most bytes of disk reads in flight while there are appends, which queue behind them at
+    /// the device. If the appends have more than this in flight, reads may have as much. Default:
+    /// 128 KiB.
     pub cold_bytes_beside_appends_max: usize,
-    /// Bytes a second by which a replica that catches up from the segments gains on the log, while there are appends.
+    /// The rate at which a lagging replica gains on the log while the shard has appends. Newly
+    /// appended records are sent on top of this rate. It also throttles segment repair. Default:
+    /// 128 MiB/s.
     pub catch_up_bytes_per_second: usize,
-    /// Bytes a second read of closed segments that nobody reads, to find damage while other copies have what is lost; 0 for
-    /// none.
+    /// The rate at which the scrubber reads closed segments, to find damage while other replicas
+    /// can still repair it. Default: 0, which turns scrubbing off.
     pub scrub_bytes_per_second: usize,
-    /// How long a round of that takes at least, so that little data is not read all the time.
+    /// The minimum time between the starts of two scrub rounds, so that a small data set is not
+    /// read continuously. Default: 24 hours.
     pub scrub_every: Duration,
-    /// Bytes read ahead of readers that read in order, over all partitions; at most an eighth of the arena.
+    /// The read-ahead budget for the sequential readers of all partitions, capped at an eighth of
+    /// the arena. Default: 8 MiB.
     pub read_ahead_bytes_max: usize,
-    /// The share of the arena that readers may hold, in percent. Beyond it they are given copies.
+    /// The percentage of the arena that readers may pin by keeping zero-copy batches. Beyond it,
+    /// reads return copies. Default: 60.
     pub lent_percent_max: usize,
-    /// The share of the arena that reservations may hold, in percent. Beyond it none is given.
+    /// The percentage of the arena that reservations may hold. Beyond it, a reservation fails with
+    /// `Busy`. Default: 25.
     pub reserved_percent_max: usize,
-    /// The share of the arena that appends leave to work in the background: one part in this many, at least 2. What they
-    /// gather waits for segments to be closed, made and checkpointed, so it may not take the memory for that.
+    /// The fraction (1/n, with n at least 2) of the arena that appends leave free for background
+    /// work. Buffered appends wait for rolls and checkpoints, so they must not use up the memory
+    /// that those need. Default: 16.
     pub background_share: usize,
-    /// Producers of one partition whose last batches are remembered; the one silent for longest is forgotten.
+    /// The most producers per partition whose last batches are remembered for deduplication. Beyond
+    /// it, the longest-idle producer is evicted. 0 turns deduplication off. Default: 256.
     pub producers_max: usize,
-    /// Readers waiting at the tail.
+    /// The most reads that are waiting for new records. Default: 16,384.
     pub readers_waiting_max: usize,
-    /// Closed segments of one partition held open for reading. Readers that take turns in more than these open a file for each read.
+    /// The most closed segments per partition that are kept open for reading. Readers that
+    /// alternate among more segments open a file for each read. Default: 8.
     pub open_segments_max: usize,
 }
 
@@ -83,5 +102,5 @@ impl Default for ShardLimits {
     }
 }
 
-/// How long a caller that met a limit should wait: a few durable writes.
+/// The retry delay for a caller that hit a limit: the time of a few durable writes.
 pub(crate) const LIMIT_RETRY_AFTER: Duration = Duration::from_millis(1);

@@ -1,46 +1,52 @@
-//! How many callers a partition has, as far as their appends show, and whether most of them are about to come back.
+//! Group-commit linger: decides whether to delay a small write because more appends are about to
+//! arrive. No I/O and no clock.
 //!
-//! Pure. Callers that wait for one acknowledgement before the next append all come back when a group has completed, on
-//! other threads a little later than the shard could submit. Those who are first would make a small write, behind
-//! which all the others wait: every second write would be small. Callers that come at their own pace have filled the
-//! next group while the last one was on its way, and nobody waits.
+//! Callers that wait for each acknowledgement all append again right after a group completes, but
+//! those on other threads arrive a little later than the shard could submit. Without lingering, the
+//! first arrivals would make a small write that the rest wait behind, and every second write would
+//! be small. Callers with their own pace fill the next group while the last one is in flight, and
+//! cause no delay.
 
 use std::time::Duration;
 
-/// Turns of the ring that the first ones wait for the others after a group has completed, whatever the clock says.
-const TURNS_MAX: u32 = 64;
+/// The most loop iterations to linger after a completion, even if the clock does not advance.
+const LINGER_ITERATIONS_MAX: u32 = 64;
 
-/// Fewer than so many gain little by going together.
-const CALLERS_MIN: usize = 4;
+/// With fewer callers than this, lingering gains too little.
+const LINGER_CALLERS_MIN: usize = 4;
 
-/// What the last completion tells of the callers.
+/// The linger state: how many appends the last completion acknowledged, and how long to wait for
+/// their callers.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Callers {
+pub(crate) struct Linger {
     answered: usize,
     until: Duration,
     turns: u32,
 }
 
-impl Callers {
-    /// Notes that a completion at `now` acknowledged `answered` appends, whose group was on its way for `took`.
+impl Linger {
+    /// Records that a completion at `now` acknowledged `answered` appends, and that its write
+    /// lasted `took`.
     ///
-    /// The first to come back wait for the others at most as long: a small write would cost all of them that.
-    pub(crate) fn note_answered(&mut self, answered: usize, now: Duration, took: Duration) {
+    /// The linger lasts at most `took`, which is what an extra small write would cost the other
+    /// callers.
+    pub(crate) fn record_acknowledged(&mut self, answered: usize, now: Duration, took: Duration) {
         if answered > 0 {
-            *self = Callers { answered, until: now + took, turns: 0 };
+            *self = Linger { answered, until: now + took, turns: 0 };
         }
     }
 
-    /// Notes that those who are here wait for a turn of the ring.
+    /// Records one loop iteration of lingering.
     pub(crate) fn note_turn(&mut self) {
         self.turns += 1;
     }
 
-    /// Tells whether more than an eighth of those who were answered last are not among the `waiting`, and may still come.
+    /// Returns whether to keep lingering: more than an eighth of the callers acknowledged last are
+    /// not yet among the `waiting`, and the linger has not timed out.
     pub(crate) fn is_expecting(self, waiting: usize, now: impl FnOnce() -> Duration) -> bool {
-        self.answered >= CALLERS_MIN
+        self.answered >= LINGER_CALLERS_MIN
             && waiting < self.answered - self.answered / 8
-            && self.turns < TURNS_MAX
+            && self.turns < LINGER_ITERATIONS_MAX
             && now() < self.until
     }
 }
@@ -52,37 +58,37 @@ mod tests {
     const NOW: Duration = Duration::from_micros(1_000);
     const TOOK: Duration = Duration::from_micros(100);
 
-    fn answered(count: usize) -> Callers {
-        let mut callers = Callers::default();
-        callers.note_answered(count, NOW, TOOK);
+    fn answered(count: usize) -> Linger {
+        let mut callers = Linger::default();
+        callers.record_acknowledged(count, NOW, TOOK);
         callers
     }
 
     #[test]
-    fn first_ones_wait_for_the_others() {
+    fn lingers_until_most_callers_are_back() {
         assert!(answered(64).is_expecting(1, || NOW));
         assert!(answered(64).is_expecting(55, || NOW));
         assert!(!answered(64).is_expecting(56, || NOW));
     }
 
     #[test]
-    fn few_callers_wait_for_nobody() {
-        assert!(!Callers::default().is_expecting(0, || NOW));
+    fn few_callers_do_not_linger() {
+        assert!(!Linger::default().is_expecting(0, || NOW));
         assert!(!answered(1).is_expecting(0, || NOW));
         assert!(!answered(3).is_expecting(1, || NOW));
     }
 
     #[test]
-    fn nobody_waits_longer_than_a_write() {
+    fn linger_lasts_at_most_one_write() {
         let later = |micros| move || NOW + Duration::from_micros(micros);
         assert!(answered(64).is_expecting(1, later(99)));
         assert!(!answered(64).is_expecting(1, later(100)));
     }
 
     #[test]
-    fn clock_that_stands_still_holds_nobody_up() {
+    fn linger_ends_even_if_the_clock_stalls() {
         let mut callers = answered(64);
-        for _ in 0..TURNS_MAX {
+        for _ in 0..LINGER_ITERATIONS_MAX {
             assert!(callers.is_expecting(1, || NOW));
             callers.note_turn();
         }
@@ -90,9 +96,9 @@ mod tests {
     }
 
     #[test]
-    fn completion_that_answers_nobody_changes_nothing() {
+    fn completion_without_acknowledgements_changes_nothing() {
         let mut callers = answered(64);
-        callers.note_answered(0, NOW + TOOK, TOOK);
+        callers.record_acknowledged(0, NOW + TOOK, TOOK);
         assert!(callers.is_expecting(1, || NOW));
     }
 }

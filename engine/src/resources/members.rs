@@ -7,7 +7,8 @@ use crate::replica::LogPoint;
 
 /// What a shard asks of a partition when memory or file descriptors run short.
 pub(crate) trait ShardMember: 'static {
-    /// Evicts cached groups up to `point`. Returns `false`, having done nothing, if the partition's state is borrowed.
+    /// Evicts cached groups up to `point`. Returns `false`, having done nothing, if the partition's
+    /// state is borrowed.
     fn evict_tail(&self, point: LogPoint) -> bool;
 
     /// Closes the files that are open only because they may be needed later.

@@ -1,6 +1,7 @@
 //! The memory budget of a shard: who gets the arena, and what is evicted when it is full.
 //!
-//! Appends come first. They evict read-ahead, then the tail cache, and leave a share to background work.
+//! Appends come first. They evict read-ahead, then the tail cache, and leave a share to background
+//! work.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use super::counters::LogCounters;
 use super::limits::ShardLimits;
 use super::members::ShardMember;
-use super::pin_budget::may_lend;
+use super::pin_budget::may_pin;
 use super::read_ahead::ReadAhead;
 use crate::io::arena::{Arena, Extent};
 use crate::io::clock::Clock;
@@ -20,14 +21,14 @@ use crate::io::runtime::Runtime;
 use crate::replica::LogPoint;
 use crate::segment::Sharing;
 
-/// How long a task that needs memory waits before it asks again.
+/// The retry delay of a background task that is waiting for memory.
 const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
 
-/// What is kept in memory of the tail while nobody reads there: half of a core's own cache, so that the next groups are
-/// gathered in memory that is still in it (ADR-0029).
+/// The tail cache budget while there are no tail readers: half of a core's private cache, so that
+/// new groups reuse memory that is still in it. Source: `docs/design/read-path.md`.
 const TAIL_BYTES_UNREAD: usize = 1 << 20;
 
-/// Watchdog rounds after a read at the tail until nobody is taken to read there any more: 10 s.
+/// How many watchdog rounds the full tail cache budget lasts after a tail read: 10 s.
 const TAIL_ROUNDS: u32 = 100;
 
 /// The arena of one shard, and the caches that live in it.
@@ -47,15 +48,15 @@ pub(crate) struct MemoryBudget<L> {
     tail_rounds: Cell<u32>,
 }
 
-/// A durable group that is kept for tail readers.
+/// A durable group in a partition's tail cache.
 struct CachedTail<L> {
     log: Weak<L>,
-    /// Behind the group: a cut may have taken it from the log since.
+    /// The point after the group. A truncation may have removed the group since.
     after: LogPoint,
     bytes: usize,
 }
 
-/// The bytes of a shard's memory that are reserved.
+/// The bytes of a shard's arena that reservations hold.
 #[derive(Clone, Debug, Default)]
 struct ReservedBytes(Arc<AtomicUsize>);
 
@@ -64,7 +65,7 @@ impl ReservedBytes {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Counts `bytes` until the claim drops, on whatever thread.
+    /// Counts `bytes` as reserved until the claim is dropped, on any thread.
     fn claim(&self, bytes: usize) -> Claim {
         self.0.fetch_add(bytes, Ordering::Relaxed);
         Claim { reserved: self.clone(), bytes }
@@ -124,13 +125,13 @@ impl<L: ShardMember> MemoryBudget<L> {
         Some((self.allocate_for_append(bytes)?, self.reserved.claim(bytes)))
     }
 
-    /// Lends memory to move groups out of the journal, from the spare if there is no other.
-    pub(crate) fn allocate_to_store(&self, bytes: usize) -> Option<Extent> {
+    /// Allocates a write-back buffer, falling back to the emergency buffer.
+    pub(crate) fn allocate_for_write_back(&self, bytes: usize) -> Option<Extent> {
         let lent = self.allocate(bytes);
         lent.or_else(|| self.spare.borrow_mut().take_if(|spare| spare.len() >= bytes))
     }
 
-    /// Puts memory by for [`allocate_to_store`](Self::allocate_to_store) if there is none and some is free.
+    /// Refills the emergency write-back buffer, if it is empty and memory is free.
     pub(crate) fn keep_spare(&self, bytes: usize) {
         let mut spare = self.spare.borrow_mut();
         if spare.is_none() {
@@ -138,8 +139,7 @@ impl<L: ShardMember> MemoryBudget<L> {
         }
     }
 
-    /// Lends memory for writing, taking it from what was read ahead and then from tail readers if there is no
-    /// other.
+    /// Allocates from the arena, evicting read-ahead and then the tail cache if necessary.
     pub(crate) fn allocate(&self, bytes: usize) -> Option<Extent> {
         loop {
             if let Some(extent) = self.arena.allocate(bytes) {
@@ -151,7 +151,7 @@ impl<L: ShardMember> MemoryBudget<L> {
         }
     }
 
-    /// Lends memory for a caller's records, all but what the background needs to go on.
+    /// Allocates a buffer for appended records, but leaves the share reserved for background work.
     pub(crate) fn allocate_for_append(&self, bytes: usize) -> Option<Extent> {
         let arena = &self.arena;
         let kept_bytes = arena.capacity_bytes() / self.limits.background_share.max(2);
@@ -163,9 +163,10 @@ impl<L: ShardMember> MemoryBudget<L> {
         self.allocate(bytes)
     }
 
-    /// Tells whether records of `bytes` will find memory at all. In an arena only just large enough they would wait for
-    /// every reader and every other partition to have let go of theirs at once.
-    pub(crate) fn could_take(&self, bytes: usize) -> bool {
+    /// Returns whether an allocation of `bytes` can be expected to succeed eventually. In an arena
+    /// that is only just large enough, it would need every reader and every other partition to
+    /// release their memory at the same time.
+    pub(crate) fn could_allocate(&self, bytes: usize) -> bool {
         self.arena.could_lend(2 * bytes)
     }
 
@@ -173,26 +174,26 @@ impl<L: ShardMember> MemoryBudget<L> {
         self.read_ahead.evict_oldest() || self.evict_oldest()
     }
 
-    /// Waits until there may be memory again, once nothing is left that is only kept for readers. For work in the
-    /// background only.
+    /// Evicts one cached item or, if there is none, sleeps briefly. For background work only.
     pub(crate) async fn wait_for_memory(&self) {
         if !self.evict_one() {
             self.runtime.sleep(MEMORY_RETRY_AFTER).await;
         }
     }
 
-    /// Whose memory the next `bytes` for a reader come in: the arena's, until readers hold their share of it.
+    /// Decides whether a reader gets `bytes` as zero-copy slices of the arena, or as a copy because
+    /// readers already pin their share.
     pub(crate) fn sharing(&self, bytes: usize) -> Sharing {
         let arena = &self.arena;
         let lent_max = arena.capacity_bytes() / 100 * self.limits.lent_percent_max;
-        if may_lend(arena.lent_bytes(), lent_max, bytes) {
+        if may_pin(arena.lent_bytes(), lent_max, bytes) {
             return Sharing::Lend;
         }
         self.counters.copied_reads.add(1);
         Sharing::Copy
     }
 
-    /// Lends memory, waiting until there is some. For work in the background only.
+    /// Allocates from the arena, waiting until memory is free. For background work only.
     pub(crate) async fn allocate_waiting(&self, bytes: usize) -> Extent {
         loop {
             if let Some(extent) = self.allocate(bytes) {
@@ -202,18 +203,18 @@ impl<L: ShardMember> MemoryBudget<L> {
         }
     }
 
-    /// Notes a durable group kept for tail readers, and lets go of the oldest ones beyond the budget.
-    pub(crate) fn note_cached(&self, log: &Rc<L>, after: LogPoint, bytes: usize) {
+    /// Charges a durable group to the tail cache budget and makes it evictable.
+    pub(crate) fn record_cached(&self, log: &Rc<L>, after: LogPoint, bytes: usize) {
         self.tail.borrow_mut().push_back(CachedTail { log: Rc::downgrade(log), after, bytes });
         self.tail_bytes.set(self.tail_bytes.get() + bytes);
     }
 
-    /// Keeps more in memory from now on: somebody reads what was just written.
+    /// Records a tail read, which raises the tail cache to its full budget.
     pub(crate) fn want_tail(&self) {
         self.tail_rounds.set(TAIL_ROUNDS);
     }
 
-    /// A round of the watchdog has passed.
+    /// Counts down the time since the last tail read. Called once per watchdog round.
     pub(crate) fn age_tail(&self) {
         self.tail_rounds.set(self.tail_rounds.get().saturating_sub(1));
     }
@@ -227,15 +228,15 @@ impl<L: ShardMember> MemoryBudget<L> {
         self.counters.tail_bytes.set(self.tail_bytes.get() as u64);
     }
 
-    /// Lets go of the oldest durable group. Those of a log whose state is borrowed now are passed over: memory may be lent
-    /// for what that log is about to write.
+    /// Evicts the oldest durable group from the tail cache. Skips logs whose state is currently
+    /// borrowed, because the allocation may be for such a log's own write.
     fn evict_oldest(&self) -> bool {
         let mut tail = self.tail.borrow_mut();
         let is_gone = |cached: &CachedTail<L>| {
             cached.log.upgrade().is_none_or(|log| log.evict_tail(cached.after))
         };
         let Some(place) = tail.iter().position(is_gone) else { return false };
-        let evicted = tail.remove(place).expect("it was just found");
+        let evicted = tail.remove(place).expect("the entry is in the queue");
         self.tail_bytes.set(self.tail_bytes.get() - evicted.bytes);
         true
     }
@@ -293,7 +294,7 @@ mod tests {
         let budget = budget();
         let group = RefCell::new(budget.allocate(ARENA_BYTES));
         let cache = Rc::new(Cache { group, is_borrowed: Cell::new(true) });
-        budget.note_cached(&cache, LogPoint::START, ARENA_BYTES);
+        budget.record_cached(&cache, LogPoint::START, ARENA_BYTES);
 
         assert!(budget.allocate(4096).is_none());
         cache.is_borrowed.set(false);

@@ -1,5 +1,5 @@
-//! What the partitions of one shard share: memory, the run queue, connections, the journal, the disk
-//! read queue and their limits.
+//! What the partitions of one shard share: memory, the run queue, connections, the journal, the
+//! disk read queue and their limits.
 //!
 //! Each resource owns its state and is generic over the type of a log, so nothing here depends on
 //! `partition`.
@@ -28,15 +28,15 @@ pub(crate) use counters::{Counter, LogCounters};
 pub(crate) use file_budget::{FileBudget, FilePermit};
 pub(crate) use file_cleaner::FileCleaner;
 pub(crate) use gauge::{Gauge, GaugeGuard};
-pub(crate) use io_queue::{ColdLane, LaneLimits, Urgency};
+pub(crate) use io_queue::{ReadPriority, ReadQueue, ReadQueueLimits};
 pub(crate) use journal_writer::{FrameContent, FrameEntry, JournalWriter};
 pub(crate) use limits::{LIMIT_RETRY_AFTER, SEQUENTIAL_READERS_MAX, ShardLimits};
-pub(crate) use linger::Callers;
+pub(crate) use linger::Linger;
 pub(crate) use members::{Members, ShardMember};
 pub(crate) use memory::{Claim, MemoryBudget};
-pub(crate) use read_ahead::{Piece, PieceSource};
+pub(crate) use read_ahead::{ChunkSource, ReadAheadChunk};
 pub(crate) use resource_wait::{DESCRIPTOR_RETRY_AFTER, DescriptorWait, ResourceWaits};
 pub(crate) use run_queue::RunQueue;
-pub(crate) use segment_hold::SegmentHold;
+pub(crate) use segment_hold::SegmentPin;
 pub(crate) use shared_sync::SharedSyncs;
 pub(crate) use task_pool::TaskPool;

@@ -1,16 +1,17 @@
-//! How much of its memory a shard lends to readers, who may keep it for as long as they like. Pure.
+//! The zero-copy budget: how much of a shard's arena readers may pin, for as long as they like. No
+//! I/O.
 
-/// From this length on an extent may be lent up to the whole share.
-const WHOLE_SHARE_BYTES: usize = 64 << 10;
+/// Extents of at least this size may use the whole budget.
+const FULL_BUDGET_EXTENT_BYTES: usize = 64 << 10;
 
-/// Whether an extent of `bytes` may be lent when `lent_bytes` are, of a share of `lent_bytes_max`.
+/// Returns whether a reader may pin an extent of `bytes`, when `lent_bytes` of the budget
+/// `lent_bytes_max` are pinned.
 ///
-/// Short extents get a part of the share in proportion to their length: each that is kept for long leaves a hole beside
-/// it in which no longer one has room, and the memory between many of them would be free and of no use. To copy a short
-/// one costs little.
-pub(crate) fn may_lend(lent_bytes: usize, lent_bytes_max: usize, bytes: usize) -> bool {
-    let weight = bytes.min(WHOLE_SHARE_BYTES);
-    let share = lent_bytes_max / WHOLE_SHARE_BYTES * weight;
+/// Smaller extents get a proportionally smaller budget. Many small pinned extents would fragment
+/// the arena, and copying a small one is cheap.
+pub(crate) fn may_pin(lent_bytes: usize, lent_bytes_max: usize, bytes: usize) -> bool {
+    let weight = bytes.min(FULL_BUDGET_EXTENT_BYTES);
+    let share = lent_bytes_max / FULL_BUDGET_EXTENT_BYTES * weight;
     lent_bytes.saturating_add(bytes) <= share
 }
 
@@ -21,18 +22,18 @@ mod tests {
     const SHARE: usize = 32 << 20;
 
     #[test]
-    fn long_extents_may_take_the_whole_share_and_no_more() {
-        assert!(may_lend(SHARE - (1 << 20), SHARE, 1 << 20));
-        assert!(!may_lend(SHARE - (1 << 20) + 1, SHARE, 1 << 20));
-        assert!(!may_lend(0, SHARE, usize::MAX));
-        assert!(!may_lend(usize::MAX, SHARE, 1));
+    fn large_extents_may_pin_the_whole_budget() {
+        assert!(may_pin(SHARE - (1 << 20), SHARE, 1 << 20));
+        assert!(!may_pin(SHARE - (1 << 20) + 1, SHARE, 1 << 20));
+        assert!(!may_pin(0, SHARE, usize::MAX));
+        assert!(!may_pin(usize::MAX, SHARE, 1));
     }
 
     #[test]
-    fn short_extents_get_less_of_it() {
+    fn small_extents_get_a_smaller_budget() {
         let eighth = SHARE / 8;
-        assert!(may_lend(eighth - (8 << 10), SHARE, 8 << 10));
-        assert!(!may_lend(eighth, SHARE, 8 << 10));
-        assert!(may_lend(eighth, SHARE, 64 << 10));
+        assert!(may_pin(eighth - (8 << 10), SHARE, 8 << 10));
+        assert!(!may_pin(eighth, SHARE, 8 << 10));
+        assert!(may_pin(eighth, SHARE, 64 << 10));
     }
 }

@@ -1,5 +1,5 @@
-//! Pieces of segments read ahead into the arena, of all partitions of a shard together. Bounded; the oldest pieces
-//! nobody has come for give way when memory is short.
+//! The shard's read-ahead cache: chunks of segments read into the arena for sequential readers. It
+//! has one budget for all partitions, and evicts the oldest unconsumed chunks when memory is short.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -10,63 +10,64 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::io_queue::{ColdLane, Urgency};
-use super::segment_hold::SegmentHold;
+use super::io_queue::{ReadPriority, ReadQueue};
+use super::segment_hold::SegmentPin;
 use crate::id::{Position, SegmentId};
 use crate::io::arena::{Arena, SharedExtent};
 use crate::io::clock::Clock;
 use crate::io::disk::{Disk, DiskFile};
 use crate::io::runtime::Runtime;
 
-/// A piece nobody has come for by then gives way to another.
-const PIECE_AGE_MAX: Duration = Duration::from_secs(1);
+/// The age at which an unconsumed chunk may be evicted for another one.
+const CHUNK_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// How long a piece keeps its place on the lane after it has arrived, when an append has just begun. A durable write is two operations of
-/// the device, and with reads back to back it waits for one before each. Source: ADR-0036.
-const GAP_BESIDE_APPENDS: Duration = Duration::from_micros(100);
+/// How long a finished read-ahead keeps its permit if an append has just started. A synchronous
+/// write is two device operations, and back-to-back reads would delay each of them. Source:
+/// `docs/design/read-path.md`.
+const GAP_DURING_APPENDS: Duration = Duration::from_micros(100);
 
-/// What has become of a piece.
+/// The state of a read-ahead chunk.
 #[derive(Debug)]
-enum PieceState {
-    OnItsWay,
+enum ChunkState {
+    Loading,
     Ready(SharedExtent),
-    /// The disk refused, or its memory was needed for something else.
+    /// The read failed, or the chunk was evicted.
     Gone,
 }
 
-/// The memory of a piece, once it has arrived. Counts against the budget while it has or will have some.
+/// The buffer of a chunk. It counts against the budget while the chunk is in flight or ready.
 #[derive(Debug)]
-pub(crate) struct PieceSlot {
-    state: RefCell<PieceState>,
-    /// Whether a reader waits for it.
-    urgency: Rc<Cell<Urgency>>,
+pub(crate) struct ChunkSlot {
+    state: RefCell<ChunkState>,
+    /// The read's priority, which rises when a reader waits for it.
+    priority: Rc<Cell<ReadPriority>>,
     arrived: Notify,
     charged_bytes: Cell<usize>,
     budget: Rc<Cell<usize>>,
 }
 
-impl PieceSlot {
-    /// Tells whether there is nothing to wait for.
-    pub(crate) fn is_settled(&self) -> bool {
-        !matches!(*self.state.borrow(), PieceState::OnItsWay)
+impl ChunkSlot {
+    /// Returns whether the read is no longer in flight.
+    pub(crate) fn is_done(&self) -> bool {
+        !matches!(*self.state.borrow(), ChunkState::Loading)
     }
 
-    /// Waits for the bytes; `None` when they are gone.
+    /// Waits for the chunk's bytes. Returns `None` if the read failed or the chunk was evicted.
     pub(crate) async fn wait(&self) -> Option<SharedExtent> {
-        self.urgency.set(Urgency::Demanded);
+        self.priority.set(ReadPriority::Demand);
         loop {
             let arrived = self.arrived.notified();
             match &*self.state.borrow() {
-                PieceState::Ready(extent) => return Some(extent.clone()),
-                PieceState::Gone => return None,
-                PieceState::OnItsWay => {}
+                ChunkState::Ready(extent) => return Some(extent.clone()),
+                ChunkState::Gone => return None,
+                ChunkState::Loading => {}
             }
             arrived.await;
         }
     }
 
-    fn settle(&self, state: PieceState) {
-        if matches!(state, PieceState::Gone) {
+    fn finish(&self, state: ChunkState) {
+        if matches!(state, ChunkState::Gone) {
             self.discharge();
         }
         *self.state.borrow_mut() = state;
@@ -78,21 +79,21 @@ impl PieceSlot {
     }
 }
 
-impl Drop for PieceSlot {
+impl Drop for ChunkSlot {
     fn drop(&mut self) {
         self.discharge();
     }
 }
 
-/// A piece of a segment, read or being read ahead.
+/// A read-ahead chunk of a segment.
 #[derive(Debug)]
-pub(crate) struct Piece {
+pub(crate) struct ReadAheadChunk {
     pub(crate) segment: SegmentId,
     pub(crate) positions: Range<Position>,
-    pub(crate) slot: Rc<PieceSlot>,
+    pub(crate) slot: Rc<ChunkSlot>,
 }
 
-impl Piece {
+impl ReadAheadChunk {
     pub(crate) fn bytes(&self) -> usize {
         bytes_of(&self.positions)
     }
@@ -102,18 +103,18 @@ fn bytes_of(positions: &Range<Position>) -> usize {
     usize::try_from(positions.end.0 - positions.start.0).unwrap_or(usize::MAX)
 }
 
-/// What a shard has read ahead.
+/// A shard's read-ahead budget and eviction queue.
 #[derive(Debug)]
 pub(crate) struct ReadAhead {
     bytes_max: usize,
     bytes: Rc<Cell<usize>>,
-    /// What has arrived, oldest first.
-    arrived: RefCell<VecDeque<(Duration, Weak<PieceSlot>)>>,
+    /// The chunks that have been read, oldest first.
+    arrived: RefCell<VecDeque<(Duration, Weak<ChunkSlot>)>>,
     clock: Arc<dyn Clock>,
 }
 
 impl ReadAhead {
-    /// A budget of `bytes_max`, and never more than an eighth of the memory.
+    /// Creates a budget of `bytes_max`, capped at an eighth of the arena.
     pub(crate) fn new(
         bytes_max: usize,
         arena_bytes: usize,
@@ -124,55 +125,60 @@ impl ReadAhead {
         Rc::new(ReadAhead { bytes_max, bytes, arrived, clock })
     }
 
-    /// The bytes there and on their way.
+    /// The bytes of the chunks that are ready or in flight.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.get()
     }
 
-    /// The most that is read ahead of one reader: a third. More makes it no faster (ADR-0040).
+    /// The largest read-ahead window of one reader: a third of the budget. A larger one is no
+    /// faster. Source: `docs/design/read-path.md`.
     pub(crate) fn window_bytes_max(&self) -> usize {
         self.bytes_max / 3
     }
 
-    /// Begins a piece for a scan that has `ahead_bytes` already, if the budget has room for it and as much left as the scan has:
-    /// so scans come to equal shares, however many they are (ADR-0040). Pieces that nobody came for make room.
+    /// Reserves budget for a new chunk of a scan that already has `ahead_bytes`, evicting old
+    /// unconsumed chunks if necessary.
+    ///
+    /// The free budget must cover both the chunk and `ahead_bytes`, so that any number of scans
+    /// converge on equal shares. Source: `docs/design/read-path.md`.
     pub(crate) fn begin(
         &self,
         segment: SegmentId,
         positions: Range<Position>,
         ahead_bytes: usize,
-    ) -> Option<Piece> {
+    ) -> Option<ReadAheadChunk> {
         let bytes = bytes_of(&positions);
-        let urgency = if ahead_bytes == 0 { Urgency::Demanded } else { Urgency::Ahead };
+        let priority =
+            if ahead_bytes == 0 { ReadPriority::Demand } else { ReadPriority::Background };
         while self.bytes.get().saturating_add(bytes.max(ahead_bytes)) > self.bytes_max {
-            let too_old = self.clock.now().boottime.checked_sub(PIECE_AGE_MAX)?;
+            let too_old = self.clock.now().boottime.checked_sub(CHUNK_AGE_MAX)?;
             if self.arrived.borrow().front().is_none_or(|(since, _)| *since > too_old) {
                 return None;
             }
             self.evict_oldest();
         }
         self.bytes.set(self.bytes.get() + bytes);
-        let slot = PieceSlot {
-            state: RefCell::new(PieceState::OnItsWay),
-            urgency: Rc::new(Cell::new(urgency)),
+        let slot = ChunkSlot {
+            state: RefCell::new(ChunkState::Loading),
+            priority: Rc::new(Cell::new(priority)),
             arrived: Notify::new(),
             charged_bytes: Cell::new(bytes),
             budget: self.bytes.clone(),
         };
-        Some(Piece { segment, positions, slot: Rc::new(slot) })
+        Some(ReadAheadChunk { segment, positions, slot: Rc::new(slot) })
     }
 
-    /// Reads a piece from its file, in its turn. Nobody may wait for it any more by then.
+    /// Waits for a permit and reads a chunk, unless its scan has been dropped by then.
     pub(crate) async fn load<D: Disk>(
         self: Rc<Self>,
-        source: PieceSource<D>,
+        source: ChunkSource<D>,
         positions: Range<Position>,
-        slot: Weak<PieceSlot>,
+        slot: Weak<ChunkSlot>,
     ) {
         let bytes = bytes_of(&positions);
-        let Some(urgency) = slot.upgrade().map(|slot| slot.urgency.clone()) else { return };
-        let _passage = source.lane.enter_as(bytes, urgency).await;
+        let Some(priority) = slot.upgrade().map(|slot| slot.priority.clone()) else { return };
+        let _permit = source.read_queue.acquire_with_priority(bytes, priority).await;
         if slot.strong_count() == 0 {
             return;
         }
@@ -181,47 +187,48 @@ impl ReadAhead {
             None => None,
         };
         let Some(slot) = slot.upgrade() else { return };
-        // What the disk said is said to the reader: it finds the piece gone, and asks the disk itself.
+        // Errors are not reported here. The reader finds the chunk gone, reads the disk itself and
+        // gets the error.
         match extent.filter(|extent| extent.len() == bytes) {
             Some(extent) => {
-                slot.settle(PieceState::Ready(extent.freeze()));
-                self.note_arrived(&slot);
+                slot.finish(ChunkState::Ready(extent.freeze()));
+                self.record_ready(&slot);
             }
-            None => slot.settle(PieceState::Gone),
+            None => slot.finish(ChunkState::Gone),
         }
         drop((slot, source.file, source.hold));
-        let is_writing = source.lane.has_append_within(2 * GAP_BESIDE_APPENDS);
-        if is_writing && source.runtime.rest_min() <= GAP_BESIDE_APPENDS {
-            source.runtime.rest(GAP_BESIDE_APPENDS).await;
+        let is_writing = source.read_queue.has_append_within(2 * GAP_DURING_APPENDS);
+        if is_writing && source.runtime.rest_min() <= GAP_DURING_APPENDS {
+            source.runtime.rest(GAP_DURING_APPENDS).await;
         }
     }
 
-    fn note_arrived(&self, slot: &Rc<PieceSlot>) {
+    fn record_ready(&self, slot: &Rc<ChunkSlot>) {
         let mut arrived = self.arrived.borrow_mut();
         arrived.retain(|(_, other)| other.strong_count() > 0);
         arrived.push_back((self.clock.now().boottime, Rc::downgrade(slot)));
     }
 
-    /// Lets go of the oldest piece that has arrived. Returns whether there was one.
+    /// Evicts the oldest ready chunk. Returns whether there was one.
     pub(crate) fn evict_oldest(&self) -> bool {
         loop {
             let Some((_, oldest)) = self.arrived.borrow_mut().pop_front() else { return false };
             if let Some(slot) = oldest.upgrade() {
-                slot.settle(PieceState::Gone);
+                slot.finish(ChunkState::Gone);
                 return true;
             }
         }
     }
 }
 
-/// Where a piece is read from, and how.
-pub(crate) struct PieceSource<D: Disk> {
+/// The file and the resources for reading a chunk.
+pub(crate) struct ChunkSource<D: Disk> {
     pub(crate) file: D::File,
     pub(crate) arena: Arena,
     pub(crate) runtime: Rc<dyn Runtime>,
-    pub(crate) lane: Rc<ColdLane>,
-    /// Keeps the file from being recycled meanwhile.
-    pub(crate) hold: SegmentHold,
+    pub(crate) read_queue: Rc<ReadQueue>,
+    /// Prevents the file from being recycled during the read.
+    pub(crate) hold: SegmentPin,
 }
 
 #[cfg(test)]
@@ -236,21 +243,21 @@ mod tests {
         Position(number * MIB)..Position((number + 1) * MIB)
     }
 
-    fn arrive(read_ahead: &ReadAhead, piece: &Piece, arena: &Arena) {
-        let extent = arena.allocate(piece.bytes()).unwrap();
-        piece.slot.settle(PieceState::Ready(extent.freeze()));
-        read_ahead.note_arrived(&piece.slot);
+    fn arrive(read_ahead: &ReadAhead, chunk: &ReadAheadChunk, arena: &Arena) {
+        let extent = arena.allocate(chunk.bytes()).unwrap();
+        chunk.slot.finish(ChunkState::Ready(extent.freeze()));
+        read_ahead.record_ready(&chunk.slot);
     }
 
     #[test]
-    fn budget_is_kept_and_a_piece_nobody_came_for_makes_room() {
+    fn full_budget_evicts_only_old_unconsumed_chunks() {
         let runtime = SimulatedRuntime::new(1);
         let arena = Arena::new(16 << 20);
         let clock = Arc::new(SimulatedClock::new(&runtime));
         let read_ahead = ReadAhead::new(usize::MAX, arena.capacity_bytes(), clock);
         let first = read_ahead.begin(SEGMENT, positions(0), 0).unwrap();
         let second = read_ahead.begin(SEGMENT, positions(1), 0).unwrap();
-        assert!(read_ahead.begin(SEGMENT, positions(2), 0).is_none(), "both are on their way");
+        assert!(read_ahead.begin(SEGMENT, positions(2), 0).is_none(), "both are in flight");
         arrive(&read_ahead, &first, &arena);
         arrive(&read_ahead, &second, &arena);
         assert!(
@@ -258,11 +265,11 @@ mod tests {
             "their readers may still come"
         );
 
-        runtime.run_for(2 * PIECE_AGE_MAX);
+        runtime.run_for(2 * CHUNK_AGE_MAX);
         let third = read_ahead.begin(SEGMENT, positions(2), 0).unwrap();
 
-        assert!(matches!(*first.slot.state.borrow(), PieceState::Gone));
-        assert!(matches!(*second.slot.state.borrow(), PieceState::Ready(_)));
+        assert!(matches!(*first.slot.state.borrow(), ChunkState::Gone));
+        assert!(matches!(*second.slot.state.borrow(), ChunkState::Ready(_)));
         assert_eq!(read_ahead.bytes(), 2 << 20);
         assert_eq!(arena.available_bytes(), 15 << 20);
         drop((first, second, third));
@@ -271,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_that_is_short_is_taken_from_what_has_arrived() {
+    fn memory_pressure_evicts_ready_chunks() {
         let arena = Arena::new(16 << 20);
         let clock = Arc::new(SimulatedClock::new(&SimulatedRuntime::new(1)));
         let read_ahead = ReadAhead::new(2 << 20, arena.capacity_bytes(), clock);
@@ -284,7 +291,7 @@ mod tests {
         assert!(read_ahead.evict_oldest());
         assert!(!read_ahead.evict_oldest());
 
-        assert!(kept.slot.is_settled());
+        assert!(kept.slot.is_done());
         assert_eq!(read_ahead.bytes(), 0);
         assert_eq!(arena.available_bytes(), 16 << 20);
     }

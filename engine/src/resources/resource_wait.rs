@@ -6,24 +6,25 @@ use std::time::Duration;
 use super::file_budget::FileBudget;
 use crate::io::disk::DiskError;
 
-/// How long a task that needs a file descriptor waits before it asks again.
+/// The retry delay when no file descriptor is free.
 pub(crate) const DESCRIPTOR_RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// How long an engine that closes waits for file descriptors, or room on its disk. A partition that got none is left unclean,
-/// and walked by the next open.
+/// How long a closing engine waits for file descriptors or disk space. A partition that times out
+/// stays unclean, and the next open recovers it.
 const CLOSING_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// How long an engine that opens waits while no file can be opened at all: then other parts of the process keep the descriptors.
+/// How long an opening engine waits while it cannot open any file. After that, other parts of the
+/// process must be holding the descriptors.
 const OPENING_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// How long a running engine waits for a file descriptor before it answers the caller with an
-/// error. Partitions that roll together give theirs back within a few syncs.
+/// How long a running engine waits for a file descriptor before it fails the request. Partitions
+/// that roll at the same time release theirs within a few fsyncs.
 const RUNNING_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// How often at most the log says that file descriptors are wanting.
-const WARNING_EVERY: Duration = Duration::from_secs(10);
+/// The minimum interval between warnings about file descriptors.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Since when one operation has been waiting for a file descriptor.
+/// When one operation began to wait for a file descriptor.
 #[derive(Debug, Default)]
 pub(crate) struct DescriptorWait(Option<Duration>);
 
@@ -32,7 +33,7 @@ pub(crate) struct DescriptorWait(Option<Duration>);
 pub(crate) struct ResourceWaits {
     has_opened: Cell<bool>,
     closing_since: Cell<Option<Duration>>,
-    without_files_since: Cell<Option<Duration>>,
+    shortage_since: Cell<Option<Duration>>,
     last_warning: Cell<Option<Duration>>,
     file_budget: Cell<Option<FileBudget>>,
 }
@@ -64,13 +65,14 @@ impl ResourceWaits {
 
     /// Records that a file was opened, or that a recovery advances and will close its files.
     pub(crate) fn note_progress(&self) {
-        self.without_files_since.set(None);
+        self.shortage_since.set(None);
     }
 
-    /// Decides whether an operation that found no descriptor tries again. A running engine always retries once, so that a task which loops does not spin.
+    /// Decides whether an operation that found no descriptor tries again. A running engine always
+    /// retries once, so that a task which loops does not spin.
     pub(crate) fn retries(&self, wait: &mut DescriptorWait, now: Duration) -> bool {
-        let since = self.without_files_since.get().unwrap_or(now);
-        self.without_files_since.set(Some(since));
+        let since = self.shortage_since.get().unwrap_or(now);
+        self.shortage_since.set(Some(since));
         let retries = if self.is_closing() {
             self.may_wait(now)
         } else if self.has_opened.get() {
@@ -86,7 +88,7 @@ impl ResourceWaits {
 
     /// Logs the shortage of descriptors, unless it was logged a moment ago.
     pub(crate) fn warn(&self, error: &DiskError, now: Duration) {
-        if self.last_warning.get().is_none_or(|last| now >= last + WARNING_EVERY) {
+        if self.last_warning.get().is_none_or(|last| now >= last + WARNING_INTERVAL) {
             self.last_warning.set(Some(now));
             tracing::warn!(%error, "no file descriptors are left: raise the limit on open files");
         }

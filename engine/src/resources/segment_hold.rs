@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use crate::id::SegmentId;
 
-/// A counted claim on the file of a segment, from any thread. While one lives the file keeps its bytes: it may
-/// lose its name, but it is not recycled.
+/// A reference-counted pin on a segment's file, usable from any thread. A pinned file may be
+/// unlinked, but is never recycled.
 #[derive(Clone, Debug)]
-pub(crate) struct SegmentHold {
+pub(crate) struct SegmentPin {
     _claim: Arc<SegmentId>,
 }
 
-impl SegmentHold {
-    pub(crate) fn new(claim: Arc<SegmentId>) -> SegmentHold {
-        SegmentHold { _claim: claim }
+impl SegmentPin {
+    pub(crate) fn new(claim: Arc<SegmentId>) -> SegmentPin {
+        SegmentPin { _claim: claim }
     }
 }

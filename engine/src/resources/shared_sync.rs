@@ -1,7 +1,9 @@
-//! How new files and names become durable: a few each by syncs of its own, many by one sync of the file system.
+//! Makes new files and directory entries durable: a few with their own fsyncs, many with one shared
+//! sync of the file system.
 //!
-//! Each sync commits the file system's journal and empties the device's cache: ten thousand partitions that are made, or take
-//! up an epoch, would wait a minute for theirs (ADR-0030).
+//! Each fsync commits the file system's journal and flushes the device's cache. With separate
+//! fsyncs, creating or failing over 10,000 partitions would take a minute. Source:
+//! `docs/design/many-partitions.md`.
 
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
@@ -11,22 +13,23 @@ use tokio::sync::Mutex;
 use super::gauge::Gauge;
 use crate::io::disk::{Disk, DiskError, DiskFile};
 
-/// Files that are synced at a time, each by itself. Who comes then waits for a sync with others: that one waits for what other
-/// programs have written there, too, so a few do without.
-const ALONE_MAX: usize = 8;
+/// The most files that are fsynced individually at once. Further files wait for a shared sync. That
+/// one also waits for other programs' dirty data, so it is avoided for a few files.
+const INDIVIDUAL_SYNCS_MAX: usize = 8;
 
-/// The syncs of new files of a shard.
+/// A shard's syncs of new files.
 #[derive(Debug)]
 pub(crate) struct SharedSyncs<D> {
     disk: D,
     alone: Gauge,
-    /// Files that wait for a joint sync, the one under way included.
+    /// The files waiting for a shared sync, including the sync in flight.
     waiting: RefCell<Vec<PathBuf>>,
-    /// How many have ever waited for one.
+    /// The number of files that have ever joined a shared sync.
     joined: Cell<u64>,
-    /// How many of them the last one was for, and whether it did what they waited for.
+    /// How many of those files the last shared sync covered, and whether it succeeded.
     last: Cell<(u64, bool)>,
-    /// Held during a joint sync. Fair, so all it was for learn how it ended before the next one begins.
+    /// Held during a shared sync. The lock is fair, so every covered file sees the result before
+    /// the next sync starts.
     turn: Mutex<()>,
 }
 
@@ -43,30 +46,32 @@ impl<D: Disk> SharedSyncs<D> {
     }
 
     fn is_quiet(&self) -> bool {
-        self.alone.get() < ALONE_MAX && self.waiting.borrow().is_empty()
+        self.alone.get() < INDIVIDUAL_SYNCS_MAX && self.waiting.borrow().is_empty()
     }
 
-    /// Makes durable what `alone` would: `file`, its name or those above it. With many others one sync does for all; where that
-    /// fails, each is synced by itself, which tells whose fault it is.
+    /// Makes `file` or its directory entries durable, as the closure `alone` would. Under load one
+    /// shared sync replaces many such calls. If that sync fails, each caller runs its own closure,
+    /// which attributes the error to the right file.
     pub(crate) async fn sync_new(
         &self,
         file: &Path,
         alone: impl AsyncFnOnce() -> Result<(), DiskError>,
     ) -> Result<(), DiskError> {
-        if !self.is_quiet() && self.sync_with_others(file).await {
+        if !self.is_quiet() && self.join_shared_sync(file).await {
             return Ok(());
         }
         let _counted = self.alone.enter();
         alone().await
     }
 
-    /// Makes a file durable as [`sync_new`](Self::sync_new) does.
+    /// Fsyncs a file through [`sync_new`](Self::sync_new).
     pub(crate) async fn sync_file(&self, file: &D::File) -> Result<(), DiskError> {
         self.sync_new(file.path(), async || file.sync().await).await
     }
 
-    /// Waits for a sync that begins after this call, and makes it if nobody else has.
-    async fn sync_with_others(&self, file: &Path) -> bool {
+    /// Waits for a shared sync that starts after this call, and runs it if no other task has.
+    /// Returns whether it succeeded.
+    async fn join_shared_sync(&self, file: &Path) -> bool {
         let own = self.joined.get() + 1;
         self.joined.set(own);
         self.waiting.borrow_mut().push(file.to_owned());
@@ -75,14 +80,15 @@ impl<D: Disk> SharedSyncs<D> {
         if own <= until {
             return is_synced;
         }
-        // They stay until it is over: if this caller goes away meanwhile, the next one syncs for them.
+        // The files stay listed until the sync ends, so that the next caller covers them if this
+        // one is cancelled.
         let files = self.waiting.borrow().clone();
         let (count, until) = (files.len(), self.joined.get());
         let synced = self.disk.sync_all(files).await;
         if let Err(error) = &synced
             && !error.is_declined_sync()
         {
-            tracing::warn!(%error, count, "new files are synced one by one");
+            tracing::warn!(%error, count, "the shared sync failed; syncing new files individually");
         }
         self.waiting.borrow_mut().drain(..count);
         self.last.set((until, synced.is_ok()));

@@ -10,14 +10,14 @@ use crate::io::runtime::Runtime;
 /// TaskPool kept for the next work: more are made when they are wanted, and end after it.
 const IDLE_MAX: usize = 256;
 
-/// One task's place for its next work.
-struct Writer<W> {
+/// The slot through which one task receives its next operation.
+struct WriteTask<W> {
     work: Cell<Option<W>>,
     waker: Cell<Option<Waker>>,
 }
 
-impl<W> Writer<W> {
-    fn hand(&self, work: W) {
+impl<W> WriteTask<W> {
+    fn assign(&self, work: W) {
         self.work.set(Some(work));
         if let Some(waker) = self.waker.take() {
             waker.wake();
@@ -36,9 +36,9 @@ impl<W> Writer<W> {
     }
 }
 
-/// The writers of one shard that have nothing to do.
+/// One shard's idle write tasks.
 pub(crate) struct TaskPool<W> {
-    idle: RefCell<Vec<Rc<Writer<W>>>>,
+    idle: RefCell<Vec<Rc<WriteTask<W>>>>,
 }
 
 impl<W> Default for TaskPool<W> {
@@ -48,7 +48,8 @@ impl<W> Default for TaskPool<W> {
 }
 
 impl<W: 'static> TaskPool<W> {
-    /// Passes `work` to `run` on an idle task, or on a new one. Work starts in the order of these calls.
+    /// Passes `work` to `run` on an idle task, or on a new one. Work starts in the order of these
+    /// calls.
     ///
     /// `pool_of` finds this pool in its `owner`. An idle task does not keep the owner alive.
     pub(crate) fn submit<O: 'static>(
@@ -60,10 +61,10 @@ impl<W: 'static> TaskPool<W> {
     ) {
         let idle = pool_of(owner).idle.borrow_mut().pop();
         if let Some(writer) = idle {
-            writer.hand(work);
+            writer.assign(work);
             return;
         }
-        let writer = Rc::new(Writer { work: Cell::new(Some(work)), waker: Cell::default() });
+        let writer = Rc::new(WriteTask { work: Cell::new(Some(work)), waker: Cell::default() });
         let owner = Rc::downgrade(owner);
         runtime.spawn(Box::pin(async move {
             loop {

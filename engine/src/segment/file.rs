@@ -23,15 +23,15 @@ const RECYCLED_EXTENSION: &str = ".recycled";
 
 /// The next step in preallocating a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NextPiece {
+pub(crate) enum FillStep {
     /// Write this many bytes of zeros.
     Zeros(u64),
     /// Reserve the rest of the file without writing it, if the file system supports that.
     Allocated,
 }
 
-impl NextPiece {
-    const ALL: NextPiece = NextPiece::Zeros(u64::MAX);
+impl FillStep {
+    const ALL: FillStep = FillStep::Zeros(u64::MAX);
 }
 
 /// The reason why a segment could not be created. The file is removed. If that fails too, no
@@ -131,7 +131,7 @@ pub async fn make_segment<D: Disk>(
         file.sync().await?;
         disk.sync_directory(directory).await
     };
-    make_segment_paced(disk, directory, header, async |_| NextPiece::ALL, sync).await
+    make_segment_throttled(disk, directory, header, async |_| FillStep::ALL, sync).await
 }
 
 /// Like [`make_segment`], but throttled. After each chunk of zeros it awaits `throttle`, which
@@ -141,11 +141,11 @@ pub async fn make_segment<D: Disk>(
 /// # Errors
 ///
 /// The errors of [`make_segment`].
-pub(crate) async fn make_segment_paced<D: Disk>(
+pub(crate) async fn make_segment_throttled<D: Disk>(
     disk: &D,
     directory: &Path,
     header: &SegmentHeader,
-    throttle: impl AsyncFn(u64) -> NextPiece,
+    throttle: impl AsyncFn(u64) -> FillStep,
     sync: impl AsyncFn(&D::File) -> Result<(), DiskError>,
 ) -> Result<D::File, MakeError> {
     assert!(header.file_bytes.is_multiple_of(BLOCK_BYTES as u64));
@@ -205,7 +205,7 @@ pub async fn reuse_segment<D: Disk>(
 async fn rewrite<D: Disk>(disk: &D, from: &Path, header: &SegmentHeader) -> Result<(), MakeError> {
     let file = disk.open(from, OpenMode::Write).await?;
     let length = file.length().await?.next_multiple_of(BLOCK_BYTES as u64);
-    fill(disk, &file, header, length, async |_| NextPiece::ALL).await?;
+    fill(disk, &file, header, length, async |_| FillStep::ALL).await?;
     Ok(file.sync().await?)
 }
 
@@ -239,18 +239,18 @@ async fn fill<D: Disk>(
     file: &D::File,
     header: &SegmentHeader,
     from: u64,
-    throttle: impl AsyncFn(u64) -> NextPiece,
+    throttle: impl AsyncFn(u64) -> FillStep,
 ) -> Result<(), MakeError> {
     let bytes = BLOCK_BYTES;
     if from < header.file_bytes {
         let zeros = zeros(disk.arena(), header.file_bytes - from);
         let zeros = zeros.ok_or(MakeError::ArenaFull { bytes })?;
-        let (mut filled_bytes, mut chunk) = (from, NextPiece::Zeros(FIRST_CHUNK_BYTES));
+        let (mut filled_bytes, mut chunk) = (from, FillStep::Zeros(FIRST_CHUNK_BYTES));
         while filled_bytes < header.file_bytes {
             let chunk_bytes = match chunk {
-                NextPiece::Zeros(chunk_bytes) => chunk_bytes,
-                NextPiece::Allocated if file.allocate(header.file_bytes).await? => break,
-                NextPiece::Allocated => u64::MAX,
+                FillStep::Zeros(chunk_bytes) => chunk_bytes,
+                FillStep::Allocated if file.allocate(header.file_bytes).await? => break,
+                FillStep::Allocated => u64::MAX,
             };
             let end = header.file_bytes.min(filled_bytes.saturating_add(chunk_bytes));
             write_zeros(file, &zeros, Position(filled_bytes), Position(end)).await?;

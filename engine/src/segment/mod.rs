@@ -27,18 +27,18 @@ pub(crate) use closing::missing_bytes;
 pub use closing::{
     CloseSegmentError, close_segment, load_footer, load_index, rebuild_footer, write_footer,
 };
+pub(crate) use file::{FillStep, make_segment_throttled};
 pub use file::{
     MakeError, OpenSegmentError, is_recycled_name, make_segment, open_segment, recycled_path,
     reuse_segment, segment_id_of_name, segment_path,
 };
-pub(crate) use file::{NextPiece, make_segment_paced};
 pub use index::SparseIndex;
 pub use mapped::SegmentMap;
 pub use reader::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadAnswer, SegmentReadError,
     SegmentReader, Sharing,
 };
-pub(crate) use reader::{READ_BYTES_MIN, piece_bytes_for};
+pub(crate) use reader::{READ_BYTES_MIN, chunk_bytes_for};
 pub use scan::{CorruptRange, ScanError, ScanRange, ScanReport, Tail, scan_segment};
 pub use survey::{DurableClaim, durable_claim};
 pub use writer::{ReservedWrite, SegmentFull, SegmentWriter};

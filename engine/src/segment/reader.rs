@@ -181,12 +181,12 @@ impl<D: Disk> SegmentReader<D> {
     ///
     /// [`SegmentReadError`]: nothing was read.
     pub async fn read(&self, read: SegmentRead) -> Result<SegmentReadAnswer, SegmentReadError> {
-        self.read_in_pieces(read, piece_bytes_for(&read)).await
+        self.read_in_chunks(read, chunk_bytes_for(&read)).await
     }
 
     /// Like [`read`](Self::read), for a caller who knows that the target is within `first_bytes` of
     /// the cursor. This avoids a second disk read for the rest of a large group.
-    pub(crate) async fn read_in_pieces(
+    pub(crate) async fn read_in_chunks(
         &self,
         read: SegmentRead,
         first_bytes: usize,
@@ -210,7 +210,7 @@ impl<D: Disk> SegmentReader<D> {
             cursor = plan.cursor;
             match plan.stop {
                 PlanStop::NeedsBytes(bytes) if moved || bytes > chunk_bytes => {
-                    chunk_bytes = piece_bytes_for(&read).max(bytes);
+                    chunk_bytes = chunk_bytes_for(&read).max(bytes);
                 }
                 PlanStop::Damaged { positions, offsets } => {
                     return Err(self.corrupt(positions, offsets));
@@ -342,7 +342,7 @@ impl<D: Disk> SegmentReader<D> {
 
 /// Returns the size of a disk read: the requested bytes, plus the groups skipped between the cursor
 /// and the target.
-pub(crate) fn piece_bytes_for(read: &SegmentRead) -> usize {
+pub(crate) fn chunk_bytes_for(read: &SegmentRead) -> usize {
     read.bytes_max.saturating_add(READ_BYTES_MIN).clamp(READ_BYTES_MIN, READ_BYTES_MAX)
 }
 

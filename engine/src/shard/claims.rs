@@ -1,4 +1,5 @@
-//! Partitions that are being created or deleted: many at a time, but each by one.
+//! Per-partition locks for creating, reopening and deleting. Different partitions proceed
+//! concurrently.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -7,14 +8,14 @@ use tokio::sync::Notify;
 
 use crate::id::PartitionId;
 
-/// The ids that somebody holds.
+/// The partition ids that are locked.
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     held: RefCell<BTreeSet<PartitionId>>,
     freed: Notify,
 }
 
-/// Nobody else creates or deletes the partition until this drops.
+/// A guard that prevents other tasks from creating, reopening or deleting the partition.
 #[derive(Debug)]
 pub(super) struct Claim<'c> {
     claims: &'c Claims,
@@ -22,7 +23,7 @@ pub(super) struct Claim<'c> {
 }
 
 impl Claims {
-    /// Waits until nobody holds `id`, and holds it.
+    /// Locks `id`, waiting until it is free.
     pub(super) async fn claim(&self, id: PartitionId) -> Claim<'_> {
         loop {
             let freed = self.freed.notified();
@@ -37,7 +38,7 @@ impl Claims {
         self.held.borrow().contains(id)
     }
 
-    /// Waits until nobody holds anything.
+    /// Waits until no id is locked.
     pub(super) async fn all_freed(&self) {
         loop {
             let freed = self.freed.notified();

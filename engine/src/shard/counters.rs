@@ -1,4 +1,4 @@
-//! What a shard counts; written by its thread alone, read by anybody.
+//! A shard's counters. Only the shard's thread writes them; any thread may read them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +10,15 @@ use crate::partition::{Counter, LogCounters};
 #[derive(Debug, Default)]
 pub(crate) struct ShardCounters {
     pub(crate) log: Arc<LogCounters>,
-    /// Turns of the shard's loop.
+    /// Iterations of the shard's loop.
     pub(crate) turns: Counter,
-    /// The last and the longest time a no-op took through the ring, in microseconds.
+    /// The latency of the watchdog's last no-op through the ring, in microseconds. The next field
+    /// is the maximum.
     pub(crate) turn_last_us: Counter,
     pub(crate) turn_longest_us: Counter,
-    /// When that was, in microseconds of CLOCK_BOOTTIME; 0 before the first.
+    /// When the last no-op completed, in microseconds of CLOCK_BOOTTIME; 0 before the first.
     turned_us: Counter,
-    /// One more than the core its thread is kept on; 0 for none.
+    /// The core that the thread is pinned to, plus one; 0 if it is not pinned.
     core: Counter,
 }
 
@@ -38,7 +39,7 @@ impl ShardCounters {
         self.turned_us.set(micros(now.boottime));
     }
 
-    /// Tells whether the shard has not turned for longer than `limit`.
+    /// Returns whether the shard is stalled: its watchdog has not run for longer than `limit`.
     pub(crate) fn stands_still(&self, now: ClockReading, limit: Duration) -> bool {
         let turned = Duration::from_micros(self.turned_us.get());
         !turned.is_zero() && now.boottime.saturating_sub(turned) > limit

@@ -1,17 +1,17 @@
-//! How much a shard takes in before it lets the ring submit, and the requests that wait for the next turn.
+//! Limits the bytes that a shard accepts per loop iteration, and defers further requests in order.
 //!
-//! Nothing reaches the device while the thread works. Were megabytes of batches copied in one go, the device would be idle
-//! meanwhile, and the thread while they are written (ADR-0036). Requests never change their order here.
+//! Nothing is submitted to the device during an iteration. If one copied megabytes, the device
+//! would idle during the copy and the thread during the write. Source: `docs/design/read-path.md`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
 use super::request::Request;
 
-/// The bytes of batches after which a turn ends: a group of the longest kind that is gathered.
-const TURN_BYTES: usize = 256 << 10;
+/// The batch bytes after which a loop iteration ends: the size of the largest buffered group.
+const ITERATION_BYTES_MAX: usize = 256 << 10;
 
-/// What has come in since the last turn ended.
+/// The bytes accepted in this loop iteration, and the deferred requests.
 #[derive(Debug, Default)]
 pub(super) struct Intake {
     taken_bytes: Cell<usize>,
@@ -20,10 +20,11 @@ pub(super) struct Intake {
 }
 
 impl Intake {
-    /// Notes a batch or a reservation of `bytes`. The turn is full when one more like it would be too much, so that no group is begun for it.
+    /// Counts a batch or reservation of `bytes`. The iteration is full if another of that size
+    /// would exceed the limit, so that no new group is opened for it.
     pub(super) fn note_batch(&self, bytes: usize) {
         self.taken_bytes.set(self.taken_bytes.get().saturating_add(bytes));
-        self.is_full.set(self.taken_bytes.get().saturating_add(bytes) > TURN_BYTES);
+        self.is_full.set(self.taken_bytes.get().saturating_add(bytes) > ITERATION_BYTES_MAX);
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -35,8 +36,10 @@ impl Intake {
         self.is_full.set(false);
     }
 
-    /// Takes a request, and returns the one to handle now: itself while the turn has room and none waits, the oldest where more than
-    /// `deferred_max` would wait. So a call on the shard's own thread never meets a full queue.
+    /// Returns the request to handle now, if any: `request` itself if the iteration has capacity
+    /// and nothing is deferred. Otherwise it is deferred, and the oldest request is returned if
+    /// more than `deferred_max` are waiting. A call on the shard's own thread therefore never finds
+    /// the queue full.
     pub(super) fn pass(&self, request: Request, deferred_max: usize) -> Option<Request> {
         let mut deferred = self.deferred.borrow_mut();
         if deferred.is_empty() && !self.is_full() {

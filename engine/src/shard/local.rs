@@ -1,33 +1,34 @@
-//! The shards that live on the current thread, so that calls made there skip the mailbox.
+//! A thread-local registry of shards, so that calls on a shard's own thread bypass the mailbox.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::request::Request;
 
-/// Takes requests on the shard's own thread.
+/// Accepts requests on the shard's own thread.
 pub(crate) trait LocalShard {
-    /// Handles one request, now or behind those that wait for the next turn.
+    /// Handles one request, now or after those deferred to the next loop iteration.
     fn dispatch(self: Rc<Self>, request: Request);
 }
 
-/// Tells shards apart across engines.
+/// Identifies a shard across all engines of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ShardKey(pub(crate) u64);
 
 thread_local! {
-    // One entry a shard; in simulation one thread has several.
-    static SHARDS: RefCell<Vec<(ShardKey, Rc<dyn LocalShard>)>> = const { RefCell::new(Vec::new()) };
+    // One entry per shard. In simulation, one thread runs several shards.
+    static SHARDS: RefCell<Vec<(ShardKey, Rc<dyn LocalShard>)>> =
+        const { RefCell::new(Vec::new()) };
 }
 
-/// Returns the shard if it lives on this thread.
+/// Returns the shard if it runs on this thread.
 pub(crate) fn find(key: ShardKey) -> Option<Rc<dyn LocalShard>> {
     SHARDS.with_borrow(|shards| {
         shards.iter().find(|(other, _)| *other == key).map(|(_, shard)| shard.clone())
     })
 }
 
-/// Keeps a shard findable on this thread until dropped.
+/// Keeps a shard in this thread's registry until dropped.
 #[derive(Debug)]
 pub(crate) struct Registration(ShardKey);
 
@@ -40,7 +41,7 @@ impl Registration {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        // Taken out first: dropping the shard may run code that looks here.
+        // Remove the entry first, because the shard's destructor may access the registry.
         let gone = SHARDS.try_with(|shards| {
             let mut shards = shards.borrow_mut();
             let place = shards.iter().position(|(key, _)| *key == self.0)?;

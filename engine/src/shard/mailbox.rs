@@ -1,6 +1,7 @@
-//! The bounded queue through which other threads reach a shard, and the waker that ends its park.
+//! The bounded, lock-free queue through which other threads send requests to a shard, and the waker
+//! that unparks it.
 //!
-//! No lock, no growth. Once ended, every request in it or coming later is answered `Closed`.
+//! Once the mailbox has ended, every queued or later request fails with `Closed`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -12,25 +13,25 @@ use crossbeam::queue::ArrayQueue;
 use super::report::{CloseError, ShardReport};
 use super::request::{Reply, Request};
 
-/// What became of a request that was sent.
+/// The result of sending a request.
 #[derive(Debug)]
 pub(crate) enum Sent {
-    /// It waits in the mailbox, or has been answered.
+    /// The request is queued, or has already failed with `Closed`.
     Taken,
-    /// The mailbox is full; the request is gone.
+    /// The mailbox is full, and the request was dropped.
     Full,
 }
 
-/// One shard's mailbox, shared by everybody who has a handle.
+/// One shard's mailbox, shared by all handles.
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     requests: ArrayQueue<Request>,
     shard: Arc<AtomicWaker>,
     close_asked: AtomicBool,
-    /// Who wants to hear how the close went. Locked once or twice in the life of a shard.
+    /// The callers that are waiting for the close report. Locked only around the shard's close.
     closers: Mutex<Vec<Reply<ShardReport, CloseError>>>,
     ended: AtomicBool,
-    /// The runtime of the shard's thread: as it leaves it waits for what blocks in there.
+    /// The shard thread's runtime, which waits for its blocking tasks when it shuts down.
     runtime: OnceLock<tokio::runtime::Id>,
 }
 
@@ -46,15 +47,15 @@ impl Mailbox {
         }
     }
 
-    /// Notes the runtime of the shard, which calls this. A simulated one has none.
+    /// Records the current runtime. The shard calls this; a simulated shard has no runtime.
     pub(crate) fn note_runtime(&self) {
         if let Ok(handle) = tokio::runtime::Handle::try_current() {
             self.runtime.get_or_init(|| handle.id());
         }
     }
 
-    /// Tells whether the caller runs on the shard's runtime, its threads for what blocks included.
-    pub(crate) fn is_of_runtime(&self) -> bool {
+    /// Returns whether the caller runs on the shard's runtime, including its blocking threads.
+    pub(crate) fn is_on_shard_runtime(&self) -> bool {
         let own = tokio::runtime::Handle::try_current().map(|handle| handle.id()).ok();
         own.is_some() && own.as_ref() == self.runtime.get()
     }
@@ -67,15 +68,16 @@ impl Mailbox {
         }
     }
 
-    /// Queues a request, or gives it back when the mailbox is full.
-    #[expect(clippy::result_large_err, reason = "whoever meets a full mailbox tries again with it")]
+    /// Queues a request, or returns it if the mailbox is full.
+    #[expect(clippy::result_large_err, reason = "the caller retries with the returned request")]
     pub(crate) fn offer(&self, request: Request) -> Result<(), Request> {
         if self.ended.load(Ordering::Acquire) {
             request.refuse_closed();
             return Ok(());
         }
         self.requests.push(request)?;
-        // The shard may have ended between the check and the push: then nobody else will look again.
+        // The shard may have ended between the check and the push, and would never see this
+        // request.
         if self.ended.load(Ordering::Acquire) {
             self.refuse_all();
         }
@@ -88,17 +90,18 @@ impl Mailbox {
         self.requests.pop()
     }
 
-    /// Tells whether nothing waits.
+    /// Returns whether no request is queued.
     pub(crate) fn is_empty(&self) -> bool {
         self.requests.is_empty()
     }
 
-    /// Notes whom to wake. Look into the mailbox once more afterwards, before parking.
+    /// Registers the shard's waker. Check the mailbox again afterwards, before parking.
     pub(crate) fn register(&self, waker: &Waker) {
         self.shard.register(waker);
     }
 
-    /// Asks the shard to close; never fails for lack of room. Dropped unanswered if the shard has ended.
+    /// Asks the shard to close, even if the mailbox is full. If the shard has already ended,
+    /// `reply` is dropped.
     pub(crate) fn ask_to_close(&self, reply: Option<Reply<ShardReport, CloseError>>) {
         self.closers().extend(reply);
         self.close_asked.store(true, Ordering::Release);
@@ -108,28 +111,28 @@ impl Mailbox {
         self.shard.wake();
     }
 
-    /// Takes everybody who wants to hear how the close went.
+    /// Takes the reply channels that are waiting for the close report.
     pub(crate) fn take_closers(&self) -> Vec<Reply<ShardReport, CloseError>> {
         std::mem::take(&mut self.closers())
     }
 
-    /// Tells whether somebody asked the shard to close.
+    /// Returns whether a close has been requested.
     pub(crate) fn is_close_asked(&self) -> bool {
         self.close_asked.load(Ordering::Acquire)
     }
 
-    /// Ends the mailbox: everything in it, and everything to come, is refused.
+    /// Ends the mailbox: all queued and later requests fail with `Closed`.
     pub(crate) fn end(&self) {
         self.ended.store(true, Ordering::Release);
         self.refuse_all();
     }
 
-    /// What shards and their partitions wake the loop by.
+    /// The waker of the shard's loop.
     pub(crate) fn waker(&self) -> Arc<AtomicWaker> {
         self.shard.clone()
     }
 
-    /// Tells whether the shard has ended.
+    /// Returns whether the shard has ended.
     pub(crate) fn is_ended(&self) -> bool {
         self.ended.load(Ordering::Acquire)
     }
@@ -145,7 +148,7 @@ impl Mailbox {
     }
 }
 
-/// Ends the mailbox when the shard's thread leaves, however it leaves.
+/// Ends the mailbox when the shard's thread exits, even by a panic.
 #[derive(Debug)]
 pub(crate) struct EndOnDrop(pub(crate) Arc<Mailbox>);
 

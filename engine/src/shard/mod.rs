@@ -1,25 +1,26 @@
-//! A shard: one thread's mailbox, loop and partitions. Nothing here knows what is in a log.
+//! A shard: one thread with its mailbox, its event loop and its partitions. It dispatches requests,
+//! and knows nothing about a log's contents.
 
 mod claims;
-mod copies;
 mod counters;
-mod creating;
+mod create;
 mod intake;
 mod local;
 mod mailbox;
-mod promising;
+mod promise;
 mod record;
-mod replicating;
+mod replica_list;
+mod replicate;
 mod report;
 mod request;
 #[expect(clippy::module_inception, reason = "the folder's main type is its namesake")]
 mod shard;
 
-pub(crate) use copies::{CopyListError, listed_copies};
 pub(crate) use counters::ShardCounters;
 pub(crate) use local::{ShardKey, find as find_local};
 pub(crate) use mailbox::{EndOnDrop, Mailbox, Sent};
 pub(crate) use record::PartitionRecord;
+pub(crate) use replica_list::{ReplicaListError, listed_replicas};
 pub(crate) use report::ShardReport;
 pub use report::{CloseError, CreateError, PartitionOpened};
 pub(crate) use request::{Change, OnOpened, PromiseAnswer, Request, Task};

@@ -1,4 +1,4 @@
-//! What every thread may know of a partition without asking its shard.
+//! The information about a partition that any thread can read without asking its shard.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What shards report of opening, creating and closing.
+//! The reports and errors of opening, creating and closing.
 
 use std::sync::Arc;
 
@@ -6,25 +6,25 @@ use crate::id::{Offset, PartitionId, PartitionName};
 use crate::io::disk::DiskError;
 use crate::partition::{OpenLogError, Recovery, SetAsideReason};
 
-/// What one partition looked like when it had been opened.
+/// The state of one partition when the engine opened it.
 #[derive(Clone, Debug)]
 pub struct PartitionOpened {
     /// The partition.
     pub id: PartitionId,
-    /// Its name.
+    /// The partition's name.
     pub name: PartitionName,
-    /// Where it ends.
+    /// The offset that the next record will get.
     pub log_end: Offset,
-    /// What had to be recovered; `None` after a clean close.
+    /// What recovery did, or `None` if the partition had been closed cleanly.
     pub recovery: Option<Recovery>,
 }
 
-/// What one shard did when it closed.
+/// The result of closing one shard.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ShardReport {
-    /// Partitions marked clean.
+    /// The number of partitions that were closed cleanly.
     pub(crate) clean: usize,
-    /// Partitions that could not be marked clean; the next open walks them.
+    /// The partitions that could not be marked clean. The next open recovers them.
     pub(crate) unclean: Vec<PartitionId>,
 }
 
@@ -32,50 +32,51 @@ pub(crate) struct ShardReport {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CreateError {
-    /// Another partition has the name.
+    /// Another partition already has this name.
     #[error("the name {name} belongs to partition {id}")]
     NameTaken {
-        /// The name.
+        /// The requested name.
         name: PartitionName,
-        /// Who has it.
+        /// The partition that has the name.
         id: PartitionId,
     },
     /// Several partitions of a standalone directory have the name, for example after a stream was
     /// restored from a backup. Each can still be read and deleted by its id.
     #[error(
-        "{} partitions are named {name}: {}; delete all but one, or move their directories out of streams/",
+        "{} partitions are named {name}: {}; delete all but one, or move their directories out of \
+         streams/",
         ids.len(), ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     )]
     NameAmbiguous {
-        /// The name.
+        /// The requested name.
         name: PartitionName,
-        /// The partitions that have it.
+        /// The partitions that have the name.
         ids: Vec<PartitionId>,
     },
     /// The id and the name have different indexes.
     #[error("partition {id} cannot be named {name}: the id and the name must have the same index")]
     IndexMismatch {
-        /// The name.
+        /// The requested name.
         name: PartitionName,
-        /// The id.
+        /// The requested id.
         id: PartitionId,
     },
-    /// The id belongs to another name, or its stream id to another stream.
+    /// The id is in use under another name, or its stream id belongs to another stream.
     #[error("the stream id of {id} belongs to {name}; give each stream an id of its own")]
     IdTaken {
-        /// The id that was asked for.
+        /// The requested id.
         id: PartitionId,
-        /// A partition that has the stream id.
+        /// The name of a partition that has the stream id.
         name: PartitionName,
     },
     /// No partition has the id; it may have been deleted.
     #[error("there is no partition {id}")]
     UnknownId {
-        /// The id.
+        /// The requested id.
         id: PartitionId,
     },
-    /// The files of a closed or stopped partition cannot be understood. They were left where they
-    /// are.
+    /// A closed or stopped partition could not be reopened, because its files are invalid. They
+    /// were left untouched.
     #[error("partition {id} cannot be opened again: {reason}")]
     NotReopened {
         /// The partition.
@@ -83,51 +84,54 @@ pub enum CreateError {
         /// What is wrong with its files.
         reason: SetAsideReason,
     },
-    /// The process has no file descriptors left. Try again once it has.
+    /// The process has no free file descriptors. Retry once it has some.
     #[error("{error}; raise the limit on open files, or close partitions that are not in use")]
     TooFewFiles {
-        /// What the system said.
+        /// The error from the operating system.
         error: Arc<DiskError>,
     },
-    /// There is no such partition, and under a coordinator only it creates them.
+    /// The partition is not on this node. In a cluster, only the coordinator creates partitions.
     #[error("there is no partition {name} on this node")]
     Unknown {
-        /// The name.
+        /// The requested name.
         name: PartitionName,
     },
-    /// The partition exists but was set aside at open.
-    #[error("partition {id} was set aside; see the report of the open")]
+    /// The partition exists, but is offline because the engine could not open it. The open report
+    /// has the reason.
+    #[error("partition {id} is offline because it failed to open; see the engine's open report")]
     SetAside {
         /// The partition.
         id: PartitionId,
     },
-    /// This storage had a copy whose files are gone, and an empty one in its place would be taken for it. Bring its
-    /// directory back and open the engine again, or have the others do without it
+    /// This storage had a replica of the partition, but its files are missing. An empty replacement
+    /// is refused, because other nodes would mistake it for the original.
+    ///
+    /// Restore the directory and open the engine again, or remove the replica from its replica set
     /// ([`Gate::remove_copy`](crate::engine::Gate::remove_copy)).
-    #[error("the copy of partition {id} that was here is gone")]
+    #[error("this node's replica of partition {id} is missing")]
     Missing {
         /// The partition.
         id: PartitionId,
     },
-    /// A partition was set aside at open that has the name, or had it as far as can be told: a new one would hide its
-    /// records.
+    /// An offline partition has this name, or may have it. A new partition would hide its records.
     #[error(
-        "{name} may be what was set aside at {}; open the engine again once that can be read, restore it from a \
-         copy, or move it away to start {name} anew", path.display()
+        "{name} may be the offline partition at {}; open the engine again once that is readable, \
+         restore it from a backup, or move it away to create a new {name}",
+        path.display()
     )]
     NameSetAside {
-        /// The name.
+        /// The requested name.
         name: PartitionName,
-        /// Where the partition lies.
+        /// The directory of the offline partition.
         path: std::path::PathBuf,
     },
-    /// The mailbox is full.
+    /// The shard's mailbox is full, or the shard is at another limit. Retry after `retry_after`.
     #[error("the shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.
         retry_after: std::time::Duration,
     },
-    /// The device failed or is full.
+    /// An I/O operation failed, or the disk is full.
     #[error("{0}")]
     Disk(Arc<DiskError>),
     /// The engine is closed.
@@ -153,21 +157,21 @@ impl CreateError {
             OpenLogError::Newer { source, .. }
             | OpenLogError::NewerData { source, .. }
             | OpenLogError::Promises { source, .. }
-            | OpenLogError::Copies { source, .. } => {
+            | OpenLogError::ReplicaList { source, .. } => {
                 CreateError::NotReopened { id, reason: SetAsideReason::NewerVersion(source) }
             }
         }
     }
 }
 
-/// Why an engine did not close in order. Acknowledged data is safe all the same.
+/// Why an engine did not close cleanly. Records that were acknowledged as durable are still safe.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CloseError {
-    /// A shard's thread ended before, by a panic.
-    #[error("a shard had ended before")]
+    /// A shard's thread had already exited because of a panic.
+    #[error("a shard's thread had already exited")]
     ShardEnded,
-    /// Somebody else is closing it.
-    #[error("the engine is being closed already")]
+    /// Another caller is already closing the engine.
+    #[error("the engine is already being closed")]
     AlreadyClosing,
 }

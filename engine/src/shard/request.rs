@@ -1,4 +1,4 @@
-//! What can be asked of a shard, each request with the place its answer goes to.
+//! The requests that a shard handles, each with its reply channel.
 
 use std::any::Any;
 use std::path::PathBuf;
@@ -23,14 +23,14 @@ use crate::segment::PayloadCheck;
 use super::record::PartitionRecord;
 use super::report::CreateError;
 
-/// Where one answer goes.
+/// The reply channel of one request.
 pub(crate) type Reply<T, E> = oneshot::Sender<Result<T, E>>;
 
-/// The number of a partition on its shard, never reused while the engine is open.
+/// A partition's index on its shard. It is never reused while the engine is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Slot(pub(crate) usize);
 
-/// A change of a partition other than an append.
+/// A change to a partition other than an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     /// Drop the prefix below the offset.
@@ -39,30 +39,29 @@ pub(crate) enum Change {
     Truncate(Offset),
     /// Close the active segment.
     Roll,
-    /// Let expired segments go.
+    /// Delete the expired segments.
     ApplyRetention,
-    /// Take other settings from here on.
+    /// Replace the settings.
     Alter(PartitionSettings),
-    /// Drain and mark clean; the partition takes nothing more.
+    /// Drain the partition, mark it clean and reject further requests.
     Close,
 }
 
-/// Makes a task on the shard's thread, from the shard's `Environment` as [`Any`].
+/// Builds a task on the shard's thread, given the shard's `Environment` as [`Any`].
 pub(crate) type Task = Box<dyn FnOnce(&dyn Any) -> LocalFuture<()> + Send>;
 
-/// Called on the shard's thread with a partition that was created or reopened, or with the reason
-/// why not.
+/// Called on the shard's thread with the result of creating or reopening a partition.
 pub(crate) type OnOpened = Box<dyn FnOnce(Result<Arc<PartitionRecord>, CreateError>) + Send>;
 
 /// Called on the shard's thread once a partition is deleted. Returns whether its stream id is
 /// unused from now on.
 pub(crate) type OnDeleted = Box<dyn FnOnce() -> bool + Send>;
 
-/// The answer to a request for a promise.
+/// The result of one promise request.
 #[derive(Debug)]
 pub(crate) struct PromiseAnswer {
     pub(crate) promised: Result<Promised, PromiseError>,
-    /// The partition, if it is here now.
+    /// The partition, if it now exists on this shard.
     pub(crate) record: Option<Arc<PartitionRecord>>,
 }
 
@@ -124,17 +123,17 @@ pub(crate) enum Request {
         grant: Box<Grant>,
         reply: Reply<GrantOutcome, GrantError>,
     },
-    /// The answers come in the order of the requests.
+    /// The results are in request order.
     Promise {
         requests: Vec<PromiseRequest>,
         reply: oneshot::Sender<Vec<PromiseAnswer>>,
     },
-    /// Answers with the partition, which may have had to be made for its promise.
+    /// Replies with the partition, which may have been created to hold the promise.
     RemoveCopy {
         request: Box<PromiseRequest>,
         reply: Reply<Arc<PartitionRecord>, PromiseError>,
     },
-    /// The answers come in the order of the partitions.
+    /// The results are in the order of the partitions.
     Terms {
         partitions: Vec<PartitionId>,
         reply: oneshot::Sender<Vec<Option<HeldTerm>>>,
@@ -149,7 +148,7 @@ pub(crate) enum Request {
         slot: Slot,
         reply: Reply<GrantOutcome, SelfElectError>,
     },
-    /// What another replica says. Answers go to the outbox.
+    /// Messages from another replica. Replies go to the outbox.
     Replicate {
         messages: Vec<Message>,
         outbox: Arc<Outbox>,
@@ -160,18 +159,19 @@ pub(crate) enum Request {
         reply: Reply<Offset, GrantError>,
     },
     Spawn(Task),
-    /// No partition needs the journals and shared promises of earlier runs any more. Damaged journals are kept aside.
-    RetireJournals {
+    /// Deletes the journals and promise batches of earlier incarnations, which no partition needs
+    /// any more. Damaged journals are moved to `set-aside/`.
+    RemoveOldJournals {
         damaged: Vec<JournalId>,
         whole: Vec<JournalId>,
-        ledgers: Vec<PathBuf>,
+        promise_batches: Vec<PathBuf>,
     },
 }
 
 impl Request {
-    /// Answers a request that will not be looked at because the shard is closed.
+    /// Fails a request because the shard is closed.
     pub(crate) fn refuse_closed(self) {
-        // A receiver that is gone wanted no answer.
+        // Send errors are ignored: they only mean that the caller is no longer waiting.
         match self {
             Request::Append { reply, .. } => reply.send(Err(AppendError::Closed)),
             Request::Reserve { reply, .. } => reply.send(Err(AppendError::Closed)),
@@ -195,10 +195,10 @@ impl Request {
             }
             Request::Learners { reply, .. } => drop(reply.send(Err(GrantError::Closed))),
             Request::SelfElect { reply, .. } => drop(reply.send(Err(SelfElectError::Closed))),
-            // The connection ends with the engine.
+            // The connection closes with the engine.
             Request::Replicate { outbox, .. } => outbox.close(),
             // The next open finds the journals again.
-            Request::Spawn(_) | Request::RetireJournals { .. } => {}
+            Request::Spawn(_) | Request::RemoveOldJournals { .. } => {}
         }
     }
 }
@@ -224,7 +224,7 @@ impl std::fmt::Debug for Request {
             Request::SelfElect { .. } => "SelfElect",
             Request::Learners { .. } => "Learners",
             Request::Spawn(_) => "Spawn",
-            Request::RetireJournals { .. } => "RetireJournals",
+            Request::RemoveOldJournals { .. } => "RetireJournals",
         })
     }
 }

@@ -1,4 +1,6 @@
-//! The loop of a shard: takes requests, lets partitions submit once a turn, and parks. It never spins.
+//! A shard's event loop. Each iteration handles requests, lets the affected partitions submit their
+//! writes, and sends replication messages. An idle shard parks; it polls only briefly, for a short
+//! write.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -14,12 +16,12 @@ use futures_util::stream::{self, StreamExt};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::claims::Claims;
-use super::copies::{Copies, FoundCopies};
 use super::counters::ShardCounters;
 use super::intake::Intake;
 use super::local::{LocalShard, Registration, ShardKey};
 use super::mailbox::Mailbox;
 use super::record::PartitionRecord;
+use super::replica_list::{FoundReplicas, ReplicaList};
 use super::report::{PartitionOpened, ShardReport};
 use super::request::{Change, Reply, Request, Slot};
 use crate::format::Identity;
@@ -33,10 +35,11 @@ use crate::partition::{
     OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, find_partitions,
 };
 
-/// Partitions closed at the same time: they share syncs.
+/// The number of partitions that close concurrently, so that they share fsyncs.
 const CLOSED_AT_ONCE: usize = 64;
 
-/// Partitions created at the same time: each has a file open, and they share syncs.
+/// The number of partitions that are created concurrently. They share fsyncs, and each keeps a file
+/// open.
 pub(super) const CREATED_AT_ONCE: usize = 256;
 
 /// How often the watchdog sends a no-op through the ring.
@@ -45,27 +48,27 @@ const WATCHDOG_EVERY: Duration = Duration::from_millis(100);
 /// Watchdog rounds between two samples of replica lag: 0.5 s.
 const LAG_EVERY: u32 = 5;
 
-/// Watchdog rounds between two looks at damaged segments: 1 s.
+/// Watchdog rounds between two checks for damaged segments: 1 s.
 const REPAIR_EVERY: u32 = 10;
 
-/// Watchdog rounds between two looks at retention: 10 s.
+/// Watchdog rounds between two retention passes: 10 s.
 const RETENTION_EVERY: u32 = 100;
 
-/// The shard a partition belongs to. Partitions of one stream spread evenly.
+/// Returns the shard that a partition belongs to. The partitions of one stream are spread evenly.
 pub(crate) fn shard_of(id: &PartitionId, shards: usize) -> usize {
     let stream = id.stream.0 % shards as u128;
     let place = (stream + u128::from(id.index.0)) % shards as u128;
     usize::try_from(place).expect("below the number of shards")
 }
 
-/// What a shard is made from.
+/// The configuration of one shard.
 #[derive(Debug)]
 pub(crate) struct ShardSetup {
     pub(crate) index: usize,
     pub(crate) shards: usize,
     /// How many partitions are opened at a time.
     pub(crate) opened_at_once: usize,
-    /// `None` where files may not be those of this process, as in a simulation.
+    /// `None` if files do not use this process's descriptors, as in a simulation.
     pub(crate) file_budget: Option<FileBudget>,
     pub(crate) key: ShardKey,
     pub(crate) mailbox: Arc<Mailbox>,
@@ -82,59 +85,61 @@ pub(crate) struct ShardOpened {
     pub(crate) records: Vec<Arc<PartitionRecord>>,
     pub(crate) partitions: Vec<PartitionOpened>,
     pub(crate) set_aside: Vec<SetAside>,
-    /// The partitions among them.
+    /// The entries of `set_aside` that are whole partitions, which are offline.
     pub(crate) refused: Vec<(PartitionId, SetAside)>,
     /// Deleted partitions whose stream id is still in use.
     pub(crate) deleted: Vec<PartitionId>,
     /// Whether a partition was ever created in the directory.
     pub(crate) had_streams: bool,
-    /// Copies that were here and are not.
+    /// The listed replicas whose files are missing.
     pub(crate) missing: Vec<PartitionId>,
-    /// The journals of earlier runs: not needed once all shards have opened.
+    /// The journals of earlier incarnations, which can be deleted once all shards have opened.
     pub(crate) stale_journals: Vec<JournalId>,
-    /// But for these, which may hold something of a partition that was refused.
+    /// The journals that must be kept, because they may hold groups of an offline partition.
     pub(crate) needed_journals: Vec<JournalId>,
-    /// What is wrong with those that a partition needed.
+    /// The damage found in the journals that were replayed.
     pub(crate) journal_faults: Vec<JournalFault>,
-    /// Promises of earlier runs that partitions gave together: in their checkpoints once all shards have opened.
-    pub(crate) stale_ledgers: Vec<PathBuf>,
-    /// All of these are needed again: a partition found no room for its checkpoint.
-    pub(crate) has_unstored: bool,
-    /// Lists of copies of earlier runs, replaced once all shards have opened.
+    /// The promise batches of earlier incarnations. Their promises are in checkpoints once all
+    /// shards have opened.
+    pub(crate) stale_promise_batches: Vec<PathBuf>,
+    /// Whether all old journals and promise batches must be kept, because a partition's checkpoint
+    /// may not be durable.
+    pub(crate) keeps_old_journals: bool,
+    /// Old replica lists, which can be deleted once all shards have opened.
     pub(crate) stale_lists: Vec<PathBuf>,
 }
 
-/// A partition with what other threads know of it.
+/// A partition's log, and the record that other threads see.
 struct OpenPartition<D: Disk> {
     log: Rc<PartitionLog<D>>,
     record: Arc<PartitionRecord>,
 }
 
-/// One shard: its partitions and what they share.
+/// One shard: its partitions and their shared resources.
 pub(crate) struct Shard<D: Disk> {
     setup: ShardSetup,
     pub(super) context: Rc<LogContext<D>>,
     environment: Box<dyn Any>,
     intake: Intake,
-    /// By slot; `None` once deleted.
+    /// Indexed by slot. An entry is `None` after its partition was deleted or reopened.
     partitions: RefCell<Vec<Option<OpenPartition<D>>>>,
     pub(super) slots: RefCell<BTreeMap<PartitionId, Slot>>,
-    /// Found at open and not opened; nothing may be created in their place.
+    /// The offline partitions, which failed to open. No new partition may replace them.
     pub(super) refused: RefCell<Vec<PartitionId>>,
-    /// What this storage has copies of, so that one that is lost is missed.
-    pub(super) copies: Copies,
-    /// One write of their list at a time.
+    /// The replica list, which reveals missing replicas.
+    pub(super) copies: ReplicaList,
+    /// Serializes writes of the replica list.
     pub(super) listing: tokio::sync::Mutex<()>,
     pub(super) claims: Claims,
-    /// One permit for each partition that may be created now.
+    /// Limits concurrent creations and reopens.
     pub(super) creators: Semaphore,
-    /// The sync of a directory of partitions that failed.
-    pub(super) names_in_doubt: RefCell<Option<Arc<DiskError>>>,
+    /// The error of a failed directory fsync, which disables creation.
+    pub(super) failed_directory_sync: RefCell<Option<Arc<DiskError>>>,
     pub(super) is_closing: Cell<bool>,
 }
 
 impl<D: Disk> Shard<D> {
-    /// Recovers the partitions of this shard.
+    /// Opens the shard's partitions, recovering the unclean ones.
     pub(crate) async fn open<T: Transport>(
         environment: Environment<D, T>,
         setup: ShardSetup,
@@ -152,10 +157,10 @@ impl<D: Disk> Shard<D> {
         );
         remove_unfinished_journals(&context.disk, &context.directory).await?;
         let stale_journals = list_journals(&context.disk, &context.directory).await?;
-        let stale_ledgers = context.read_ledgers().await?;
+        let stale_promise_batches = context.read_promise_batches().await?;
         let is_ours = |id: &PartitionId| shard_of(id, setup.shards) == setup.index;
         let place = (setup.index, setup.shards);
-        let FoundCopies { copies, stale } = Copies::find(&context, place, is_ours).await?;
+        let FoundReplicas { copies, stale } = ReplicaList::find(&context, place, is_ours).await?;
         let found = find_partitions(&context, is_ours).await?;
         let shard = Rc::new(Shard {
             setup,
@@ -169,7 +174,7 @@ impl<D: Disk> Shard<D> {
             listing: tokio::sync::Mutex::new(()),
             claims: Claims::default(),
             creators: Semaphore::new(CREATED_AT_ONCE),
-            names_in_doubt: RefCell::default(),
+            failed_directory_sync: RefCell::default(),
             is_closing: Cell::new(false),
         });
         let mut opened = shard.open_all(found.partitions).await?;
@@ -178,9 +183,9 @@ impl<D: Disk> Shard<D> {
         let needed = shard.context.needed_journals(&stale_journals, &opened.refused);
         opened.needed_journals = needed.await?;
         opened.stale_journals = stale_journals;
-        opened.stale_ledgers = stale_ledgers;
-        opened.has_unstored = shard.context.has_unstored();
-        (opened.missing, opened.stale_lists) = shard.take_stock(stale).await?;
+        opened.stale_promise_batches = stale_promise_batches;
+        opened.keeps_old_journals = shard.context.keeps_old_journals();
+        (opened.missing, opened.stale_lists) = shard.update_replica_list(stale).await?;
         shard.context.end_opening(shard.setup.file_budget);
         Ok((shard, opened))
     }
@@ -210,7 +215,7 @@ impl<D: Disk> Shard<D> {
                 }
                 Err(OpenLogError::SetAside(set_aside)) => {
                     tracing::error!(partition = %id, path = %set_aside.path.display(),
-                        reason = ?set_aside.reason, "partition set aside");
+                        reason = ?set_aside.reason, "the partition failed to open and is offline");
                     opened.refused.push((id, set_aside.clone()));
                     opened.set_aside.push(set_aside);
                     self.refused.borrow_mut().push(id);
@@ -218,16 +223,16 @@ impl<D: Disk> Shard<D> {
                 Err(error) => return Err(error),
             }
         }
-        context.look_at_clock();
+        context.check_clock();
         Ok(opened)
     }
 
-    /// Serves until asked to close, then closes.
+    /// Runs the event loop until a close is requested, then closes the shard.
     pub(crate) async fn run(self: Rc<Self>) {
         let registration = Registration::new(self.setup.key, self.clone());
         self.context.scrub_in_background();
         self.context.save_committed_in_background();
-        self.context.begin_segments_in_background(self.setup.shards);
+        self.context.start_recovered_in_background(self.setup.shards);
         let runtime = self.context.runtime.clone();
         let watched = Rc::downgrade(&self);
         runtime.spawn(Box::pin(async move {
@@ -250,12 +255,13 @@ impl<D: Disk> Shard<D> {
                 break;
             }
             let is_idle = !self.has_requests() && !self.context.run_queue.has_lingering();
-            if is_idle && !self.context.stays_awake() {
+            if is_idle && !self.context.keeps_polling() {
                 self.park().await;
             } else if self.intake.has_deferred() {
                 runtime.busy_turn().await;
             } else {
-                // More has come, or is about to. Nothing is submitted while a task can run, so go through the ring.
+                // More requests have arrived or are expected. The ring submits nothing while a task
+                // is runnable, so yield through it.
                 runtime.turn().await;
             }
         }
@@ -263,11 +269,12 @@ impl<D: Disk> Shard<D> {
         drop(registration);
     }
 
-    /// Takes what has come in, as much as fits a turn, and lets every partition it touched submit. The last one takes all that was
-    /// asked before the close.
+    /// Runs one loop iteration: handles requests up to the intake limit, then submits group writes,
+    /// journal frames and replication messages. The last iteration handles every request sent
+    /// before the close.
     fn turn(self: &Rc<Self>, is_last: bool) {
         self.setup.counters.turns.add(1);
-        self.context.run_queue.end_linger(PartitionLog::mark_dirty);
+        self.context.run_queue.end_linger(PartitionLog::schedule_submit);
         for _ in 0..self.setup.limits.mailbox_slots {
             match self.setup.mailbox.receive() {
                 Some(request) => self.clone().dispatch(request),
@@ -284,14 +291,14 @@ impl<D: Disk> Shard<D> {
             log.submit();
         }
         self.context.pump_journal();
-        self.context.send_news();
+        self.context.send_scheduled();
     }
 
     fn has_requests(&self) -> bool {
         self.intake.has_deferred() || !self.setup.mailbox.is_empty()
     }
 
-    /// Waits until there is something to do.
+    /// Parks the loop until there is work.
     async fn park(&self) {
         std::future::poll_fn(|task| {
             self.setup.mailbox.register(task.waker());
@@ -304,18 +311,19 @@ impl<D: Disk> Shard<D> {
         .await;
     }
 
-    /// One round of the watchdog: how long a no-op takes through the ring, and, seldom, retention.
+    /// Runs one watchdog round: times a no-op through the ring, updates gauges, and periodically
+    /// samples lag and starts repairs and retention.
     async fn watch(&self, round: u32) {
         let clock = &self.context.clock;
         let before = clock.now();
         self.context.runtime.turn().await;
-        // An idle shard parks and would not be told from one that is stuck.
+        // Count the round as an iteration. Otherwise a parked shard would look like a stalled one.
         self.setup.counters.turns.add(1);
         self.setup.counters.note_turn(before, clock.now());
         self.context.memory.age_tail();
         let logs = self.logs();
         self.publish_oldest_write(&logs);
-        self.context.note_preallocated(logs.iter());
+        self.context.publish_preallocated(logs.iter());
         if round.is_multiple_of(LAG_EVERY) {
             let now = clock.now().boottime;
             logs.iter().for_each(|log| log.sample_lag(now));
@@ -328,7 +336,8 @@ impl<D: Disk> Shard<D> {
         }
     }
 
-    /// Publishes when the oldest write in flight was submitted. Lease renewals report a stalled disk by it.
+    /// Publishes when the oldest write in flight was submitted. Lease renewals report a stalled
+    /// disk by it.
     fn publish_oldest_write(&self, logs: &[Rc<PartitionLog<D>>]) {
         let oldest = logs.iter().filter_map(|log| log.oldest_write());
         let oldest = oldest.chain(self.context.store.oldest_write()).min();
@@ -337,12 +346,13 @@ impl<D: Disk> Shard<D> {
         self.context.counters.oldest_write_us.set(micros);
     }
 
-    /// Refuses what comes, drains every partition and marks it clean.
+    /// Rejects further requests, then drains every partition and marks it clean.
     async fn close(&self) {
         self.is_closing.set(true);
         self.context.waits.begin_closing(self.context.clock.now().boottime);
         self.setup.mailbox.end();
-        // One that is being created may be promised something before it is there; from here on none is created.
+        // Wait for creations in progress, which may carry a promise. No new one starts after this
+        // point.
         self.claims.all_freed().await;
         drop(self.listing.lock().await);
         let logs = self.logs();
@@ -362,9 +372,9 @@ impl<D: Disk> Shard<D> {
         self.context.store.cleaner().finished().await;
         if report.unclean.is_empty() {
             self.context.remove_journal().await;
-            self.context.remove_own_ledgers().await;
+            self.context.remove_own_promise_batches().await;
         } else if self.context.counters.stopped.get() > 0 {
-            // The task that does so may not have come to it.
+            // The background task that records the failure may not have run yet.
             self.context.note_failure().await;
         }
         report.unclean.sort();
@@ -396,15 +406,15 @@ impl<D: Disk> Shard<D> {
         self.partitions.borrow().iter().flatten().map(|open| open.log.clone()).collect()
     }
 
-    /// What other threads know of a partition that is here.
+    /// Returns the shared record of an open partition.
     pub(super) fn record(&self, id: &PartitionId) -> Option<Arc<PartitionRecord>> {
         let slot = self.slots.borrow().get(id).copied()?;
         self.partitions.borrow()[slot.0].as_ref().map(|open| open.record.clone())
     }
 
-    /// Takes out a partition that was deleted or reopened. Its number is never used again: whoever
-    /// still has it finds nothing.
-    pub(super) fn take_out(&self, id: PartitionId) {
+    /// Removes a partition that was deleted or reopened. Its slot is never reused, so stale handles
+    /// find nothing.
+    pub(super) fn remove_partition(&self, id: PartitionId) {
         let slot = self.slots.borrow_mut().remove(&id);
         let deleted = slot.and_then(|slot| self.partitions.borrow_mut()[slot.0].take());
         drop(deleted);
@@ -438,7 +448,8 @@ impl<D: Disk> Shard<D> {
             },
             Request::Reserve { slot, payload_bytes, reply } => match self.log(slot) {
                 Some(log) => {
-                    // Its caller may fill it on this thread.
+                    // The caller may fill the reservation on this thread, which costs as much as a
+                    // copy.
                     self.intake.note_batch(payload_bytes);
                     log.reserve(payload_bytes, reply);
                 }
@@ -472,7 +483,9 @@ impl<D: Disk> Shard<D> {
             Request::Grant { slot, grant, reply } => {
                 let shard = self.clone();
                 self.start(reply, GrantError::Closed, slot, move |log| async move {
-                    shard.list_loss(log.id(), grant.descriptor.loss_generation).await?;
+                    shard
+                        .record_loss_generation(log.id(), grant.descriptor.loss_generation)
+                        .await?;
                     log.grant(*grant).await
                 });
             }
@@ -510,11 +523,11 @@ impl<D: Disk> Shard<D> {
                 let shard = self.clone();
                 self.answer(reply, async move { shard.delete(id, forget).await });
             }
-            Request::RetireJournals { damaged, whole, ledgers } => {
+            Request::RemoveOldJournals { damaged, whole, promise_batches } => {
                 let runtime = self.context.runtime.clone();
                 runtime.spawn(Box::pin(async move {
-                    self.context.remove_ledgers(&ledgers).await;
-                    self.context.retire_journals(&damaged, &whole).await;
+                    self.context.remove_promise_batches(&promise_batches).await;
+                    self.context.remove_old_journals(&damaged, &whole).await;
                 }));
             }
             Request::Spawn(task) => {
@@ -526,11 +539,11 @@ impl<D: Disk> Shard<D> {
             | Request::Read { .. }
             | Request::Map { .. }
             | Request::OffsetAt { .. }
-            | Request::Replicate { .. } => unreachable!("they have been handled"),
+            | Request::Replicate { .. } => unreachable!("these requests are handled by the caller"),
         }
     }
 
-    /// Runs a task, and answers with what comes of it.
+    /// Spawns a task, and replies with its result.
     fn answer<A: 'static>(
         &self,
         reply: oneshot::Sender<A>,
@@ -539,7 +552,8 @@ impl<D: Disk> Shard<D> {
         self.context.runtime.spawn(Box::pin(async move { drop(reply.send(task.await)) }));
     }
 
-    /// Runs what takes longer than a turn on its own task, and answers when it is done.
+    /// Spawns a task for the partition in `slot`, and replies with its result. Replies with
+    /// `closed` if the slot is empty.
     pub(super) fn start<A, E, F, T>(&self, reply: Reply<A, E>, closed: E, slot: Slot, task: F)
     where
         A: 'static,
@@ -571,7 +585,7 @@ async fn apply_change<D: Disk>(
 
 impl<D: Disk> Drop for Shard<D> {
     fn drop(&mut self) {
-        self.context.let_go_of_logs();
+        self.context.release_logs();
     }
 }
 

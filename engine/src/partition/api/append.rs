@@ -1,4 +1,4 @@
-//! What a caller says with an append, and every answer it can get.
+//! The options, the result and the errors of an append.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,213 +9,254 @@ use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
 use crate::io::disk::DiskError;
 
-/// How much must be true before an append is acknowledged. No acknowledgement says more than is true.
+/// How durable a batch must be before its append is acknowledged.
+///
+/// The level does not affect visibility: readers see only committed batches. With a single replica,
+/// `Local` and `Committed` are the same.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
-    /// It has its place in the log, in memory: a crash of the process loses it, a power cut some megabytes of it. The
-    /// answer waits while the device is behind, so keep a bounded number of appends in flight.
+    /// The batch has its offset, but may be only in memory.
+    ///
+    /// A process crash loses the batches that are still in the write buffer. A power cut also loses
+    /// up to 24 MiB per partition that was written but not yet fsynced. If the owner changes before
+    /// the batch is committed, it can be lost too.
+    ///
+    /// When the device falls behind, the acknowledgement is delayed. Keep a bounded number of
+    /// appends in flight, so that this backpressure slows you down instead of ending in
+    /// [`AppendError::Busy`].
     Accepted,
-    /// It is synced on this machine.
+    /// The batch is fsynced on this node and survives a power cut.
+    ///
+    /// Other replicas may not have it yet, so it can still be lost if another node becomes the
+    /// owner.
     Local,
-    /// It is synced on the ack quorum and this node still has the right to say so.
+    /// The batch is fsynced on an ack quorum of replicas and can be read. This is the default, and
+    /// corresponds to Kafka's `acks=all` with an fsync on each replica.
+    ///
+    /// The node checks that it is still the owner just before it acknowledges.
     #[default]
     Committed,
 }
 
-/// How a batch is appended. The default waits for [`Durability::Committed`] and sets no condition.
+/// The options of one append.
+///
+/// The default waits for [`Durability::Committed`], accepts any offset and does not deduplicate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AppendOptions {
-    /// What the acknowledgement promises.
+    /// How durable the batch must be before the append is acknowledged.
     pub durability: Durability,
-    /// Append only if the batch gets exactly this offset.
+    /// Appends only if the batch's first record gets exactly this offset; otherwise the append
+    /// fails with [`AppendError::OffsetMismatch`]. Use it for optimistic concurrency control.
     pub expected_offset: Option<Offset>,
-    /// The client's own time, stored for information only.
+    /// A timestamp of the caller's choice, stored with the batch. Retention and seeking by time
+    /// ignore it: they use [`Appended::append_time`].
     pub client_time: WallTime,
-    /// Who sends it, for telling a repeated batch; stored with it. A run counts its batches from sequence 0 and has
-    /// at most [`BATCHES_KEPT`](crate::partition::producers::BATCHES_KEPT) of them unanswered; a new run has a higher epoch.
+    /// Who sends it, for telling a repeated batch; stored with it. A run counts its batches from
+    /// sequence 0 and has at most [`BATCHES_KEPT`](crate::partition::producers::BATCHES_KEPT) of
+    /// them unanswered; a new run has a higher epoch.
     pub producer: Producer,
-    /// The batch was never sent before. Said of a run's first batch: a log that has
-    /// [forgotten producers](AppendError::ProducerForgotten) cannot tell.
+    /// Set this when the batch has never been sent before.
+    ///
+    /// It matters for a producer's first batch: a log that has [evicted
+    /// producers](AppendError::ProducerForgotten) cannot tell a new producer from an evicted one
+    /// that retries, and rejects the batch unless this is set.
     pub is_first_try: bool,
 }
 
-/// Where an acknowledged batch lies.
+/// The acknowledgement of an append: where the batch is in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// The offset of its first record.
+    /// The offset of the batch's first record.
     pub base_offset: Offset,
-    /// How many records it has.
+    /// The number of records in the batch.
     pub records: u32,
-    /// The epoch it was appended in.
+    /// The owner's epoch in which the batch was appended.
     pub epoch: Epoch,
-    /// The server's time it was given.
+    /// The time that the owner assigned to the batch. Append times never decrease along a log.
     pub append_time: WallTime,
 }
 
 /// Why an append was not acknowledged.
 ///
-/// Every variant but [`Unknown`](AppendError::Unknown), [`AlreadyAppended`](AppendError::AlreadyAppended) and
-/// [`ProducerForgotten`](AppendError::ProducerForgotten) means: no byte of it is or will be readable.
+/// After [`Unknown`](AppendError::Unknown), [`AlreadyAppended`](AppendError::AlreadyAppended) or
+/// [`ProducerForgotten`](AppendError::ProducerForgotten), the batch may be in the log. Every other
+/// variant means that this append wrote nothing that is or will become readable.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AppendError {
-    /// A limit is reached; the same append will work once earlier ones are done.
+    /// Backpressure: the partition or its shard is at one of its
+    /// [limits](crate::partition::ShardLimits). Retry the same append after `retry_after`.
     #[error("the partition or its shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.
         retry_after: Duration,
     },
-    /// The node's lease has run out and the policy is `fail-closed`.
-    #[error("the lease of this node for epoch {epoch} has run out")]
+    /// The node's lease has expired, and the partition's policy is `fail-closed`. Retry once the
+    /// lease is renewed, or find the new owner.
+    #[error("this node's lease for epoch {epoch} has expired")]
     LeaseExpired {
-        /// The epoch the node would serve.
+        /// The epoch that the node owns but may not serve.
         epoch: Epoch,
     },
-    /// This node is about to be the partition's owner: its epoch begins as soon as enough replicas have its marker.
-    #[error("the epoch of this node is about to begin; try again in {retry_after:?}")]
+    /// This node was elected owner, but its epoch starts only once an ack quorum has the epoch's
+    /// marker. Retry after `retry_after`.
+    #[error("this node's epoch is still starting; try again in {retry_after:?}")]
     NotReady {
         /// How long to wait before the next attempt.
         retry_after: Duration,
     },
-    /// This node owns no epoch of the partition (yet, or any more).
+    /// This node does not own the partition, either not yet or no longer. Send the append to the
+    /// owner.
     #[error("this node is not the partition's owner")]
     NotOwner,
-    /// A higher epoch has been promised: somebody else is, or is about to be, the owner.
+    /// This node is a stale owner: a higher epoch has been promised, so another owner has taken
+    /// over or is about to. Send the append to the new owner.
     #[error("fenced: epoch {promised} has been promised")]
     Fenced {
-        /// The promise.
+        /// The highest epoch that has been promised.
         promised: Epoch,
     },
-    /// The batch is longer than one may be here; split it.
+    /// The batch is larger than the format or the shard's memory allows. Split it.
     #[error("the batch has {bytes} bytes; at most {bytes_max} are allowed")]
     BatchTooLarge {
-        /// How long it is.
+        /// The size of the batch in bytes, including its header.
         bytes: usize,
-        /// How long it may be.
+        /// The largest allowed size in bytes.
         bytes_max: usize,
     },
-    /// The batch holds no record.
-    #[error("the batch holds no record")]
+    /// The batch has no records.
+    #[error("the batch has no records")]
     EmptyBatch,
-    /// The condition does not hold: something else was appended, or not yet.
+    /// The log does not end at [`expected_offset`](AppendOptions::expected_offset).
     #[error("expected to append at offset {expected}, but the log ends at {log_end}")]
     OffsetMismatch {
-        /// What the caller asked for.
+        /// The offset that the caller expected.
         expected: Offset,
-        /// What it would have got.
+        /// The offset that the batch would have received.
         log_end: Offset,
     },
-    /// Batches of the producer before this one are missing: send them first. Where 0 is due, the producer is not
-    /// known, or not any more, or its run is new: send what was acknowledged to nobody in a new run, from 0 on.
-    #[error("the producer's sequence {expected} is due, not {got}")]
+    /// The producer skipped a sequence number. Send the missing batches first.
+    ///
+    /// If `expected` is 0, the log does not know this producer or this producer epoch, perhaps
+    /// because the producer was evicted. Start a new producer epoch and resend the unacknowledged
+    /// batches from sequence 0.
+    #[error("expected producer sequence {expected}, but got {got}")]
     OutOfOrder {
-        /// The sequence that is due.
+        /// The next sequence number that the log accepts.
         expected: u64,
-        /// What was sent.
+        /// The sequence number of the rejected batch.
         got: u64,
     },
-    /// A later run of the producer has appended: this one must stop.
-    #[error("run {epoch} of the producer has begun")]
+    /// The same producer id has appended with a higher producer epoch. This instance of the
+    /// producer must stop.
+    #[error("the producer is fenced: producer epoch {epoch} has started")]
     ProducerFenced {
-        /// The later run.
+        /// The higher producer epoch.
         epoch: u32,
     },
-    /// The batch was appended before, too long ago to know at which offset.
-    #[error("sequence {got} was appended before; the oldest one remembered is {oldest}")]
+    /// The batch is a duplicate, but the original is too old for the log to remember its offset.
+    /// Treat it as appended.
+    #[error("sequence {got} was already appended; the oldest one remembered is {oldest}")]
     AlreadyAppended {
-        /// The oldest sequence that is remembered.
+        /// The oldest sequence number that the log remembers for this producer.
         oldest: u64,
-        /// What was sent.
+        /// The sequence number of the rejected batch.
         got: u64,
     },
-    /// The producer has used the sequence before, for a batch with another number of records. This
-    /// batch is not in the log.
-    #[error("sequence {sequence} was used before, for a batch of {records} records")]
+    /// The producer has already used this sequence number for a batch with a different number of
+    /// records. This batch was not appended.
+    #[error("sequence {sequence} was already used for a batch of {records} records")]
     SequenceReused {
-        /// The sequence.
+        /// The reused sequence number.
         sequence: u64,
-        /// How many records the earlier batch has.
+        /// The number of records in the earlier batch.
         records: u32,
     },
-    /// More producers than [`producers_max`](crate::partition::ShardLimits::producers_max) have appended, so the log has forgotten some, perhaps
-    /// this one. An earlier try of the batch may be in it, this one is not. Who has never sent it says so:
+    /// More producers than [`producers_max`](crate::partition::ShardLimits::producers_max) have
+    /// appended, so the log has forgotten some, perhaps this one. An earlier try of the batch may
+    /// be in it, this one is not. Who has never sent it says so:
     /// [`is_first_try`](AppendOptions::is_first_try).
     #[error(
-        "the log has forgotten producers that appended below {below}; this batch may be there already"
+        "the log has evicted producers that appended below offset {below}, so this batch may be a \
+         duplicate"
     )]
     ProducerForgotten {
-        /// They appended below it.
+        /// All batches of evicted producers are below this offset.
         below: Offset,
     },
-    /// The partition has no offsets left for the batch: 2^64 have been used.
-    #[error("no offsets are left behind {log_end}")]
+    /// The partition has used up its 2^64 offsets.
+    #[error("no offsets are left after {log_end}")]
     OffsetsExhausted {
-        /// Where the log ends.
+        /// The end of the log.
         log_end: Offset,
     },
-    /// The file system has no room for the next segment; appends resume by themselves once it has.
+    /// The file system has no space for the next segment. The partition accepts appends again as
+    /// soon as space is free.
     #[error(
-        "the disk of {} is full: {available_bytes} bytes available, {needed_bytes} needed; trim the log, shorten its \
-         retention or add room", path.display()
+        "the disk of {} is full: {available_bytes} bytes available, {needed_bytes} needed; trim \
+         the log, shorten its retention or free some space",
+        path.display()
     )]
     DiskFull {
         /// The partition's directory.
         path: Arc<Path>,
-        /// What is left.
+        /// The free bytes on the file system.
         available_bytes: u64,
-        /// What the next segment takes.
+        /// The free bytes needed for the next segment.
         needed_bytes: u64,
     },
-    /// The process has too few file descriptors left to open a segment. Appends work again once it
-    /// has more.
+    /// The process has too few file descriptors to open a segment. Appends succeed again once
+    /// descriptors are free.
     #[error("{error}; raise the limit on open files, or close partitions that are not in use")]
     TooFewFiles {
-        /// The file that could not be opened.
+        /// The error from opening the file.
         error: Arc<DiskError>,
     },
-    /// The device failed; the partition takes no appends until it is closed and opened again.
+    /// A write or fsync failed. The partition rejects all appends until it is reopened.
     #[error("the partition has stopped: {error}")]
     Stopped {
-        /// The first error.
+        /// The I/O error that stopped the partition.
         error: Arc<DiskError>,
     },
     /// The partition or the engine is closed.
     #[error("the partition is closed")]
     Closed,
-    /// It was on its way when its fate was sealed otherwise: it may be in the log or not. Read to find out.
-    #[error("unknown whether the batch was appended: {reason}")]
+    /// The append was interrupted while it was in flight, so the batch may or may not be in the
+    /// log. Read the log to find out, or retry with the same [`producer`](AppendOptions::producer)
+    /// sequence.
+    #[error("it is unknown whether the batch was appended: {reason}")]
     Unknown {
-        /// The offset it had been given, if it got that far.
+        /// The offset assigned to the batch, if it was assigned one.
         base_offset: Option<Offset>,
-        /// What came between.
+        /// What interrupted the append.
         reason: UnknownReason,
     },
 }
 
-/// What came between an append and its acknowledgement.
+/// What interrupted an append whose outcome is [unknown](AppendError::Unknown).
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum UnknownReason {
-    /// The lease had run out when the write completed.
-    #[error("the lease ran out before the write completed")]
+    /// The lease expired before the write completed.
+    #[error("the lease expired before the write completed")]
     LeaseExpired,
-    /// The epoch ended before the write completed.
+    /// This node's epoch ended before the write completed.
     #[error("the epoch ended before the write completed; {promised} has been promised")]
     EpochEnded {
-        /// The promise at that moment.
+        /// The highest promised epoch at that moment.
         promised: Epoch,
     },
-    /// A write or sync failed.
+    /// A write or fsync failed.
     #[error("the device failed: {0}")]
     Device(Arc<DiskError>),
-    /// The next segment could not be opened in time. The batch is written once the process has file
-    /// descriptors again.
+    /// The next segment could not be opened in time. The batch will be written once the process has
+    /// free file descriptors again.
     #[error("{0}; raise the limit on open files")]
     TooFewFiles(Arc<DiskError>),
-    /// The partition was closed before enough replicas had confirmed it.
+    /// The partition was closed before an ack quorum had confirmed the batch.
     #[error("the partition was closed before enough replicas had confirmed it")]
     Closed,
-    /// The shard's thread is gone.
-    #[error("the shard has ended")]
+    /// The shard's thread has exited.
+    #[error("the shard's thread has exited")]
     ShardEnded,
 }

@@ -1,4 +1,4 @@
-//! Answers of trims, cuts, rolls, retention and closing.
+//! The error of trims, truncations, rolls, retention and closing.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,62 +7,71 @@ use std::time::Duration;
 use crate::id::{Epoch, Offset};
 use crate::io::disk::DiskError;
 
-/// Why a partition was not changed. The log is as it was before, unless the variant says otherwise.
+/// Why a trim, truncation, roll or other change to a partition failed. The log is unchanged unless
+/// the variant says otherwise.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChangeError {
-    /// The offset is outside what this change may reach. If it lies between `start` and `end`,
-    /// those are the ends of the batch that a truncation would split.
+    /// The offset is outside the range that this operation allows.
+    ///
+    /// If `offset` is between `start` and `end`, a truncation would split a batch, and those two
+    /// offsets are the batch's boundaries. Truncate to one of them.
     #[error(
         "offset {offset} is {} {start} to {end}",
         if start < offset && offset < end { "inside the batch from" } else { "outside" }
     )]
     OutOfRange {
-        /// What was asked for.
+        /// The value that the caller requested.
         offset: Offset,
         /// The lowest offset allowed.
         start: Offset,
         /// The highest offset allowed.
         end: Offset,
     },
-    /// This node owns no epoch of the partition.
+    /// This node does not own the partition. Send the request to the owner.
     #[error("this node is not the partition's owner")]
     NotOwner,
-    /// A higher epoch has been promised.
+    /// The request's epoch is stale: the replica has promised a higher one.
     #[error("fenced: epoch {promised} has been promised")]
     Fenced {
-        /// The promise.
+        /// The highest epoch that has been promised.
         promised: Epoch,
     },
-    /// The node's lease has run out and the policy is `fail-closed`.
-    #[error("the lease of this node has run out")]
+    /// The node's lease has expired, and the partition's policy is `fail-closed`. Retry once the
+    /// lease is renewed, or find the new owner.
+    #[error("this node's lease has expired")]
     LeaseExpired,
-    /// A limit is reached, another change is under way, or too few copies confirm that this node is still the owner.
+    /// The shard is at a limit, another change is in progress, or too few replicas confirmed that
+    /// this node is still the owner. Retry after `retry_after`.
     #[error("the partition or its shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.
         retry_after: Duration,
     },
-    /// The file system has no room for what the change must write, not even in the reserve that is kept for it.
-    #[error("{} is full: {available_bytes} bytes available, {needed_bytes} needed; make room", path.display())]
+    /// The file system has no space for the files that the change must write, not even in the
+    /// reserve that segments leave free. Free some space and retry.
+    #[error(
+        "{} is full: {available_bytes} bytes available, {needed_bytes} needed; free some space",
+        path.display()
+    )]
     DiskFull {
         /// The partition's directory.
         path: Arc<Path>,
-        /// What is left.
+        /// The free bytes on the file system.
         available_bytes: u64,
-        /// What is needed.
+        /// The free bytes that the change needs.
         needed_bytes: u64,
     },
-    /// The process had no file descriptor left for some seconds. Try again once it has.
+    /// The process had no free file descriptor for several seconds. Retry once it has one.
     #[error("{error}; raise the limit on open files, or close partitions that are not in use")]
     TooFewFiles {
-        /// What the system said.
+        /// The error from the operating system.
         error: Arc<DiskError>,
     },
-    /// The device failed; the partition takes no changes until it is closed and opened again.
+    /// A write or fsync failed. The partition rejects all changes until it is reopened.
     #[error("the partition has stopped: {error}")]
     Stopped {
-        /// The first error.
+        /// The I/O error that stopped the partition.
         error: Arc<DiskError>,
     },
     /// The partition or the engine is closed.

@@ -1,4 +1,4 @@
-//! What a coordinator says about ownership, and every answer it can get.
+//! A coordinator's grant of ownership, its outcome, and the errors of grants and self-elections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,183 +9,194 @@ use crate::io::disk::DiskError;
 use crate::partition::fencing::push_order::PushPoint;
 use crate::replica::LogPoint;
 
-/// An epoch of one partition, given to this node.
+/// A coordinator's decision that this node owns one epoch of a partition.
+///
+/// An epoch is the fencing token of an owner, like Kafka's leader epoch. The node accepts a grant
+/// only if the epoch is higher than any it has promised, and never resumes an epoch after a
+/// restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
     /// The partition.
     pub partition: PartitionId,
-    /// The epoch to take up.
+    /// The epoch to own. It must name this node.
     pub epoch: Epoch,
-    /// The replica set and quorums of the epoch's term.
+    /// The replica set and the ack quorum of the epoch's term. The set must include this node's
+    /// storage.
     pub descriptor: Descriptor,
-    /// What happens when the metadata majority is lost.
+    /// How the partition behaves when the metadata majority is lost.
     pub policy: Policy,
-    /// The lineage of the metadata that decided it.
+    /// The lineage of the metadata that made the decision. Together with `index`, it orders grants.
     pub lineage: u64,
-    /// The metadata index that decided it.
+    /// The metadata log index of the decision. A grant older than the last one applied to the
+    /// partition is rejected with [`GrantError::Older`].
     pub index: u64,
-    /// The point that won when the sets before it were sealed: the owner starts from exactly there. `None` for the
-    /// first term of a partition, and for a set of one, whose own log is all there is.
+    /// The winning point of the election: the highest log end among the replicas that sealed the
+    /// previous sets. The new owner fetches or truncates entries until its log ends exactly there.
+    ///
+    /// `None` for a partition's first term, and for a single replica, whose own log is
+    /// authoritative.
     pub start: Option<LogPoint>,
 }
 
 impl Grant {
-    /// Where the grant stands among pushes.
+    /// Returns the grant's position in the metadata history.
     #[must_use]
     pub fn point(&self) -> PushPoint {
         PushPoint { lineage: self.lineage, index: self.index }
     }
 }
 
-/// A granted epoch that has been taken up: its promise is durable.
+/// The result of an accepted grant or self-election. The epoch's promise is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GrantOutcome {
     /// The epoch.
     pub epoch: Epoch,
-    /// Where the epoch's records begin.
+    /// The offset of the epoch's first record.
     pub start: Offset,
-    /// Whether this run owned it already, so that nothing was done.
+    /// Whether this incarnation already owned the epoch, so that nothing changed.
     pub repeated: bool,
     /// Whether its marker is durable on `w` members, so that it serves. If not yet, a
     /// [`GateEvent`](crate::partition::GateEvent) says when.
     pub ready: bool,
 }
 
-/// Why a grant or a revocation took no effect.
+/// Why a grant or a revocation failed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GrantError {
-    /// A newer push about the partition has been applied; this one was dropped and counted.
+    /// A newer grant for the partition has already been applied. This one was dropped and counted.
     #[error("push {push:?} is older than {applied:?}, which has been applied")]
     Older {
-        /// What was pushed.
+        /// The position of the rejected grant.
         push: PushPoint,
-        /// What had been applied.
+        /// The position of the newest applied grant.
         applied: PushPoint,
     },
-    /// The promise is as high or higher; take a new term.
+    /// The replica has already promised this epoch or a higher one. Start a new term.
     #[error("fenced: epoch {promised} has been promised")]
     Fenced {
-        /// The promise.
+        /// The highest epoch that has been promised.
         promised: Epoch,
     },
     /// The partition is not on this node; create it first.
     #[error("partition {id} is not on this node")]
     UnknownPartition {
-        /// Which.
+        /// The value that the request named.
         id: PartitionId,
     },
-    /// The epoch names another node as its owner.
-    #[error("epoch {epoch} belongs to another node than {node}")]
+    /// The epoch names a different node as its owner.
+    #[error("epoch {epoch} does not belong to node {node}")]
     OtherNode {
         /// The epoch.
         epoch: Epoch,
-        /// This node.
+        /// This node's id.
         node: NodeId,
     },
-    /// The replica set does not name this storage: the grant is meant for another copy.
-    #[error("storage {storage} is no member of the replica set")]
+    /// The replica set does not include this storage, so the grant is for a different replica.
+    #[error("storage {storage} is not a member of the replica set")]
     NotMember {
-        /// This engine's storage.
+        /// This engine's storage id.
         storage: StorageId,
     },
-    /// The log has entries, and the grant does not say from where its epoch starts.
-    #[error("the log ends at {last}, and the grant names no point to start from")]
+    /// The log has entries, but the grant has no [`start`](Grant::start) point.
+    #[error("the log ends at {last}, but the grant has no start point")]
     StartMissing {
-        /// Where the log ends.
+        /// The end of the log.
         last: LogPoint,
     },
-    /// The copy was asked to give up what is committed, and has halted: another one must go on.
-    #[error("the replica does not know what it holds, and has halted")]
+    /// The replica has halted because it was asked to truncate committed records. Grant the
+    /// partition to another replica.
+    #[error("the replica has halted and cannot vouch for its log")]
     LogUnknown,
-    /// The epoch to revoke is not owned here.
+    /// This node does not own the epoch that the request named.
     #[error("this node does not own epoch {epoch}")]
     NotOwner {
-        /// Which.
+        /// The value that the request named.
         epoch: Epoch,
     },
-    /// The engine was opened without a coordinator and grants itself.
+    /// The engine was opened without a coordinator, and grants its own epochs.
     #[error("the engine was opened without a coordinator")]
     Standalone,
-    /// The mailbox is full.
+    /// The shard's mailbox is full, or the shard is at another limit. Retry after `retry_after`.
     #[error("the shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.
         retry_after: Duration,
     },
-    /// The file system has no room for the promise; nothing was promised.
+    /// The file system has no space to store the promise. Nothing was promised.
     #[error("the disk is full")]
     DiskFull,
-    /// The device failed; the partition takes no epoch until it is closed and opened again.
+    /// A write or fsync failed. The partition accepts no grant until it is reopened.
     #[error("the partition has stopped: {error}")]
     Stopped {
-        /// The first error.
+        /// The I/O error that stopped the partition.
         error: Arc<DiskError>,
     },
-    /// The partition or the engine is closed, or its shard has ended.
+    /// The partition or the engine is closed, or its shard has exited.
     #[error("the partition is closed")]
     Closed,
 }
 
-/// Why a replica did not elect itself. Nothing was acknowledged.
+/// Why a self-election failed. The replica did not become the owner.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SelfElectError {
-    /// The policy of the partition leaves elections to the coordinator.
-    #[error("the policy {policy:?} does not allow it")]
+    /// The partition's policy allows only the coordinator to elect owners.
+    #[error("the policy {policy:?} does not allow self-election")]
     NotAllowed {
-        /// The policy.
+        /// The partition's policy.
         policy: Policy,
     },
-    /// No term has been promised here: there is nothing to take over.
-    #[error("the replica knows no term of the partition")]
+    /// The replica has never promised a term, so it does not know the replica set.
+    #[error("the replica has never promised a term of the partition")]
     NoDescriptor,
-    /// The set of the term does not name this storage.
-    #[error("storage {storage} is no member of the replica set")]
+    /// The term's replica set does not include this storage.
+    #[error("storage {storage} is not a member of the replica set")]
     NotMember {
-        /// This engine's storage.
+        /// This engine's storage id.
         storage: StorageId,
     },
-    /// No ballot is left in this term; the coordinator must take a new one.
+    /// The term has no ballots left. The coordinator must start a new term.
     #[error("no ballot is left above {promised}")]
     BallotsExhausted {
-        /// The promise.
+        /// The highest epoch that has been promised.
         promised: Epoch,
     },
-    /// The replica does not know what it holds, so it must not lead.
-    #[error("the replica does not know what it holds")]
+    /// The replica is suspect: it has lost its tail or halted, so it must not become the owner.
+    #[error("the replica cannot vouch for its log")]
     LogUnknown,
-    /// Too few members answered in time: with them missing nobody can be sure what was committed. Try again later.
-    #[error("{answers} answers do not seal the replica set")]
+    /// Too few members responded in time to seal the replica set, so the committed prefix is
+    /// unknown. Retry later.
+    #[error("{answers} promises are too few to seal the replica set")]
     NotSealed {
-        /// How many there were, its own included.
+        /// The number of responses, including this replica's own.
         answers: usize,
     },
-    /// Somebody has been promised a higher epoch.
+    /// This replica or another member has promised a higher epoch.
     #[error("fenced: epoch {promised} has been promised")]
     Fenced {
-        /// The promise.
+        /// The highest epoch that has been promised.
         promised: Epoch,
     },
     /// The partition is not on this node.
     #[error("partition {id} is not on this node")]
     UnknownPartition {
-        /// Which.
+        /// The value that the request named.
         id: PartitionId,
     },
-    /// The mailbox is full.
+    /// The shard's mailbox is full, or the shard is at another limit. Retry after `retry_after`.
     #[error("the shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.
         retry_after: Duration,
     },
-    /// The file system has no room for the promise.
+    /// The file system has no space to store the promise.
     #[error("the disk is full")]
     DiskFull,
-    /// The device failed.
+    /// An I/O operation on the device failed.
     #[error("the partition has stopped: {error}")]
     Stopped {
-        /// The first error.
+        /// The I/O error that stopped the partition.
         error: Arc<DiskError>,
     },
     /// The partition or the engine is closed.

@@ -1,4 +1,4 @@
-//! What was found at open and not understood, and what recovery did.
+//! The report of an open: the files that could not be used, and what recovery did.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -8,77 +8,87 @@ use crate::format::{FormatError, SlotsError};
 use crate::id::{Offset, PartitionName, Position};
 use crate::io::disk::{DiskError, DiskFile};
 
-/// Something that was found and not understood at open: moved aside or left alone, never deleted.
+/// A partition or file that the engine could not use when it opened.
+///
+/// A partition stays where it is and is offline. An orphaned segment file is moved to the
+/// `set-aside/` directory. Neither is ever deleted.
 #[derive(Clone, Debug)]
 pub struct SetAside {
-    /// Where it lies now.
+    /// The current path of the directory or file.
     pub path: PathBuf,
-    /// The partition, if it is a whole one and its checkpoint could be read.
+    /// The partition's name, if this is a whole partition and its checkpoint was readable.
     pub partition: Option<PartitionName>,
-    /// Why.
+    /// The cause.
     pub reason: SetAsideReason,
 }
 
-/// Why something was set aside.
+/// Why a partition is offline or a file was set aside.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SetAsideReason {
-    /// No slot of the checkpoint can be believed; promises live there, so nothing is rebuilt from data.
-    #[error("its checkpoint cannot be believed, restore that from a copy: {0}")]
+    /// Neither slot of the checkpoint is valid. The checkpoint holds the replica's promise, so it
+    /// cannot be rebuilt from the segments. Restore it from a backup.
+    #[error("its checkpoint is invalid and must be restored from a backup: {0}")]
     BadCheckpoint(SlotsError),
-    /// The checkpoint was written by a newer release; the partition is left where it is.
+    /// A newer release wrote the partition's files. They are left untouched.
     #[error("{0}")]
     NewerVersion(FormatError),
-    /// A segment's header cannot be believed.
-    #[error("the segment's header cannot be believed: {0}")]
+    /// A segment's header is invalid.
+    #[error("the segment's header is invalid: {0}")]
     BadSegmentHeader(FormatError),
-    /// A file that no checkpoint names.
+    /// No checkpoint names the file, or its contents belong to a different segment or partition.
     #[error("no checkpoint names it")]
     UnknownFile,
-    /// It holds a group that is longer than the shard's memory is now.
-    #[error("it takes a piece of memory of {bytes} bytes: open the engine with a larger arena")]
+    /// The partition has a group that does not fit in the shard's arena. Open the engine with a
+    /// larger arena.
+    #[error("it needs a memory buffer of {bytes} bytes: open the engine with a larger arena")]
     TooLittleMemory {
-        /// The piece.
+        /// The size of the buffer that the group needs.
         bytes: usize,
     },
-    /// The device failed while it was being opened.
+    /// An I/O error occurred while the partition was being opened.
     #[error("{0}")]
     Disk(Arc<DiskError>),
 }
 
-/// Records that had been durable and that recovery did not find.
+/// A range of records that were durable, but that recovery could not read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostRecords {
-    /// The file they lay in.
+    /// The file that held the records.
     pub path: PathBuf,
-    /// The bytes that are damaged or missing; an empty range for a file that is gone.
+    /// The damaged or missing bytes. The range is empty if the whole file is missing.
     pub positions: Range<Position>,
-    /// The first of them.
+    /// The offset of the first lost record.
     pub start: Offset,
-    /// The offset behind the last. `None`: nobody can tell how many there were, if any; the log goes on at `start`.
+    /// The offset after the last lost record. `None` means that the number of lost records is
+    /// unknown, and may be zero; the log then continues at `start`.
     pub end: Option<Offset>,
 }
 
-/// What recovery did to one partition that had not been closed cleanly.
+/// What recovery found and did in a partition that was not closed cleanly.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovery {
-    /// Bytes read to find the end.
+    /// The bytes scanned to find the end of the log.
     pub walked_bytes: u64,
-    /// Bytes behind the last whole group that were cut off: appends that were never acknowledged.
+    /// The bytes discarded after the last valid group. After an ordinary crash, they belong to
+    /// appends that were never acknowledged as durable.
     pub torn_bytes: u64,
-    /// Bytes that only the journal held and that are in a segment now.
+    /// The bytes that were replayed from the journal into a segment.
     pub journal_bytes: u64,
-    /// The log end that had been durable, as far as it is known, if records at the end of the log are lost or may be.
+    /// Set if records at the end of the log are lost or may be: the former durable end, as far as
+    /// it is known.
     pub lost_end: Option<Offset>,
-    /// A file was cut short behind the engine's back: nobody can tell what stood there.
+    /// Whether something other than the engine truncated a segment file. Its lost contents are
+    /// unknown.
     pub is_cut: bool,
-    /// The last write is not whole although no power cut can have torn it, and no device error is known. It was dropped like
-    /// a torn one, but may have been acknowledged.
+    /// Whether the last write is corrupt although there was no power cut and no known I/O error. It
+    /// was discarded like a torn write, but it may have been acknowledged.
     pub is_end_damaged: bool,
-    /// Damaged ranges that were put under quarantine.
+    /// The number of damaged ranges that were quarantined. Reading one fails with
+    /// [`ReadError::Corrupt`](crate::partition::ReadError::Corrupt).
     pub quarantined: u64,
-    /// Headers of segments that were damaged and have been written anew: they hide no record any more.
+    /// The number of damaged segment headers that were rebuilt. Their records are readable again.
     pub mended_headers: u64,
-    /// What is lost, and where it lay: the quarantined ranges, and what was cut off.
+    /// The lost records and their locations: quarantined ranges and missing tails.
     pub lost: Vec<LostRecords>,
 }

@@ -1,4 +1,5 @@
-//! What a coordinator, or a successor, asks of a replica before an election, and what the replica says.
+//! The promise request that a coordinator or a successor sends to replicas before an election, and
+//! its results.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,28 +10,33 @@ use crate::id::{Epoch, Offset, PartitionId, PartitionName, StorageId};
 use crate::io::disk::DiskError;
 use crate::replica::LogPoint;
 
-/// The wish that a replica refuse every epoch below one, for ever (`PROTOCOL.md` 5).
+/// A request that a replica permanently reject every epoch below `epoch` (`PROTOCOL.md` 5).
+///
+/// This is how a previous owner is fenced. It corresponds to a Paxos prepare or to fencing a
+/// BookKeeper ledger. Promises from enough members seal a replica set, so that no lower epoch can
+/// commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PromiseRequest {
-    /// The partition; created with its promise where it is not there yet.
+    /// The partition. If the node does not have it, it is created together with the promise.
     pub partition: PartitionId,
-    /// What people call it.
+    /// The partition's human-readable name.
     pub name: PartitionName,
-    /// `(t, 0, 0)` from the coordinator for term `t`, `(t, b, S)` from a successor.
+    /// The epoch to promise, as (term, ballot, node): `(t, 0, 0)` from the coordinator for term
+    /// `t`, or `(t, b, S)` from a successor `S`.
     pub epoch: Epoch,
-    /// The descriptor of the epoch's term; stored in the same write as the promise.
+    /// The descriptor of the epoch's term. It is stored in the same write as the promise.
     pub descriptor: Descriptor,
-    /// How it is stored from now on.
+    /// The partition's settings. They replace the current ones if the promise is raised.
     pub settings: PartitionSettings,
 }
 
 impl PromiseRequest {
-    /// What is created where the partition is not there yet.
+    /// The partition to create if the node does not have it.
     pub(crate) fn spec(&self) -> PartitionSpec {
         PartitionSpec { id: self.partition, name: self.name.clone(), settings: self.settings }
     }
 
-    /// Refuses to remove a copy on the word of a term that counts on it.
+    /// Rejects the removal of a replica that is a member of the request's replica set.
     pub(crate) fn check_removal(&self, storage: StorageId) -> Result<(), PromiseError> {
         match self.descriptor.set.members.iter().any(|member| member.storage == storage) {
             true => Err(PromiseError::IsMember { epoch: self.epoch }),
@@ -39,7 +45,8 @@ impl PromiseRequest {
     }
 }
 
-/// What a partition has promised when it begins: durable with its first byte, so that no crash leaves one without.
+/// A new partition's first promise. It is part of the first checkpoint, so that no crash leaves the
+/// partition without it.
 #[derive(Clone, Debug)]
 pub(crate) struct FirstPromise {
     pub(crate) epoch: Epoch,
@@ -52,27 +59,30 @@ impl FirstPromise {
     }
 }
 
-/// A durable promise, and what the replica's durable log was when it was given (`PROTOCOL.md` 6).
+/// A durable promise, with the state of the replica's durable log when it was made (`PROTOCOL.md`
+/// 6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Promised {
     /// The partition.
     pub partition: PartitionId,
-    /// What is promised: the epoch asked for.
+    /// The promised epoch, which is the requested one.
     pub epoch: Epoch,
-    /// The storage that promised: the answer counts only for a member under this id.
+    /// The storage that made the promise. It counts towards a seal only for the member with this
+    /// storage id.
     pub storage: StorageId,
-    /// Behind the last durable entry.
+    /// The point after the last durable entry.
     pub last: LogPoint,
-    /// What the replica knows to be committed; never too high.
+    /// The committed point that the replica knows of. It may lag, but is never too high.
     pub committed: LogPoint,
-    /// The first offset it still has.
+    /// The first offset that the replica has not trimmed.
     pub log_start: Offset,
-    /// Records it had reported are missing: it can follow an owner, and its answer counts for no seal.
+    /// Whether the replica has lost records that it had reported. It can follow an owner, but does
+    /// not count towards a seal.
     pub(crate) has_lost_end: bool,
 }
 
 impl Promised {
-    /// The answer for whoever seals: a log that may lack what it had reported says nothing.
+    /// Converts the promise into a vote for a seal. Fails if the replica has lost its tail.
     pub(crate) fn for_seal(self) -> Result<Promised, PromiseError> {
         match self.has_lost_end {
             true => Err(PromiseError::Unknown { reason: UnknownLog::EndLost }),
@@ -81,66 +91,69 @@ impl Promised {
     }
 }
 
-/// What a replica has promised, for a coordinator that may know less than it did once (`PROTOCOL.md` 27).
+/// A replica's current promise, for a coordinator that may have lost metadata in a recovery
+/// (`PROTOCOL.md` 27).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldTerm {
-    /// The storage that speaks.
+    /// The storage id of the replica.
     pub storage: StorageId,
-    /// The highest epoch promised; [`Epoch::NONE`] if there was none.
+    /// The highest promised epoch, or [`Epoch::NONE`] if the replica has never promised.
     pub promised: Epoch,
-    /// The descriptor of its term.
+    /// The descriptor of the promised epoch's term.
     pub descriptor: Option<Descriptor>,
 }
 
-/// Why a replica promised nothing, or does not say what it has.
+/// Why a replica did not promise, or why its promise does not count towards a seal.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PromiseError {
-    /// A higher epoch has been promised.
+    /// The request's epoch is stale: the replica has promised a higher one.
     #[error("epoch {promised} has been promised")]
     Refused {
-        /// The promise.
+        /// The highest epoch that has been promised.
         promised: Epoch,
-        /// The descriptor of its term.
+        /// The descriptor of the promised epoch's term.
         descriptor: Option<Box<Descriptor>>,
     },
-    /// The replica cannot say what its log holds: its answer must not count for a seal (SCENARIOS L25). It may have
-    /// promised the epoch all the same.
-    #[error("the replica does not know what it holds: {reason}")]
+    /// The replica cannot vouch for its log, so it must not count towards a seal (scenario L25 in
+    /// `docs/TESTING.md`). It may still have promised the epoch.
+    #[error("the replica cannot vouch for its log: {reason}")]
     Unknown {
-        /// Why.
+        /// The cause.
         reason: UnknownLog,
     },
-    /// The descriptor is not of the epoch's term.
-    #[error("a descriptor of term {descriptor} with epoch {epoch}")]
+    /// The descriptor's term differs from the epoch's term.
+    #[error("the descriptor's term {descriptor} does not match epoch {epoch}")]
     OtherTerm {
-        /// What was asked for.
+        /// The value that the caller requested.
         epoch: Epoch,
         /// The descriptor's term.
         descriptor: u32,
     },
-    /// The copy is to be removed by a term that counts on it. Nothing was promised.
-    #[error("epoch {epoch} counts on this copy")]
+    /// The replica cannot be removed, because it is a member of the term's replica set. Nothing was
+    /// promised.
+    #[error("this replica is a member of the replica set of epoch {epoch}")]
     IsMember {
-        /// What was asked for.
+        /// The value that the caller requested.
         epoch: Epoch,
     },
-    /// The engine was opened without a coordinator and promises nobody anything.
+    /// The engine was opened without a coordinator, and makes no promises.
     #[error("the engine was opened without a coordinator")]
     Standalone,
-    /// A limit is reached; ask again.
+    /// The shard is at a limit, or another change to the partition is in progress. Retry after
+    /// `retry_after`.
     #[error("the shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.
         retry_after: Duration,
     },
-    /// The file system has no room for the promise; nothing was promised.
+    /// The file system has no space to store the promise. Nothing was promised.
     #[error("the disk is full")]
     DiskFull,
-    /// The device failed; the partition promises nothing until it is closed and opened again.
+    /// A write or fsync failed. The partition makes no promise until it is reopened.
     #[error("the partition has stopped: {error}")]
     Stopped {
-        /// The first error.
+        /// The I/O error that stopped the partition.
         error: Arc<DiskError>,
     },
     /// The partition or the engine is closed.
@@ -148,20 +161,20 @@ pub enum PromiseError {
     Closed,
 }
 
-/// Why a replica cannot say what its log holds.
+/// Why a replica cannot vouch for its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum UnknownLog {
-    /// The partition was set aside when the engine opened.
-    #[error("the partition was set aside at open")]
+    /// The partition is offline, because the engine could not open it.
+    #[error("the partition is offline because it failed to open")]
     SetAside,
-    /// The copy that was here is gone, with what it had promised.
-    #[error("the copy that was here is gone")]
+    /// The replica's files are missing, and its promise with them.
+    #[error("the replica's files are missing")]
     Missing,
-    /// It was asked to give up what is committed, and has halted.
-    #[error("it was asked to cut below what is committed, and has halted")]
+    /// The replica has halted, because it was asked to truncate committed records.
+    #[error("it has halted because it was asked to truncate committed records")]
     Halted,
-    /// Records that had been durable are missing at its end.
-    #[error("records that had been durable are missing at its end")]
+    /// The replica has lost durable records at the end of its log.
+    #[error("durable records are missing at the end of its log")]
     EndLost,
 }

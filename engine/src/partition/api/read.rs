@@ -1,4 +1,4 @@
-//! What a caller says with a read, and every answer it can get.
+//! The options, the result and the errors of a read.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -10,35 +10,36 @@ use crate::id::{Offset, Position};
 use crate::io::disk::DiskError;
 use crate::partition::sequencing::watermarks::Watermarks;
 
-/// What to do at the end of the committed log.
+/// What a read does when it starts at the high watermark, where there are no committed records yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wait {
-    /// Answer at once, with no batches if there are none.
+    /// Return at once, with no batches. This is the default.
     #[default]
     No,
-    /// Wait for the first batch, at most this long.
+    /// Wait at most this long for a batch, then return with no batches.
     UpTo(Duration),
-    /// Wait for the first batch.
+    /// Wait for a batch without a timeout.
     Forever,
 }
 
-/// Which checksums a read from disk compares.
+/// Which checksums a read from disk verifies.
 ///
-/// Headers of groups and batches are compared always. Without the payloads' checksums a flipped bit in a record is
-/// handed out as if it were sound; for readers that have checksums of their own.
+/// Group and batch headers are always verified. Without payload verification, a flipped bit in a
+/// record goes undetected, so turn it off only if your records have their own checksums.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Verification {
-    /// As the engine is configured: payloads too, unless it says otherwise.
+    /// Follow the engine's configuration, which verifies payloads by default.
     #[default]
     AsConfigured,
-    /// Headers and payloads. Payloads are compared on the thread that takes the answer.
+    /// Verify headers and payloads. Payloads are verified on the thread that receives the result,
+    /// not on the shard.
     Full,
-    /// Headers only.
+    /// Verify only headers.
     HeadersOnly,
 }
 
 impl Verification {
-    /// Tells whether payloads are to be compared, where `configured` is what the engine says.
+    /// Returns whether to verify payloads. `configured` is the engine's setting.
     pub(crate) fn checks_payloads(self, configured: bool) -> bool {
         match self {
             Verification::AsConfigured => configured,
@@ -48,34 +49,38 @@ impl Verification {
     }
 }
 
-/// What to read.
+/// A read request. Start from [`Read::from`] and override the fields that you need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Read {
-    /// The first record wanted.
+    /// The offset of the first record to read.
     pub from: Offset,
-    /// Stop before the batch that would exceed this; the first batch is always returned whole.
+    /// A soft limit on the bytes returned. The read stops before a batch that would exceed it, but
+    /// always returns the first batch whole.
     pub bytes_max: usize,
-    /// What to do at the end.
+    /// Whether to wait for records if `from` is the high watermark.
     pub wait: Wait,
-    /// What is compared of batches that come from the disk.
+    /// Which checksums are verified for batches that come from disk.
     pub verification: Verification,
-    /// Whether the answer must hold every record acknowledged before the read, by whatever owner.
+    /// Whether the read must see every record that any owner acknowledged before it began.
     pub freshness: Freshness,
 }
 
-/// How recent an answer must be.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Freshness {
-    /// What this node knows to be committed. It never changes; a new owner elsewhere may have more.
+    /// Read what this replica knows to be committed. Any replica can serve this. The records never
+    /// change, but the owner may have newer ones. This is the default.
     #[default]
     Known,
-    /// Every record acknowledged before the read began. Only the owner can say: under `fail-closed` by its lease, else
-    /// by a round of `w` replicas that begins with the read.
+    /// A linearizable read, which sees every record acknowledged before it began.
+    ///
+    /// Only the owner can serve it. A replicated partition's owner first confirms its epoch with an
+    /// ack quorum, like Raft's ReadIndex; under `fail-closed` it also checks its lease.
     Latest,
 }
 
 impl Read {
-    /// Reads from `from` without waiting, about 1 MiB.
+    /// Returns a read of about 1 MiB from the offset `from`, which does not wait.
     #[must_use]
     pub fn from(from: Offset) -> Read {
         let verification = Verification::AsConfigured;
@@ -84,20 +89,22 @@ impl Read {
     }
 }
 
-/// Committed batches in order, without gaps.
+/// The result of a read: committed batches in order, without gaps.
 #[derive(Clone, Debug)]
 pub struct ReadAnswer {
-    /// Whole batches; the first may start below the offset asked for. They share the memory of the log until
-    /// readers hold their share of it ([`ShardLimits::lent_percent_max`](crate::partition::ShardLimits::lent_percent_max)),
-    /// and are copies then.
+    /// Whole batches; the first may start below the offset asked for. They share the memory of the
+    /// log until readers hold their share of it
+    /// ([`ShardLimits::lent_percent_max`](crate::partition::ShardLimits::lent_percent_max)), and
+    /// are copies then.
     pub batches: Vec<StoredBatch>,
-    /// Where to go on.
+    /// The offset for the next read.
     pub next_offset: Offset,
-    /// The watermarks when the answer was made.
+    /// The partition's watermarks when the read completed.
     pub watermarks: Watermarks,
 }
 
-/// What a shard answers: the payloads of the first `unchecked` batches are still to be compared.
+/// A shard's reply to a read. The caller's thread still has to verify the payloads of the first
+/// `unchecked` batches.
 #[derive(Clone, Debug)]
 pub(crate) struct UncheckedAnswer {
     pub(crate) answer: ReadAnswer,
@@ -105,7 +112,8 @@ pub(crate) struct UncheckedAnswer {
 }
 
 impl UncheckedAnswer {
-    /// Compares the payloads, and keeps what lies before the first damaged one. `None` when that is nothing.
+    /// Verifies the payloads, and keeps the batches before the first corrupt one. Returns `None` if
+    /// the first batch is corrupt.
     pub(crate) fn check(mut self) -> Option<ReadAnswer> {
         let unchecked = &self.answer.batches[..self.unchecked];
         let damaged = unchecked.iter().position(|batch| batch.check_payload().is_err());
@@ -118,67 +126,68 @@ impl UncheckedAnswer {
     }
 }
 
-/// Why a read has no answer.
+/// Why a read failed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// The offset has been trimmed; go on at `log_start`.
+    /// The offset has been trimmed or has expired. Continue from `log_start`.
     #[error("offset {from} is below the log start {log_start}")]
     BelowLogStart {
-        /// What was asked for.
+        /// The value that the caller requested.
         from: Offset,
-        /// The first offset there is.
+        /// The first offset that is still in the log.
         log_start: Offset,
     },
-    /// The offset is beyond everything that may be read now.
+    /// The offset is above the high watermark.
     #[error("offset {from} is beyond the committed end {committed}")]
     BeyondEnd {
-        /// What was asked for.
+        /// The value that the caller requested.
         from: Offset,
-        /// The end of what may be read.
+        /// The high watermark: the highest offset that a read may start at.
         committed: Offset,
     },
-    /// A [`Reader`](crate::engine::Reader) had come past the offset that the log was truncated to.
-    /// Undo what was done with the records from `to` on, and [`seek`](crate::engine::Reader::seek)
-    /// there.
-    #[error("the log was truncated to offset {to}, and the reader had come to {from}")]
+    /// The log was truncated below the position of a [`Reader`](crate::engine::Reader). Undo the
+    /// effects of the records from `to` on, and [`seek`](crate::engine::Reader::seek) there.
+    #[error("the log was truncated to offset {to}, but the reader had reached {from}")]
     Truncated {
-        /// Where the reader stands.
+        /// The reader's position.
         from: Offset,
-        /// The first offset whose record is gone or has been replaced.
+        /// The first offset whose record was removed or replaced.
         to: Offset,
     },
-    /// The stored bytes are damaged; they are kept. Reading can go on at the end of `offsets`.
+    /// The stored bytes are corrupt, and stay on disk. To skip them, continue from `offsets.end`.
     #[error(
         "{}: bytes {} to {} are damaged; offsets {} to {} are unreadable",
         path.display(), positions.start, positions.end, offsets.start, offsets.end
     )]
     Corrupt {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The damaged bytes.
+        /// The corrupt byte range in the file.
         positions: Range<Position>,
-        /// The records in them, as far as known.
+        /// The offsets of the unreadable records, as far as they are known.
         offsets: Range<Offset>,
     },
-    /// A newer release wrote these bytes.
+    /// A newer release wrote these bytes in a format that this release cannot read.
     #[error("{} at {position}: {source}", path.display())]
     NewerVersion {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// Where in it.
+        /// The byte position in the file.
         position: Position,
-        /// Found and supported version.
+        /// The version found and the version supported.
         source: FormatError,
     },
-    /// The node's lease has run out and the policy is `fail-closed`.
-    #[error("the lease of this node has run out")]
+    /// The node's lease has expired, and the partition's policy is `fail-closed`. Retry once the
+    /// lease is renewed, or find the new owner.
+    #[error("this node's lease has expired")]
     LeaseExpired,
-    /// Only the partition's owner can answer a read for the latest records, and this node is not; or it was when the read began
-    /// to wait for more, and another one is to be asked now.
+    /// This node is not the owner. Either the read asked for [`Freshness::Latest`], or the node
+    /// lost ownership while the read was waiting for records. Send the read to the current owner.
     #[error("this node is not the partition's owner")]
     NotOwner,
-    /// Too few replicas said in time that this node is still the owner.
+    /// A [`Freshness::Latest`] read timed out before an ack quorum confirmed that this node is
+    /// still the owner. Retry after `retry_after`.
     #[error(
         "too few replicas confirmed that this node owns the partition; try again in {retry_after:?}"
     )]
@@ -186,23 +195,25 @@ pub enum ReadError {
         /// How long to wait before the next attempt.
         retry_after: Duration,
     },
-    /// A limit is reached; the same read will work later.
+    /// The shard is at a limit, or the read raced with a change to the log. Retry the same read
+    /// after `retry_after`.
     #[error("the shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.
         retry_after: Duration,
     },
-    /// The group with these records is longer than the shard's memory can hold: it was written by an engine that had more.
-    /// Open the engine with a larger arena ([`EngineConfig::arena_bytes`](crate::EngineConfig::arena_bytes)).
+    /// The group that holds these records does not fit in the shard's memory, because an engine
+    /// with a larger arena wrote it. Raise
+    /// [`EngineConfig::arena_bytes`](crate::EngineConfig::arena_bytes) and open the engine again.
     #[error(
-        "the records take {bytes} bytes of memory in one piece, more than the shard's arena can give; open the engine with a \
-         larger one"
+        "the records need a memory buffer of {bytes} bytes, more than the shard's arena can \
+         provide; open the engine with a larger arena"
     )]
     TooLittleMemory {
-        /// What the read takes, in one piece.
+        /// The size of the contiguous buffer that the read needs.
         bytes: usize,
     },
-    /// The device failed.
+    /// An I/O operation on the device failed.
     #[error("{0}")]
     Disk(Arc<DiskError>),
     /// The partition or the engine is closed.

@@ -1,8 +1,8 @@
-//! Places for answers that go from a shard to whoever waits for them, used again and again: in steady state none is
-//! allocated.
+//! Pooled one-shot channels that carry replies from a shard to its callers, without allocating in
+//! steady state.
 //!
-//! A place belongs to a [`Reply`] and an [`Answer`]; when both are gone it goes back to the pool. No lock, no unsafe
-//! code: the value lies in a queue of one.
+//! A [`Reply`] and an [`Answer`] share one slot, which returns to the pool when both are dropped.
+//! The value sits in a queue of capacity one, so there is no lock and no unsafe code.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,31 +14,31 @@ use atomic_waker::AtomicWaker;
 use crossbeam::queue::ArrayQueue;
 use tokio::task::coop::poll_proceed;
 
-/// Places kept for the next answers: more than that many are made anew when they are wanted.
+/// The most idle slots that the pool keeps. Further slots are allocated on demand.
 const IDLE_MAX: usize = 4096;
 
-/// Both ends of a place.
+/// A slot has two ends: the sender and the receiver.
 const ENDS: u8 = 2;
 
-/// The places of one shard that nobody uses now. Clones share them.
+/// One shard's pool of idle reply slots. Clones share the pool.
 #[derive(Debug)]
-pub(crate) struct Answers<T> {
-    idle: Arc<ArrayQueue<Arc<Place<T>>>>,
+pub(crate) struct ReplyPool<T> {
+    idle: Arc<ArrayQueue<Arc<ReplySlot<T>>>>,
 }
 
 #[derive(Debug)]
-struct Place<T> {
+struct ReplySlot<T> {
     answer: ArrayQueue<T>,
-    /// Whether the one who answers is gone, with or without an answer.
+    /// Whether the sender has been dropped, with or without sending.
     is_ended: AtomicBool,
     waiter: AtomicWaker,
     /// How many of the two ends are alive.
     ends: AtomicU8,
 }
 
-impl<T> Place<T> {
-    fn new() -> Place<T> {
-        Place {
+impl<T> ReplySlot<T> {
+    fn new() -> ReplySlot<T> {
+        ReplySlot {
             answer: ArrayQueue::new(1),
             is_ended: AtomicBool::new(false),
             waiter: AtomicWaker::new(),
@@ -47,36 +47,36 @@ impl<T> Place<T> {
     }
 }
 
-impl<T> Answers<T> {
-    pub(crate) fn new() -> Answers<T> {
-        Answers { idle: Arc::new(ArrayQueue::new(IDLE_MAX)) }
+impl<T> ReplyPool<T> {
+    pub(crate) fn new() -> ReplyPool<T> {
+        ReplyPool { idle: Arc::new(ArrayQueue::new(IDLE_MAX)) }
     }
 
-    /// The two ends of one answer.
+    /// Returns the sender and the receiver of one reply.
     pub(crate) fn pair(&self) -> (Reply<T>, Answer<T>) {
-        let place = self.idle.pop().unwrap_or_else(|| Arc::new(Place::new()));
+        let place = self.idle.pop().unwrap_or_else(|| Arc::new(ReplySlot::new()));
         let answer = End { place: place.clone(), idle: self.idle.clone() };
         (Reply { end: End { place, idle: self.idle.clone() } }, Answer { end: answer })
     }
 }
 
-impl<T> Clone for Answers<T> {
-    fn clone(&self) -> Answers<T> {
-        Answers { idle: self.idle.clone() }
+impl<T> Clone for ReplyPool<T> {
+    fn clone(&self) -> ReplyPool<T> {
+        ReplyPool { idle: self.idle.clone() }
     }
 }
 
-/// One end of a place.
+/// A handle to one end of a slot.
 #[derive(Debug)]
 struct End<T> {
-    place: Arc<Place<T>>,
-    idle: Arc<ArrayQueue<Arc<Place<T>>>>,
+    place: Arc<ReplySlot<T>>,
+    idle: Arc<ArrayQueue<Arc<ReplySlot<T>>>>,
 }
 
 impl<T> Drop for End<T> {
     fn drop(&mut self) {
-        // Release: whatever this end did with the place is done before the other one gives it to somebody else.
-        // Acquire: the same, seen from the other side.
+        // Release: this end's use of the slot happens before the other end recycles it. Acquire:
+        // the same, when this end recycles it.
         if self.place.ends.fetch_sub(1, Ordering::AcqRel) > 1 {
             return;
         }
@@ -84,44 +84,44 @@ impl<T> Drop for End<T> {
         drop(self.place.waiter.take());
         self.place.is_ended.store(false, Ordering::Relaxed);
         self.place.ends.store(ENDS, Ordering::Relaxed);
-        // A full pool has enough of them.
+        // If the pool is full, the slot is freed.
         drop(self.idle.push(self.place.clone()));
     }
 }
 
-/// Where an answer goes. Dropped without one, the other end is told that none will come.
+/// The sending end. If it is dropped without sending, the receiver resolves to `None`.
 #[derive(Debug)]
 pub(crate) struct Reply<T> {
     end: End<T>,
 }
 
 impl<T> Reply<T> {
-    /// Answers. Who no longer waits wants none.
+    /// Sends the reply. It is discarded if the receiver is gone.
     pub(crate) fn send(self, answer: T) {
         let place = &self.end.place;
-        assert!(place.answer.push(answer).is_ok(), "a place takes one answer");
+        assert!(place.answer.push(answer).is_ok(), "a slot holds only one reply");
     }
 }
 
 impl<T> Drop for Reply<T> {
     fn drop(&mut self) {
-        // Behind the answer, if there is one.
+        // Release: the value, if one was sent, is visible before this flag.
         self.end.place.is_ended.store(true, Ordering::Release);
         self.end.place.waiter.wake();
     }
 }
 
-/// Where an answer comes from. Resolves to `None` when none will come.
+/// The receiving end. Resolves to `None` if the sender is dropped without sending.
 #[derive(Debug)]
-#[must_use = "an answer is only there for who waits for it"]
+#[must_use = "a reply is lost unless it is awaited"]
 pub(crate) struct Answer<T> {
     end: End<T>,
 }
 
 impl<T> Answer<T> {
-    fn look(&self) -> Poll<Option<T>> {
+    fn try_take(&self) -> Poll<Option<T>> {
         let place = &self.end.place;
-        // First this: an answer is there before the one who gave it is gone.
+        // Load the flag first: a value is always pushed before its sender is dropped.
         let is_ended = place.is_ended.load(Ordering::Acquire);
         match place.answer.pop() {
             Some(answer) => Poll::Ready(Some(answer)),
@@ -135,12 +135,13 @@ impl<T> Future for Answer<T> {
     type Output = Option<T>;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
-        // A task whose answers are always there at once must let others run, and the ring submit.
+        // Cooperative yielding: a task whose replies are always ready must still let other tasks
+        // run and the ring submit.
         let turn = ready!(poll_proceed(context));
-        let mut answer = self.look();
+        let mut answer = self.try_take();
         if answer.is_pending() {
             self.end.place.waiter.register(context.waker());
-            answer = self.look();
+            answer = self.try_take();
         }
         if answer.is_ready() {
             turn.made_progress();
@@ -156,8 +157,8 @@ mod tests {
 
     use super::*;
 
-    fn pool() -> Answers<u64> {
-        Answers::new()
+    fn pool() -> ReplyPool<u64> {
+        ReplyPool::new()
     }
 
     #[derive(Default)]
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn answer_wakes_who_waits_and_frees_the_place() {
+    fn reply_wakes_the_receiver_and_frees_the_slot() {
         let answers = pool();
         let wakes = Arc::new(Wakes::default());
         let waker = Waker::from(wakes.clone());
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn reply_that_is_dropped_ends_the_wait() {
+    fn dropped_sender_ends_the_wait() {
         let answers = pool();
         let context = &mut Context::from_waker(Waker::noop());
         let (reply, mut answer) = answers.pair();
@@ -200,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn place_is_used_again_as_if_it_were_new() {
+    fn reused_slot_starts_empty() {
         let answers = pool();
         let context = &mut Context::from_waker(Waker::noop());
         let (reply, answer) = answers.pair();
@@ -212,7 +213,7 @@ mod tests {
 
         let (reply, mut answer) = answers.pair();
 
-        assert_eq!(Arc::strong_count(&reply.end.place), 2, "both ends of the one place there is");
+        assert_eq!(Arc::strong_count(&reply.end.place), 2, "both ends share the only slot");
         assert_eq!(answers.idle.len(), 0);
         assert_eq!(Pin::new(&mut answer).poll(context), Poll::Pending);
         reply.send(8);
@@ -220,13 +221,13 @@ mod tests {
     }
 
     #[test]
-    fn every_answer_arrives_at_its_own_end_between_threads() {
+    fn every_reply_reaches_its_own_receiver_across_threads() {
         const COUNT: u64 = 20_000;
         let answers = pool();
         let (sender, receiver) = std::sync::mpsc::sync_channel::<(u64, Reply<u64>)>(16);
         let shard = std::thread::spawn(move || {
             for (number, reply) in receiver {
-                // Some are never answered.
+                // Some senders are dropped without a reply.
                 match number % 7 {
                     0 => drop(reply),
                     _ => reply.send(number),
@@ -238,7 +239,7 @@ mod tests {
         for number in 0..COUNT {
             let (reply, answer) = answers.pair();
             sender.send((number, reply)).unwrap();
-            // Some are not waited for.
+            // Some receivers are dropped without waiting.
             if number % 5 > 0 {
                 asked.push_back((number, answer));
             }
@@ -252,6 +253,6 @@ mod tests {
         shard.join().unwrap();
 
         drop(asked);
-        assert!(answers.idle.len() <= 64, "places were made anew: {}", answers.idle.len());
+        assert!(answers.idle.len() <= 64, "slots were not reused: {}", answers.idle.len());
     }
 }

@@ -4,20 +4,25 @@ use crate::format::StoredSettings;
 use crate::id::{BLOCK_BYTES, PartitionId, PartitionName};
 use crate::partition::lifecycle::retention::RetentionLimits;
 
-/// The smallest `segment_bytes`: a segment holds at least one batch of the longest kind.
+/// The smallest [`PartitionSettings::segment_bytes`]: 64 KiB. A segment is extended if a single
+/// batch needs more.
 pub const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
-/// The largest `segment_bytes`.
+/// The largest [`PartitionSettings::segment_bytes`]: 4 GiB.
 pub const SEGMENT_BYTES_MAX: u64 = 4 << 30;
 
-/// How a partition is stored and how long it keeps its records.
+/// A partition's segment sizes and retention limits.
+///
+/// Sizes that are out of range are clamped; see [`bounded`](Self::bounded).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionSettings {
-    /// The size at which a segment is closed and the next one begins.
+    /// The size at which a segment is closed and the next one starts. Segments are preallocated,
+    /// and retention deletes whole segments. Default: 64 MiB.
     pub segment_bytes: u64,
-    /// The size of the first segment; each next one doubles up to `segment_bytes`.
+    /// The size of the first segment. Each further segment doubles up to `segment_bytes`, so that
+    /// small partitions use little disk space. Default: 1 MiB.
     pub first_segment_bytes: u64,
-    /// What is kept.
+    /// The retention limits. Default: keep everything.
     pub retention: RetentionLimits,
 }
 
@@ -32,7 +37,8 @@ impl Default for PartitionSettings {
 }
 
 impl PartitionSettings {
-    /// The settings with sizes brought into their bounds and onto block boundaries.
+    /// Returns the settings with both sizes clamped to their valid range and rounded up to whole
+    /// blocks.
     #[must_use]
     pub fn bounded(self) -> PartitionSettings {
         let block = BLOCK_BYTES as u64;
@@ -45,7 +51,7 @@ impl PartitionSettings {
         PartitionSettings { segment_bytes, first_segment_bytes, ..self }
     }
 
-    /// The settings as a checkpoint holds them.
+    /// Converts the settings to their checkpoint form.
     pub(crate) fn to_stored(self) -> StoredSettings {
         StoredSettings {
             segment_bytes: self.segment_bytes,
@@ -55,7 +61,7 @@ impl PartitionSettings {
         }
     }
 
-    /// Takes over the settings of a checkpoint.
+    /// Reads the settings from their checkpoint form.
     pub(crate) fn from_stored(stored: StoredSettings) -> PartitionSettings {
         let retention =
             RetentionLimits { bytes_max: stored.retention_bytes, age_max: stored.retention_age };
@@ -68,13 +74,13 @@ impl PartitionSettings {
     }
 }
 
-/// A partition to create.
+/// The id, name and settings of a partition to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionSpec {
-    /// Its id, never used before.
+    /// The partition's id, which must never have been used for another partition.
     pub id: PartitionId,
-    /// What people call it.
+    /// The partition's human-readable name.
     pub name: PartitionName,
-    /// How it is stored.
+    /// The partition's segment sizes and retention limits.
     pub settings: PartitionSettings,
 }

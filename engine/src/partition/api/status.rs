@@ -1,29 +1,32 @@
-//! What other threads may know of a partition, in atomics that only its shard writes.
+//! A partition's status for other threads, mostly in atomics that its shard writes.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use super::truncation_watch::CutWatches;
+use super::truncation_watch::TruncationWatches;
 use crate::id::{Epoch, NodeId};
 use crate::io::disk::DiskError;
 use crate::partition::replication::lag_meter::ReplicaLag;
 use crate::partition::sequencing::watermarks::SharedWatermarks;
 
-/// Why a copy takes no part in its partition: it neither acknowledges nor is elected.
+/// Why a replica is offline. An offline replica does not count towards the ack quorum and is not
+/// elected owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CopyFault {
-    /// It was set aside when the engine opened.
+    /// The engine could not open the partition; see [`SetAside`](crate::partition::SetAside).
     SetAside,
-    /// Its files are gone.
+    /// The replica's files are missing.
     Missing,
-    /// Its device failed. It is looked at when the partition or the engine is opened again.
+    /// A write or fsync failed. The replica is recovered when the partition or the engine is
+    /// reopened.
     Stopped,
-    /// It was asked to give up what is committed, and has halted.
+    /// The replica has halted, because it was asked to truncate committed records.
     Halted,
-    /// A batch of its owner is longer than this node's memory: open the engine with a larger arena.
+    /// The owner sent a batch that does not fit in this node's arena. Open the engine with a larger
+    /// arena.
     TooLittleMemory,
-    /// Its disk is full: it takes no appends until there is room.
+    /// The disk is full. The replica accepts appends again once there is space.
     DiskFull,
 }
 
@@ -31,14 +34,15 @@ pub enum CopyFault {
 #[derive(Debug, Default)]
 pub(crate) struct SharedStatus {
     pub(crate) watermarks: SharedWatermarks,
-    pub(crate) cuts: CutWatches,
+    pub(crate) cuts: TruncationWatches,
     promised: AtomicU64,
     owned: AtomicU64,
-    /// The highest epoch that was taken back, whether the shard has come to that or not.
-    taken_back: AtomicU64,
-    /// The epoch in which its owner reaches too few copies. It says nothing of a later one.
-    cut_off: AtomicU64,
-    /// Who may elect itself, by the descriptor stored with the promise. Changes with the promise only.
+    /// The highest revoked epoch, even if the shard has not processed the revocation yet.
+    revoked: AtomicU64,
+    /// The epoch in which the owner cannot reach an ack quorum. It does not apply to later epochs.
+    lost_quorum: AtomicU64,
+    /// The nodes that may elect themselves, from the promise's descriptor. Changes only with the
+    /// promise.
     successors: Mutex<Vec<NodeId>>,
     /// The replicas that were not in sync at the owner's last sample.
     lagging: Mutex<Vec<ReplicaLag>>,
@@ -55,7 +59,7 @@ pub(crate) struct SharedStatus {
 }
 
 impl SharedStatus {
-    /// Returns whether an epoch of this run has ended, and none has taken its place.
+    /// Publishes the promised and owned epochs. Returns whether this ends the node's ownership.
     pub(crate) fn set_epochs(&self, promised: Epoch, owned: Option<Epoch>) -> bool {
         self.promised.store(promised.packed(), Ordering::Release);
         let packed = owned.unwrap_or(Epoch::NONE).packed();
@@ -63,31 +67,32 @@ impl SharedStatus {
         owned.is_none() && before != Epoch::NONE.packed()
     }
 
-    /// Ends an epoch and all lower ones. Called by any thread.
+    /// Revokes an epoch and all lower ones, with immediate effect on the gate. Any thread may call
+    /// this.
     pub(crate) fn take_back(&self, epoch: Epoch) {
-        self.taken_back.fetch_max(epoch.packed(), Ordering::AcqRel);
+        self.revoked.fetch_max(epoch.packed(), Ordering::AcqRel);
     }
 
-    /// The highest epoch that was taken back.
-    pub(crate) fn taken_back(&self) -> Epoch {
-        Epoch::from_packed(self.taken_back.load(Ordering::Acquire))
+    /// The highest revoked epoch.
+    pub(crate) fn revoked(&self) -> Epoch {
+        Epoch::from_packed(self.revoked.load(Ordering::Acquire))
     }
 
-    pub(crate) fn is_taken_back(&self, epoch: Epoch) -> bool {
-        epoch.packed() <= self.taken_back.load(Ordering::Acquire)
+    pub(crate) fn is_revoked(&self, epoch: Epoch) -> bool {
+        epoch.packed() <= self.revoked.load(Ordering::Acquire)
     }
 
-    /// Notes in which epoch too few copies are reached; [`Epoch::NONE`]: they are back.
+    /// Sets the epoch in which the ack quorum is unreachable. [`Epoch::NONE`] clears it.
     pub(crate) fn set_cut_off(&self, epoch: Epoch) {
-        self.cut_off.store(epoch.packed(), Ordering::Release);
+        self.lost_quorum.store(epoch.packed(), Ordering::Release);
     }
 
     pub(crate) fn is_cut_off(&self) -> bool {
-        self.owned().is_some_and(|owned| owned.packed() == self.cut_off.load(Ordering::Acquire))
+        self.owned().is_some_and(|owned| owned.packed() == self.lost_quorum.load(Ordering::Acquire))
     }
 
     pub(crate) fn set_successors(&self, successors: &[NodeId]) {
-        // Assigned as a whole, so a panic elsewhere harms nothing.
+        // The list is replaced as a whole, so a poisoned lock is harmless.
         successors.clone_into(&mut self.successors.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
@@ -124,17 +129,17 @@ impl SharedStatus {
         self.deleted.store(true, Ordering::Release);
     }
 
-    /// Notes whether the copy has halted: it was asked to give up what is committed.
+    /// Sets whether the replica has halted because it was asked to truncate committed records.
     pub(crate) fn set_halted(&self, is_halted: bool) {
         self.halted.store(is_halted, Ordering::Release);
     }
 
-    /// Notes that a batch of the owner is too long for this run's memory.
+    /// Records that a batch from the owner does not fit in the arena.
     pub(crate) fn set_lacks_memory(&self) {
         self.lacks_memory.store(true, Ordering::Release);
     }
 
-    /// Notes the first error; later ones are consequences.
+    /// Records the error that stopped the log. Later errors are only consequences, and are ignored.
     pub(crate) fn stop(&self, error: &Arc<DiskError>) {
         self.stopped.get_or_init(|| error.clone());
     }
@@ -145,7 +150,7 @@ impl SharedStatus {
 
     pub(crate) fn owned(&self) -> Option<Epoch> {
         let epoch = Epoch::from_packed(self.owned.load(Ordering::Acquire));
-        (epoch != Epoch::NONE && !self.is_taken_back(epoch)).then_some(epoch)
+        (epoch != Epoch::NONE && !self.is_revoked(epoch)).then_some(epoch)
     }
 
     pub(crate) fn successors(&self) -> Vec<NodeId> {
@@ -176,12 +181,12 @@ impl SharedStatus {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// Whether there is no such partition any more: whoever still has a handle meets a closed one.
+    /// Returns whether the partition was deleted. Remaining handles see it as closed.
     pub(crate) fn is_deleted(&self) -> bool {
         self.deleted.load(Ordering::Acquire)
     }
 
-    /// Why the copy takes no part in its partition; `None`: it does.
+    /// Returns why the replica is offline, or `None` if it is healthy.
     pub(crate) fn fault(&self) -> Option<CopyFault> {
         if self.stopped().is_some() {
             return Some(CopyFault::Stopped);

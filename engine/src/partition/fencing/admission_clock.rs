@@ -1,7 +1,8 @@
-//! The lease clocks as admissions read them: one reading serves until the next tick.
+//! A cached reading of the lease clocks for admission, refreshed once per clock tick.
 //!
-//! Reading both clocks costs more than all else the gate does. At admission an old reading is safe: what it lets in too
-//! late is not acknowledged, because that asks again with a fresh one. Never use it there, nor for reads.
+//! Reading both clocks costs more than the rest of the gate. A stale reading is safe at admission,
+//! because the gate is checked again with a fresh reading before the acknowledgement. Never use
+//! this clock for acknowledgements or reads.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -9,22 +10,23 @@ use std::time::Duration;
 
 use crate::io::clock::{Clock, ClockReading};
 
-/// A reading of the lease clocks that is at most a tick old, not counting time in which the machine was suspended.
+/// A reading of the lease clocks that is at most one tick old, not counting time in which the
+/// machine was suspended.
 #[derive(Debug)]
 pub struct AdmissionClock {
     clock: Arc<dyn Clock>,
-    /// The tick in which the clocks were last read, and what they said.
+    /// The tick of the last reading, and that reading.
     last: Cell<Option<(Duration, ClockReading)>>,
 }
 
 impl AdmissionClock {
-    /// Reads `clock` when that is due.
+    /// Creates a cache of `clock`'s readings.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> AdmissionClock {
         AdmissionClock { clock, last: Cell::new(None) }
     }
 
-    /// What the clocks said at the first call in this tick.
+    /// Returns the reading taken by the first call in the current tick.
     #[must_use]
     pub fn now(&self) -> ClockReading {
         let tick = self.clock.tick();
@@ -45,7 +47,7 @@ mod tests {
     use crate::io::simulated::{SimulatedClock, SimulatedRuntime};
 
     #[test]
-    fn reading_serves_until_the_next_tick() {
+    fn reading_is_cached_until_the_next_tick() {
         let runtime = SimulatedRuntime::new(1);
         let clock = SimulatedClock::new(&runtime);
         let admission = AdmissionClock::new(Arc::new(clock.clone()));

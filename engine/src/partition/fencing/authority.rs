@@ -1,24 +1,26 @@
-//! Who may append, acknowledge and read, from the promise, the epoch owned and the lease.
+//! The fencing rule: decides from the promise, the owned epoch and the lease whether a replica may
+//! append, acknowledge or serve reads.
 //!
-//! Pure: the caller reads the clock, once before an offset is assigned and again, freshly, before a
-//! completed group becomes acknowledgements. Source: docs/FENCING.md.
+//! No I/O and no clock. The caller checks once before it assigns an offset, and again with a fresh
+//! clock reading before it acknowledges. Source: docs/FENCING.md.
 
 use super::lease::LeaseState;
 use crate::format::Policy;
 use crate::id::Epoch;
 
-/// What bounds the authority of an owner in time.
+/// Whether an owner's authority depends on the lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseRule {
-    /// Nothing: a standalone engine under its directory lock, or a policy whose epochs fence by promises.
+    /// The lease is ignored. This applies to a standalone engine, which holds the directory lock,
+    /// and to policies that fence by promises alone.
     Unbounded,
-    /// The node's lease: nothing is served past its deadline.
+    /// The owner serves nothing after the lease's deadline.
     UntilDeadline,
 }
 
 impl LeaseRule {
-    /// The rule of a policy. Only `fail-closed` stops serving when the lease ends; the others are safe
-    /// because a replaced owner can no longer gather `w`.
+    /// Returns the rule for a policy. Only `fail-closed` stops serving when the lease expires. The
+    /// other policies are safe because a replaced owner can no longer reach an ack quorum.
     #[must_use]
     pub fn of(policy: Policy) -> LeaseRule {
         match policy {
@@ -28,49 +30,49 @@ impl LeaseRule {
     }
 }
 
-/// An epoch this run has taken up.
+/// An epoch that this incarnation has activated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ownership {
     /// The epoch.
     pub epoch: Epoch,
-    /// What bounds it in time.
+    /// Whether the epoch depends on the lease.
     pub rule: LeaseRule,
 }
 
-/// What a replica has promised and what it owns.
+/// A replica's promised epoch and owned epoch: the inputs of the gate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// The highest epoch durably promised.
     pub promised: Epoch,
-    /// The epoch this run owns, if any.
+    /// The epoch that this incarnation owns, if any.
     pub owned: Option<Ownership>,
 }
 
-/// Why the gate is shut.
+/// Why the gate rejected an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shut {
-    /// No epoch is owned.
+    /// The replica owns no epoch.
     NotOwner,
-    /// A higher epoch has been promised.
+    /// The request's epoch is stale: the replica has promised a higher one.
     Fenced {
-        /// It.
+        /// The promised epoch.
         promised: Epoch,
     },
-    /// The lease has run out, or its clocks cannot be trusted.
+    /// The lease has expired, or the lease clocks have diverged.
     LeaseExpired {
-        /// The epoch that would be served.
+        /// The owned epoch.
         epoch: Epoch,
     },
 }
 
 impl Standing {
-    /// Decides whether an append may be admitted, and in which epoch.
+    /// Decides whether an append may be admitted, and returns the epoch to append in.
     ///
-    /// `lease` is asked only if the answer depends on it.
+    /// `lease` is called only if the result depends on it.
     ///
     /// # Errors
     ///
-    /// [`Shut`] says why not.
+    /// [`Shut`] if the replica is not the owner, has been fenced, or needs a lease and has none.
     pub fn admit(self, lease: impl FnOnce() -> LeaseState) -> Result<Epoch, Shut> {
         let owned = self.owned.ok_or(Shut::NotOwner)?;
         if self.promised > owned.epoch {
@@ -80,11 +82,12 @@ impl Standing {
         Ok(owned.epoch)
     }
 
-    /// Decides whether what was admitted in `epoch` and is durable now may be acknowledged.
+    /// Decides whether a durable batch that was admitted in `epoch` may be acknowledged.
     ///
     /// # Errors
     ///
-    /// [`Shut`]: it is in the log, but this node has lost the right to say so.
+    /// [`Shut`] if the node has lost its authority since admission. The batch is in the local log,
+    /// but its outcome is unknown.
     pub fn acknowledge(self, epoch: Epoch, lease: impl FnOnce() -> LeaseState) -> Result<(), Shut> {
         let owned = self.owned.filter(|owned| owned.epoch == epoch);
         let Some(owned) = owned else {
@@ -96,10 +99,10 @@ impl Standing {
         check_rule(owned, lease)
     }
 
-    /// Decides whether committed records may be read here.
+    /// Decides whether this replica may serve reads of committed records.
     ///
-    /// A copy that owns nothing may still be read: what is committed never changes. Only `fail-closed`
-    /// owners stop with their lease.
+    /// A replica that owns no epoch may serve them, because committed records never change. Only a
+    /// `fail-closed` owner stops when its lease expires.
     ///
     /// # Errors
     ///
@@ -157,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn settled_owner_goes_on_without_a_lease() {
+    fn serve_settled_owner_continues_without_a_lease() {
         let standing = standing(4, Policy::ServeSettled);
 
         assert_eq!(standing.admit(|| LeaseState::Expired), Ok(epoch(4)));
@@ -175,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn higher_promise_shuts_admission_and_acknowledgement() {
+    fn higher_promise_fences_admission_and_acknowledgement() {
         let standing = standing(5, Policy::ServeSettled);
         let fenced = Shut::Fenced { promised: epoch(5) };
 
@@ -184,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_owns_after_release() {
+    fn replica_without_an_epoch_only_serves_reads() {
         let standing = Standing { promised: epoch(4), owned: None };
 
         assert_eq!(standing.admit(|| USABLE), Err(Shut::NotOwner));

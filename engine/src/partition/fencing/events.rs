@@ -1,6 +1,7 @@
-//! What happens to partitions by itself and the coordinator must hear: kept until somebody takes it.
+//! Events that partitions report to the coordinator, queued until it receives them.
 //!
-//! Bounded without losing anything that matters: of each partition the newest state is kept, one alarm and one repair.
+//! The queue is bounded by coalescing: each partition keeps only its newest epoch event, halt alarm
+//! and repair.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -12,111 +13,117 @@ use crate::format::Descriptor;
 use crate::id::{Epoch, Offset, PartitionId};
 use crate::replica::LogPoint;
 
-/// Something a coordinator did not ask for, or not just now.
+/// An asynchronous notification from a partition to the coordinator.
+///
+/// Events that have not been received yet are coalesced. For each partition, the gate keeps the
+/// newest `Halted`, the newest `Repaired`, and the newest of all other variants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GateEvent {
-    /// An epoch's marker is durable on `w` members: this node serves the partition. Told again after [`GateEvent::CutOff`], once
-    /// enough members can be reached.
+    /// The epoch's marker is durable on an ack quorum, so this node now serves the partition. Sent
+    /// again after [`GateEvent::CutOff`] when the quorum is reachable again.
     Ready {
         /// The partition.
         partition: PartitionId,
         /// The epoch.
         epoch: Epoch,
-        /// Where the epoch's records begin.
+        /// The offset of the epoch's first record.
         start: Offset,
         /// Whether the node elected itself (`PROTOCOL.md` 22).
         elected_itself: bool,
-        /// The self-elected ones of the last 16 epochs in the log, in order, this one included: nobody may have been there to
-        /// hear of them. Epochs that were trimmed away are not known any more.
+        /// The self-elected epochs among the last 16 in the log, in order and including this one.
+        /// The coordinator may have been down when they began. Trimmed epochs are not listed.
         self_elected: Vec<Epoch>,
-        /// The descriptor of the epoch's term: its set is settled (`PROTOCOL.md` 19).
+        /// The descriptor of the epoch's term, whose replica set is now settled (`PROTOCOL.md` 19).
         descriptor: Box<Descriptor>,
     },
-    /// An epoch this node owned has ended: a higher one was promised, here or by a replica.
+    /// An epoch that this node owned has ended, because this replica or too many others promised a
+    /// higher one.
     Fenced {
         /// The partition.
         partition: PartitionId,
         /// The epoch that ended.
         epoch: Epoch,
-        /// The promise that ended it.
+        /// The higher epoch that ended it.
         promised: Epoch,
     },
-    /// The device failed: this copy takes no part until it is opened again.
+    /// A write or fsync failed. This replica is offline until the partition is reopened.
     Stopped {
         /// The partition.
         partition: PartitionId,
         /// The epoch this node owned, or had promised.
         epoch: Epoch,
-        /// The first error.
+        /// The I/O error that stopped the partition.
         reason: String,
     },
-    /// A member has promised a higher epoch, and so takes no part in the one this node owns, which goes on as long as `w`
-    /// others are there. A new term brings the member back (`PROTOCOL.md` 11).
+    /// A member has promised a higher epoch and rejects this node's. The epoch continues as long as
+    /// an ack quorum accepts it. Start a new term to bring the member back (`PROTOCOL.md` 11).
     Refused {
         /// The partition.
         partition: PartitionId,
-        /// The epoch that the member refuses.
+        /// The epoch that the member rejects.
         epoch: Epoch,
-        /// What it has promised.
+        /// The epoch that the member has promised.
         promised: Epoch,
     },
-    /// The owner of an epoch has reached too few members for a while to commit anything. If the others are well, they need a
-    /// new term.
+    /// The owner has been unable to reach an ack quorum for two seconds, so it cannot commit. If
+    /// the other replicas are healthy, start a new term for them.
     CutOff {
         /// The partition.
         partition: PartitionId,
-        /// The epoch, which goes on.
+        /// The epoch, which this node still owns.
         epoch: Epoch,
     },
-    /// An epoch granted to this node cannot begin here now, though the copy is well: a new term is needed.
+    /// A granted epoch cannot start on this node, although the replica is intact. Start a new term.
     NotBegun {
         /// The partition.
         partition: PartitionId,
         /// The epoch.
         epoch: Epoch,
-        /// What is in its way.
+        /// The cause, such as a full disk.
         reason: String,
     },
-    /// Nobody can supply the point the epoch starts from: a new term is needed (`PROTOCOL.md` 9).
+    /// No replica could supply the entries up to the epoch's start point. Start a new term
+    /// (`PROTOCOL.md` 9).
     NoSource {
         /// The partition.
         partition: PartitionId,
-        /// The epoch that cannot begin.
+        /// The epoch that cannot start.
         epoch: Epoch,
     },
-    /// Records that were damaged here are whole again: another copy had them.
+    /// Damaged records on this replica were restored from another replica.
     Repaired {
         /// The partition.
         partition: PartitionId,
-        /// From the first record that was lost to the last.
+        /// The range from the first restored record to the last.
         offsets: Range<Offset>,
-        /// How many other copies supplied.
+        /// The number of records fetched from other replicas.
         records: u64,
     },
-    /// A batch of the epoch's owner is longer than the memory of this node's shards can hold: this copy takes no part until
-    /// the engine was opened with a larger arena.
+    /// The owner sent a batch that does not fit in this node's arena. This replica is offline until
+    /// the engine is opened with a larger arena.
     TooLittleMemory {
         /// The partition.
         partition: PartitionId,
-        /// The epoch that this copy follows no longer.
+        /// The epoch that this replica has stopped following.
         epoch: Epoch,
-        /// The piece of memory that the batch takes.
+        /// The size of the buffer that the batch needs.
         bytes: usize,
     },
-    /// The replica was asked to cut below what is committed and has halted itself: an alarm (`PROTOCOL.md` 15).
+    /// Alarm: the replica was asked to truncate committed records and has halted (`PROTOCOL.md`
+    /// 15). This indicates a bug or lost storage.
     Halted {
         /// The partition.
         partition: PartitionId,
-        /// What is committed.
+        /// The replica's committed point.
         committed: LogPoint,
-        /// To where it was to be cut.
+        /// The point that it was asked to truncate to.
         asked: LogPoint,
     },
 }
 
 impl GateEvent {
-    /// The partition it is about.
+    /// Returns the partition that the event is about.
     #[must_use]
     pub fn partition(&self) -> PartitionId {
         match self {
@@ -134,10 +141,10 @@ impl GateEvent {
     }
 }
 
-/// Which event of a partition: a newer one of the same kind takes its place.
+/// The coalescing key: a newer event with the same key replaces the older one.
 type Key = (PartitionId, Kind);
 
-/// What an event is about.
+/// The class of an event, for coalescing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Epoch,
@@ -155,11 +162,11 @@ impl Kind {
     }
 }
 
-/// The events nobody has taken yet.
+/// The events that the coordinator has not received yet.
 #[derive(Debug, Default)]
-pub(crate) struct EventBoard {
+pub(crate) struct EventQueue {
     waiting: Mutex<Waiting>,
-    news: Notify,
+    posted: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -169,8 +176,8 @@ struct Waiting {
     is_closed: bool,
 }
 
-impl EventBoard {
-    /// Notes an event.
+impl EventQueue {
+    /// Queues an event, replacing an older one with the same key.
     pub(crate) fn post(&self, event: GateEvent) {
         let key = (event.partition(), Kind::of(&event));
         {
@@ -179,37 +186,40 @@ impl EventBoard {
                 waiting.order.push_back(key);
             }
         }
-        self.news.notify_one();
+        self.posted.notify_one();
     }
 
-    /// Waits for the oldest event; `None` once the engine has closed and all were taken.
+    /// Waits for the oldest event. Returns `None` once the engine has closed and the queue is
+    /// empty.
     pub(crate) async fn next(&self) -> Option<GateEvent> {
         loop {
             {
                 let mut waiting = self.waiting();
                 if let Some(key) = waiting.order.pop_front() {
                     let event = waiting.events.remove(&key);
-                    // Somebody else may wait, and was woken only once for several events.
-                    self.news.notify_one();
+                    // Pass the wake-up on: several events may have caused only one, and another
+                    // receiver may be waiting.
+                    self.posted.notify_one();
                     return event;
                 }
                 if waiting.is_closed {
-                    self.news.notify_one();
+                    self.posted.notify_one();
                     return None;
                 }
             }
-            self.news.notified().await;
+            self.posted.notified().await;
         }
     }
 
-    /// Ends the waiting: nothing more will come.
+    /// Closes the queue and wakes its receivers.
     pub(crate) fn close(&self) {
         self.waiting().is_closed = true;
-        self.news.notify_one();
+        self.posted.notify_one();
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        // Order and events change together in code that cannot panic in between.
+        // Nothing can panic between the updates of `order` and `events`, so a poisoned lock is
+        // harmless.
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -230,7 +240,7 @@ mod tests {
 
     #[test]
     fn newest_state_of_each_partition_is_kept_in_order() {
-        let board = EventBoard::default();
+        let board = EventQueue::default();
 
         for term in 1..1_000 {
             board.post(fenced(0, term));
@@ -244,8 +254,8 @@ mod tests {
     }
 
     #[test]
-    fn alarm_is_not_replaced_by_what_comes_after() {
-        let board = EventBoard::default();
+    fn alarm_is_not_replaced_by_later_events() {
+        let board = EventQueue::default();
         let partition = fenced(0, 1).partition();
         let point = LogPoint::START;
         let alarm = GateEvent::Halted { partition, committed: point, asked: point };

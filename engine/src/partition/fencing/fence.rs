@@ -1,6 +1,7 @@
 //! The highest epoch that a replica has promised, and whether its log may be trusted.
 //!
-//! A replica rejects every epoch below its promise. The caller makes a promise durable before it records the promise here.
+//! A replica rejects every epoch below its promise. The caller makes a promise durable before it
+//! records the promise here.
 
 use super::push_order::{PushOrder, PushPoint};
 use crate::format::{Descriptor, Doubt};
@@ -62,22 +63,26 @@ impl Fence {
         self.doubt
     }
 
-    /// The suspect flags that remain after a promise in `loss_generation`. A higher generation clears them, because an operator has chosen the log that continues.
-    pub(crate) fn doubt_in(&self, loss_generation: u64) -> Doubt {
+    /// The suspect flags that remain after a promise in `loss_generation`. A higher generation
+    /// clears them, because an operator has chosen the log that continues.
+    pub(crate) fn suspect_flags_in(&self, loss_generation: u64) -> Doubt {
         if loss_generation > self.loss_generation { Doubt::default() } else { self.doubt }
     }
 
-    /// Tells whether the committed prefix is the same on every replica. After an accepted loss that is unknown until this log has matched the new owner's.
+    /// Tells whether the committed prefix is the same on every replica. After an accepted loss that
+    /// is unknown until this log has matched the new owner's.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.committed_generation == self.loss_generation
     }
 
-    /// Tells whether the promise on disk already rejects every epoch that `epoch` rejects. No owner can hold an epoch between `(t, 0, 0)` and the one that the coordinator names for term `t`.
+    /// Tells whether the promise on disk already rejects every epoch that `epoch` rejects. No owner
+    /// can hold an epoch between `(t, 0, 0)` and the one that the coordinator names for term `t`.
     pub(crate) fn is_durable_already(&self, epoch: Epoch) -> bool {
         epoch.ballot() == 0 && self.promised == Epoch::promise_of(epoch.term())
     }
 
-    /// Rejects a replication message unless it is of the promised epoch. This is where a follower fences a stale owner.
+    /// Rejects a replication message unless it is of the promised epoch. This is where a follower
+    /// fences a stale owner.
     pub(crate) fn check_message(&self, epoch: Epoch) -> Result<(), Body> {
         if self.doubt.is_halted {
             return Err(Body::Unable(Unable::Out));
@@ -106,7 +111,7 @@ impl Fence {
     pub(crate) fn record_promise(&mut self, epoch: Epoch, descriptor: Descriptor) {
         assert!(epoch >= self.promised, "a promise never decreases");
         self.promised = epoch;
-        self.doubt = self.doubt_in(descriptor.loss_generation);
+        self.doubt = self.suspect_flags_in(descriptor.loss_generation);
         self.loss_generation = self.loss_generation.max(descriptor.loss_generation);
         self.descriptor = Some(descriptor);
     }

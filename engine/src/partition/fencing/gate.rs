@@ -1,6 +1,7 @@
 //! The gate's state, shared by the coordinator's thread and every shard.
 //!
-//! Shards read only the lease's atomics; the lock is for the few calls of the coordinator.
+//! Shards check the lease through atomics. Only the coordinator's infrequent calls take the lease
+//! lock.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -10,20 +11,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
-use super::events::EventBoard;
+use super::events::EventQueue;
 use super::lease::{LeaseTerm, SharedLease};
 use super::push_order::PushPoint;
 use crate::id::NodeId;
 use crate::replica::rules::Rules;
 
-/// What became of a renewal.
+/// The result of a lease renewal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Renewal {
-    /// The lease is in use.
+    /// The lease is in effect.
     InUse,
-    /// It will be, once the gate has been told that its index was applied.
+    /// The lease takes effect once the gate is told that its metadata index has been applied.
     Waiting,
-    /// It is older than what the gate has; dropped and counted.
+    /// The renewal is older than one that the gate already has. It was dropped and counted.
     Dropped,
 }
 
@@ -31,26 +32,26 @@ pub enum Renewal {
 #[derive(Debug, Default)]
 pub(crate) struct GateState {
     pub(crate) lease: SharedLease,
-    pub(crate) events: EventBoard,
-    /// All of them, but in tests.
+    pub(crate) events: EventQueue,
+    /// The safety rules in force. Only tests turn any off.
     pub(crate) rules: Rules,
     peers: RwLock<BTreeMap<NodeId, SocketAddr>>,
-    peers_told: Arc<Notify>,
-    /// What people call the other nodes.
+    peers_changed: Arc<Notify>,
+    /// The names of the other nodes, for log messages.
     names: RwLock<BTreeMap<NodeId, String>>,
     dropped: AtomicU64,
     leases: Mutex<Leases>,
 }
 
-/// How many leases wait for their points at most; the oldest goes first.
+/// The most leases that can wait for their metadata index. The oldest is dropped first.
 const WAITING_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 struct Leases {
     applied: PushPoint,
     newest: Option<(LeaseTerm, PushPoint)>,
-    /// In the order in which they were sent, each with a higher point than the one before. A single place would never be
-    /// of use to a node whose grants change faster than it applies them.
+    /// Pending leases in send order, with increasing push points. With a single slot, a node whose
+    /// grants change faster than it applies them would never get a usable lease.
     waiting: VecDeque<(LeaseTerm, PushPoint)>,
 }
 
@@ -59,7 +60,7 @@ impl GateState {
         GateState { rules, ..GateState::default() }
     }
 
-    /// Takes a renewal; see [`Renewal`].
+    /// Applies, queues or drops a lease renewal; see [`Renewal`].
     pub(crate) fn renew(&self, term: LeaseTerm, needs: PushPoint) -> Renewal {
         let mut leases = self.leases();
         let is_older = |newest: &(LeaseTerm, PushPoint)| {
@@ -73,7 +74,7 @@ impl GateState {
             return Renewal::Dropped;
         }
         if leases.applied < needs {
-            // A later lease that needs no more than an earlier one takes its place.
+            // A later lease supersedes any earlier one that needs the same or a higher point.
             while leases.waiting.back().is_some_and(|(_, other)| *other >= needs) {
                 leases.waiting.pop_back();
             }
@@ -89,7 +90,8 @@ impl GateState {
         Renewal::InUse
     }
 
-    /// Notes that pushes up to `point` have been applied, and puts a lease that waited for it to use.
+    /// Records that pushes up to `point` have been applied, and activates the newest lease that was
+    /// waiting for them.
     pub(crate) fn applied(&self, point: PushPoint) {
         let mut leases = self.leases();
         leases.applied = leases.applied.max(point);
@@ -102,7 +104,7 @@ impl GateState {
         }
     }
 
-    /// Drops the lease and what waits; only a renewal sent later counts again.
+    /// Drops the current and all pending leases. Only a renewal that was sent later is accepted.
     pub(crate) fn drop_lease(&self) {
         let mut leases = self.leases();
         let newest = leases.waiting.drain(..).next_back();
@@ -110,44 +112,44 @@ impl GateState {
         self.lease.clear();
     }
 
-    /// Says where the other nodes are reached from now on.
+    /// Replaces the addresses of the other nodes.
     pub(crate) fn set_peers(&self, peers: BTreeMap<NodeId, SocketAddr>) {
         *self.peers.write().unwrap_or_else(PoisonError::into_inner) = peers;
-        self.peers_told.notify_waiters();
+        self.peers_changed.notify_waiters();
     }
 
     pub(crate) fn name_peers(&self, names: BTreeMap<NodeId, String>) {
         *self.names.write().unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    /// What people call a node, for the log: its name, and its id where nobody has told that.
+    /// Returns a node's name for log messages, or its id if the name is unknown.
     pub(crate) fn name_of(&self, node: NodeId) -> String {
         let names = self.names.read().unwrap_or_else(PoisonError::into_inner);
         names.get(&node).cloned().unwrap_or_else(|| node.to_string())
     }
 
-    /// Resolves when that is said the next time.
-    pub(crate) fn told_peers(&self) -> OwnedNotified {
-        self.peers_told.clone().notified_owned()
+    /// Resolves the next time the peer addresses are set.
+    pub(crate) fn wait_for_peer_change(&self) -> OwnedNotified {
+        self.peers_changed.clone().notified_owned()
     }
 
-    /// Where another node is reached.
+    /// Returns the address of another node.
     pub(crate) fn peer(&self, node: NodeId) -> Option<SocketAddr> {
         self.peers.read().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
     }
 
-    /// Counts a push that came too late.
+    /// Counts a stale push.
     pub(crate) fn count_dropped(&self) {
         self.dropped.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Up to where pushes have been applied, and how many came too late.
+    /// Returns the newest applied push point and the number of stale pushes.
     pub(crate) fn pushes(&self) -> (PushPoint, u64) {
         (self.leases().applied, self.dropped.load(Ordering::Relaxed))
     }
 
     fn leases(&self) -> MutexGuard<'_, Leases> {
-        // Every change below the lock is one assignment: a panic elsewhere leaves nothing half done.
+        // Every change under the lock is a single assignment, so a poisoned lock is harmless.
         self.leases.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -189,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_leases_that_need_more_keep_none_from_use() {
+    fn pending_newer_leases_do_not_block_older_ones() {
         let gate = GateState::default();
         gate.applied(point(1, 4));
         for sent in 1..40 {
@@ -198,7 +200,7 @@ mod tests {
 
         gate.applied(point(1, 30));
 
-        assert!(is_usable(&gate, 3500), "the one that was sent at 2600 is");
+        assert!(is_usable(&gate, 3500), "the lease sent at 2600 is in effect");
         assert!(!is_usable(&gate, 3700));
         gate.applied(point(1, 100));
         assert!(is_usable(&gate, 4800));
@@ -216,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn dropped_lease_comes_back_only_by_a_later_request() {
+    fn dropped_lease_is_restored_only_by_a_later_request() {
         let gate = GateState::default();
         gate.applied(point(1, 1));
         assert_eq!(gate.renew(term(100), point(1, 1)), Renewal::InUse);
@@ -230,7 +232,7 @@ mod tests {
         assert_eq!(gate.renew(term(160), point(1, 2)), Renewal::InUse);
     }
     #[test]
-    fn nodes_are_called_by_their_names_where_those_are_known() {
+    fn node_name_falls_back_to_its_id() {
         let gate = GateState::default();
         let [one, two] = [1, 2].map(|id| NodeId::new(id).expect("ids begin at 1"));
 

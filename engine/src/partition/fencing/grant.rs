@@ -1,4 +1,5 @@
-//! Takes up granted epochs and gives them back, each durably before it is said.
+//! Activates granted epochs and revokes them. A grant is confirmed only after its promise is
+//! durable.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -17,27 +18,30 @@ use crate::partition::api::append::{AppendError, UnknownReason};
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::grant::{Grant, GrantError, GrantOutcome};
 use crate::partition::lifecycle::pause::Paused;
-use crate::partition::lifecycle::start::TakeUp;
+use crate::partition::lifecycle::start::Activation;
 use crate::partition::log::PartitionLog;
-use crate::partition::replication::reconciliation::TakingOver;
+use crate::partition::replication::reconciliation::Reconciliation;
 use crate::partition::write::pipeline::AckAt;
 use crate::replica::LogPoint;
 use crate::replica::rules::Rule;
 use crate::resources::DESCRIPTOR_RETRY_AFTER;
 
-/// How long an owner that gives its epoch back waits for its disk and its replicas to confirm what it has admitted.
+/// How long a revocation waits for the disk and the followers to confirm the appends in flight.
 const HANDOVER_WAIT: Duration = Duration::from_secs(1);
 
 impl<D: Disk> PartitionLog<D> {
-    /// Takes up a granted epoch; resolves once its promise and then its marker are durable.
+    /// Activates a granted epoch, unless it is stale.
+    ///
+    /// Resolves once the promise is durable. A sole replica also waits for its marker; otherwise a
+    /// gate event reports when the epoch is ready.
     pub(crate) async fn grant(self: &Rc<Self>, grant: Grant) -> Result<GrantOutcome, GrantError> {
         let _changing = self.changing.lock().await;
         self.check_grant(&grant)?;
         let start = {
             let state = self.state.borrow();
             let owned = state.role.owned().map(|owned| owned.epoch);
-            let owned = state.role.reconciliation().map(TakingOver::epoch).or(owned);
-            match self.judge_grant(state.fence.promised(), owned, grant.epoch) {
+            let owned = state.role.reconciliation().map(Reconciliation::epoch).or(owned);
+            match self.compare_grant(state.fence.promised(), owned, grant.epoch) {
                 PromiseVerdict::Refuse { promised } => return Err(GrantError::Fenced { promised }),
                 PromiseVerdict::Repeat => {
                     let start =
@@ -50,26 +54,27 @@ impl<D: Disk> PartitionLog<D> {
             }
             state.sequencer.watermarks().log_end
         };
-        // What an earlier epoch of this run admitted is acknowledged in it or not at all.
+        // Drain first: an append admitted in an earlier epoch is acknowledged in that epoch or not
+        // at all.
         let _paused = self.pause();
         self.drain().await.map_err(grant_error)?;
         let start = start.max(self.state.borrow().sequencer.watermarks().log_end);
-        let take_up = TakeUp {
+        let activation = Activation {
             epoch: grant.epoch,
             descriptor: grant.descriptor,
             rule: LeaseRule::of(grant.policy),
         };
         let last = self.state.borrow().sequencer.points().last();
-        let is_sole = take_up.descriptor.set.members.len() == 1;
+        let is_sole = activation.descriptor.set.members.len() == 1;
         if !is_sole || grant.start.is_some_and(|start| start != last) {
             let start = match grant.start {
                 Some(start) if self.context.gate.rules.keeps(Rule::StartsFromWinner) => start,
                 None if last != LogPoint::START => return Err(GrantError::StartMissing { last }),
                 _ => last,
             };
-            return self.take_over(take_up, start, false).await;
+            return self.become_owner(activation, start, false).await;
         }
-        if let Err(error) = self.begin_changes(Some(take_up)).await {
+        if let Err(error) = self.begin_changes(Some(activation)).await {
             return Err(self.fail_grant(error));
         }
         self.submit();
@@ -77,39 +82,46 @@ impl<D: Disk> PartitionLog<D> {
         let epoch = grant.epoch;
         {
             let state = self.state.borrow();
-            self.heal(&state);
+            self.clear_lost_tail(&state);
         }
         Ok(GrantOutcome { epoch, start, repeated: false, ready: true })
     }
 
-    /// Promises the epoch, and goes on to own it in the background: from `start`, once `w` members have its marker. The
-    /// caller holds `changing`, and the log is drained.
-    pub(crate) async fn take_over(
+    /// Promises the epoch and starts to become its owner. If the log does not end at `start`, it is
+    /// reconciled in the background first. The epoch is ready once an ack quorum has its marker.
+    ///
+    /// The caller holds `changing` and has drained the log.
+    pub(crate) async fn become_owner(
         self: &Rc<Self>,
-        take_up: TakeUp,
+        activation: Activation,
         start: LogPoint,
         elected_itself: bool,
     ) -> Result<GrantOutcome, GrantError> {
-        let epoch = take_up.epoch;
+        let epoch = activation.epoch;
         let outcome = GrantOutcome { epoch, start: start.end, repeated: false, ready: false };
         let is_there = self.state.borrow().sequencer.points().last() == start;
         if is_there {
-            if let Err(error) = self.begin_changes(Some(take_up)).await {
+            if let Err(error) = self.begin_changes(Some(activation)).await {
                 return Err(self.fail_grant(error));
             }
             self.lead(start.end, elected_itself);
             return Ok(outcome);
         }
-        if let Err(error) = self.write_promise(epoch, take_up.descriptor.clone()).await {
+        if let Err(error) = self.write_promise(epoch, activation.descriptor.clone()).await {
             return Err(self.fail_grant(error));
         }
-        let taking_over = TakingOver::new(epoch, &take_up.descriptor);
-        self.state.borrow_mut().role.begin_reconciliation(taking_over);
-        self.take_over_in_background(take_up, start, elected_itself);
+        let reconciliation = Reconciliation::new(epoch, &activation.descriptor);
+        self.state.borrow_mut().role.begin_reconciliation(reconciliation);
+        self.reconcile_in_background(activation, start, elected_itself);
         Ok(outcome)
     }
 
-    fn judge_grant(&self, promised: Epoch, owned: Option<Epoch>, granted: Epoch) -> PromiseVerdict {
+    fn compare_grant(
+        &self,
+        promised: Epoch,
+        owned: Option<Epoch>,
+        granted: Epoch,
+    ) -> PromiseVerdict {
         match judge_take_up(promised, owned, granted) {
             PromiseVerdict::Refuse { promised }
                 if promised == granted && !self.context.gate.rules.keeps(Rule::NeverResumed) =>
@@ -123,7 +135,7 @@ impl<D: Disk> PartitionLog<D> {
     fn check_grant(&self, grant: &Grant) -> Result<(), GrantError> {
         let mut state = self.state.borrow_mut();
         state.lifecycle.check_open()?;
-        if state.fence.doubt_in(grant.descriptor.loss_generation).is_halted {
+        if state.fence.suspect_flags_in(grant.descriptor.loss_generation).is_halted {
             return Err(GrantError::LogUnknown);
         }
         let storage = self.context.identity.storage;
@@ -146,26 +158,29 @@ impl<D: Disk> PartitionLog<D> {
         }
         self.stop(std::sync::Arc::new(error));
         let stopped = self.state.borrow().lifecycle.stopped().cloned();
-        GrantError::Stopped { error: stopped.expect("it was just stopped") }
+        GrantError::Stopped { error: stopped.expect("the log has stopped") }
     }
 
-    /// Gives an epoch back: drains, and acknowledges nothing in it afterwards (I9). A disk that hangs or is full cannot keep
-    /// the epoch: what is not durable by then is answered as unknown.
+    /// Revokes an epoch: drains the log, and acknowledges nothing in that epoch afterwards (I9). A
+    /// hung or full disk cannot block the revocation: appends still in flight after the timeout
+    /// fail with [`AppendError::Unknown`].
     pub(crate) async fn revoke(self: &Rc<Self>, epoch: Epoch) -> Result<Offset, GrantError> {
-        // Held until nothing is owned any more: what waits must not be admitted in between.
+        // Keep the pause until ownership has ended, so that queued appends are not admitted in
+        // between.
         let mut paused = None;
         let settled = {
-            let settling = pin!(self.settle_for_revocation(epoch, &mut paused));
+            let settling = pin!(self.drain_for_revocation(epoch, &mut paused));
             let over = self.context.runtime.sleep(HANDOVER_WAIT);
             match select(settling, over).await {
                 Either::Left((settled, _)) => settled,
                 Either::Right(_) => {
-                    tracing::warn!(partition = %self.id, %epoch, "an epoch is given back with appends under way");
+                    tracing::warn!(partition = %self.id, %epoch,
+                        "revoking an epoch with appends still in flight");
                     Ok(())
                 }
             }
         };
-        if self.give_up_taking_over(epoch) {
+        if self.cancel_reconciliation(epoch) {
             return Ok(self.state.borrow().sequencer.watermarks().log_end);
         }
         let (log_end, promised) = {
@@ -177,15 +192,16 @@ impl<D: Disk> PartitionLog<D> {
         };
         self.resign();
         self.fail_acks(&[AckAt::Durable, AckAt::Accepted], &UnknownReason::EpochEnded { promised });
-        self.refuse_waiting(&AppendError::NotOwner);
+        self.reject_queued(&AppendError::NotOwner);
         drop(paused);
         settled.map_err(grant_error)?;
-        self.note_revocation().await;
+        self.checkpoint_revocation().await;
         Ok(log_end)
     }
 
-    /// Lets what was admitted in an epoch become durable, and committed where others have to confirm it. It may take for ever.
-    async fn settle_for_revocation(
+    /// Waits until the epoch's admitted appends are durable and, if replicated, committed. Has no
+    /// timeout of its own.
+    async fn drain_for_revocation(
         self: &Rc<Self>,
         epoch: Epoch,
         paused: &mut Option<Paused<D>>,
@@ -200,9 +216,9 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// Writes a checkpoint behind what the epoch has left, for whoever is next. Nobody's safety depends on it, so a disk that
-    /// does not take it is not waited for.
-    async fn note_revocation(self: &Rc<Self>) {
+    /// Checkpoints the end of a revoked epoch. Safety does not depend on this checkpoint, so the
+    /// wait for a slow disk times out.
+    async fn checkpoint_revocation(self: &Rc<Self>) {
         let (written, answer) = oneshot::channel::<()>();
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
@@ -211,20 +227,21 @@ impl<D: Disk> PartitionLog<D> {
             if is_open && let Err(error) = log.persist_state().await {
                 tracing::warn!(partition = %log.id, %error, "the state after a revocation was not saved");
             }
-            // Whoever asked may have gone on.
+            // The caller may have timed out.
             let _ = written.send(());
         }));
         select(answer, self.context.runtime.sleep(HANDOVER_WAIT)).await;
     }
-    /// Has an epoch that has not begun here yet never begin. The caller holds `changing`.
-    fn give_up_taking_over(&self, epoch: Epoch) -> bool {
+    /// Cancels the reconciliation for `epoch`, so that the epoch never starts here. Returns whether
+    /// one was running.
+    fn cancel_reconciliation(&self, epoch: Epoch) -> bool {
         let was_reconciling = self.state.borrow().role.is_reconciling(epoch);
         self.step_down(&StepDown::Reconciled { epoch, has_failed: false });
         self.progress.notify_waiters();
         was_reconciling
     }
 
-    /// Lets appends that are durable here become committed before the epoch is given back.
+    /// Waits until no append is waiting for the ack quorum.
     async fn wait_for_replicas(&self) {
         loop {
             let progress = self.progress.notified();

@@ -1,47 +1,49 @@
-//! The lease as a value, and the atomics through which every shard checks it on each append.
+//! The lease, and the atomics through which every shard checks it on each append.
 //!
-//! `deadline = sent + duration` on this machine's clocks; elapsed time is the larger of the two clocks, and
-//! clocks that have parted drop the lease. Source: docs/FENCING.md.
+//! The deadline is `sent + duration` on two local clocks. The clock that is further ahead decides,
+//! and the lease is void if the clocks diverge. Source: docs/FENCING.md.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::io::clock::ClockReading;
 
-/// How far the two lease clocks may always part before the lease is dropped. As the lease ages,
-/// they may part by an eighth of its age, so that slewing by a time service drops no lease.
+/// How far the two lease clocks may always diverge before the lease is void. An older lease
+/// tolerates an eighth of its age, so that slewing by a time daemon does not void it.
 pub const CLOCKS_PARTED_MAX: Duration = Duration::from_millis(20);
 
-/// The clocks may part by one part in so many of a lease's age. That is safe because the faster
+/// The clocks may diverge by this fraction (1/n) of a lease's age. That is safe because the faster
 /// clock ends the lease. Source: chrony.conf(5), `maxslewrate`: one part in twelve by default, and
 /// Linux allows one in ten.
 const SLEW_SHARE: u64 = 8;
 
-/// What one look at the lease says.
+/// The state of the lease at one instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseState {
-    /// Usable for at least `left`.
+    /// The lease is valid.
     Usable {
-        /// Until the deadline, on the clock that is further ahead.
+        /// The time until the deadline, on the clock that is further ahead.
         left: Duration,
     },
-    /// The deadline has passed, or no lease was ever given.
+    /// The deadline has passed, or the node has no lease.
     Expired,
-    /// The clocks have parted since the lease was asked for; time cannot be trusted.
+    /// The two lease clocks have diverged since the lease was requested, for example because the
+    /// machine was suspended. The lease counts as expired.
     ClocksParted,
 }
 
-/// A lease as its holder computes it.
+/// A lease as its holder measures it: valid for `duration` from the moment it was requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaseTerm {
-    /// The clocks *before* the request was sent.
+    /// The clock reading taken *before* the lease request was sent. A later reading would let the
+    /// holder outlive the lease that the coordinator granted.
     pub sent: ClockReading,
-    /// How long it lasts from then.
+    /// How long the lease lasts from `sent`.
     pub duration: Duration,
 }
 
 impl LeaseTerm {
-    /// Judges the lease at `now`.
+    /// Returns the state of the lease at `now`.
     #[must_use]
     pub fn state_at(self, now: ClockReading) -> LeaseState {
         let deadline = Deadline::of(self);
@@ -49,7 +51,7 @@ impl LeaseTerm {
     }
 }
 
-/// A lease as its two deadlines in nanoseconds; zero means none.
+/// A lease's deadline on each clock, in nanoseconds. Zero means no lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Deadline {
     boottime_ns: u64,
@@ -66,8 +68,9 @@ impl Deadline {
         }
     }
 
-    /// Both deadlines carry the same duration, so their difference is the clocks' difference when sent.
-    /// `duration_ns` is called only if the clocks have parted, which spares the append path.
+    /// Both deadlines include the same duration, so their difference is the clocks' difference at
+    /// send time. `duration_ns` is called only if the clocks have diverged, which keeps it off the
+    /// append path.
     fn state_at(
         self,
         now: ClockReading,
@@ -103,11 +106,11 @@ fn nanoseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The lease every shard checks: written by one renewing thread at a time, read without a lock.
+/// The lease that every shard checks. One thread at a time writes it, and readers take no lock.
 ///
-/// A reader that meets a write half done sees one old and one new deadline. Deadlines only grow while a
-/// lease lives, so the pair ends no later than the new lease; only the judgement whether the clocks have
-/// parted is left to the next look. Nobody ever spins on a preempted writer.
+/// A reader that races with a write sees one old and one new deadline. Deadlines only grow during a
+/// lease, so that pair expires no later than the new lease. Only the divergence check is skipped
+/// until the next read, and no reader ever spins on a preempted writer.
 #[derive(Debug, Default)]
 pub struct SharedLease {
     version: AtomicU64,
@@ -117,18 +120,18 @@ pub struct SharedLease {
 }
 
 impl SharedLease {
-    /// Takes a new lease. Calls must not overlap: the gate's lock sees to that.
+    /// Stores a new lease. Calls must not overlap, which the gate's lock ensures.
     pub fn set(&self, lease: LeaseTerm) {
         self.duration_ns.store(nanoseconds(lease.duration), Ordering::Release);
         self.store(Deadline::of(lease));
     }
 
-    /// Drops the lease: from here on every check fails.
+    /// Drops the lease, so that every later check fails.
     pub fn clear(&self) {
         self.store(Deadline::NONE);
     }
 
-    /// Judges the lease at `now`.
+    /// Returns the state of the lease at `now`.
     #[must_use]
     pub fn state_at(&self, now: ClockReading) -> LeaseState {
         let before = self.version.load(Ordering::Acquire);
@@ -182,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn parted_clocks_drop_the_lease() {
+    fn diverged_clocks_void_the_lease() {
         assert_eq!(lease().state_at(reading(10_100, 9_121)), LeaseState::ClocksParted);
         assert_eq!(
             lease().state_at(reading(10_100, 9_120)),

@@ -1,4 +1,5 @@
-//! Gives promises: durable together with their descriptor before anything is said (`PROTOCOL.md` 5 and 6).
+//! Makes promises. A promise and its descriptor are durable before the reply, and fence every lower
+//! epoch (`PROTOCOL.md` 5 and 6).
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -20,16 +21,17 @@ use crate::partition::log::{LogState, PartitionLog};
 use crate::replica::rules::Rule;
 use crate::resources::LIMIT_RETRY_AFTER;
 
-/// How long a promise waits for another change of the log.
+/// How long a promise waits for another change to the log.
 const CHANGE_WAIT: Duration = Duration::from_millis(100);
 
 impl<D: Disk> PartitionLog<D> {
-    /// Promises an epoch, and says what the durable log is at that moment.
+    /// Promises an epoch, and returns the state of the durable log at that moment.
     ///
-    /// Writes of lower epochs that are on their way may land later. They count for nothing: from here on nothing is
-    /// acknowledged in a lower epoch, and this replica reports none of them.
+    /// Writes from lower epochs may still complete later, but do not count: this replica neither
+    /// acknowledges nor reports them.
     ///
-    /// `is_shared` says that many partitions are asked at once, so that one write may do for all.
+    /// `is_shared` means that many partitions are promising at once, so that they can share a
+    /// promise batch.
     pub(crate) async fn promise(
         self: &Rc<Self>,
         request: PromiseRequest,
@@ -39,9 +41,10 @@ impl<D: Disk> PartitionLog<D> {
         if descriptor.term != epoch.term() {
             return Err(PromiseError::OtherTerm { epoch, descriptor: descriptor.term });
         }
-        let _changing = match select(pin!(self.changing.lock()), pin!(self.patience())).await {
+        let _changing = match select(pin!(self.changing.lock()), pin!(self.promise_timeout())).await
+        {
             Either::Left((changing, _)) => changing,
-            // Others wait for their answers beside this one.
+            // Do not hold up the other partitions in the same request.
             Either::Right(_) => return Err(PromiseError::Busy { retry_after: LIMIT_RETRY_AFTER }),
         };
         {
@@ -55,23 +58,24 @@ impl<D: Disk> PartitionLog<D> {
         }
         let is_durable = self.state.borrow().fence.is_durable_already(epoch);
         if is_durable || !self.context.gate.rules.keeps(Rule::PromiseDurable) {
-            self.note_promise(epoch, descriptor);
+            self.apply_promise(epoch, descriptor);
         } else {
             self.persist_promise(epoch, descriptor, is_shared).await.map_err(promise_error)?;
         }
         let state = self.state.borrow();
-        // The device may have failed while the promise was written.
+        // The log may have stopped while the promise was being written.
         self.check_promise(&state, state.fence.loss_generation())?;
         Ok(self.promised(&state))
     }
 
-    /// How long a promise waits for a change that is under way: a hand-over, or a device that hangs.
-    async fn patience(&self) {
+    /// Resolves when a promise has waited too long for a change in progress, such as a handover or
+    /// a hung write.
+    async fn promise_timeout(&self) {
         self.context.runtime.sleep(CHANGE_WAIT).await;
     }
 
-    /// What is promised, if that is certain now: not while the log is being changed, which may bring a promise, nor
-    /// after the device has failed.
+    /// Returns the current promise, if it is certain. It is not during a change, which may raise
+    /// it, or after the log has stopped or closed.
     pub(crate) fn held_term(&self) -> Option<HeldTerm> {
         let _settled = self.changing.try_lock().ok()?;
         let state = self.state.borrow();
@@ -88,7 +92,7 @@ impl<D: Disk> PartitionLog<D> {
         loss_generation: u64,
     ) -> Result<(), PromiseError> {
         state.lifecycle.check_open()?;
-        if state.fence.doubt_in(loss_generation).is_halted {
+        if state.fence.suspect_flags_in(loss_generation).is_halted {
             return Err(PromiseError::Unknown { reason: UnknownLog::Halted });
         }
         Ok(())
@@ -106,8 +110,9 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Takes note of a promise that has just become durable. The gate of every lower epoch is shut from here on.
-    pub(crate) fn note_promise(&self, epoch: Epoch, descriptor: Descriptor) {
+    /// Applies a promise that has become durable. From now on the gate rejects every lower epoch,
+    /// and any role in a lower epoch ends.
+    pub(crate) fn apply_promise(&self, epoch: Epoch, descriptor: Descriptor) {
         let mut state = self.state.borrow_mut();
 
         let ended = state.role.owned().filter(|owned| owned.epoch < epoch);

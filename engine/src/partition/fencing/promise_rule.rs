@@ -1,22 +1,23 @@
-//! The rules of promises: they never fall, and a granted epoch is taken up only above the promise (I4).
+//! The promise rules: a promise never decreases, and a granted epoch is activated only if it is
+//! above the promise (I4).
 
 use crate::id::Epoch;
 
-/// What a request for a promise, or a grant, meets.
+/// The result of comparing a requested epoch with the current promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromiseVerdict {
-    /// Above the promise: it must be made durable before anything is said.
+    /// The epoch is higher. The new promise must be durable before the reply.
     Raise,
-    /// Exactly what has been promised: nothing to do, the answer may be repeated.
+    /// The epoch is already promised. Nothing changes, and the reply can be repeated.
     Repeat,
-    /// Below the promise: refused for ever.
+    /// The epoch is stale, and is rejected permanently.
     Refuse {
-        /// What has been promised.
+        /// The promised epoch.
         promised: Epoch,
     },
 }
 
-/// Judges a request to promise `asked` by a replica that has durably promised `promised`.
+/// Decides whether a replica that has durably promised `promised` may promise `asked`.
 #[must_use]
 pub fn judge_promise(promised: Epoch, asked: Epoch) -> PromiseVerdict {
     match asked.cmp(&promised) {
@@ -26,10 +27,11 @@ pub fn judge_promise(promised: Epoch, asked: Epoch) -> PromiseVerdict {
     }
 }
 
-/// Judges whether this run may take up the granted epoch `granted`.
+/// Decides whether this incarnation may activate the epoch `granted`.
 ///
-/// `owned` is the epoch this incarnation has taken up already, if any. An epoch whose promise is durable but
-/// that this incarnation did not take up belongs to an earlier run and is never resumed (`PROTOCOL.md` 1.3).
+/// `owned` is the epoch that this incarnation has already activated, if any. An epoch that is
+/// promised but not owned belongs to an earlier incarnation, and is never resumed (`PROTOCOL.md`
+/// 3).
 #[must_use]
 pub fn judge_take_up(promised: Epoch, owned: Option<Epoch>, granted: Epoch) -> PromiseVerdict {
     match judge_promise(promised, granted) {
@@ -48,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn promise_rises_and_never_falls() {
+    fn promise_never_decreases() {
         assert_eq!(judge_promise(epoch(3, 1), epoch(4, 1)), PromiseVerdict::Raise);
         assert_eq!(
             judge_promise(epoch(4, 1), epoch(3, 9)),
@@ -63,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn epoch_of_an_earlier_run_is_never_resumed() {
+    fn epoch_of_an_earlier_incarnation_is_never_resumed() {
         let promised = epoch(4, 1);
 
         assert_eq!(judge_take_up(promised, None, promised), PromiseVerdict::Refuse { promised });

@@ -1,25 +1,28 @@
-//! Orders grants and pushes by (lineage, metadata index); older ones are dropped (I8).
+//! Orders grants and other pushes by (lineage, metadata index), so that stale ones are dropped
+//! (I8).
 
-/// Where a push stands in the history of the metadata: a newer lineage is above every index of an older one.
+/// A position in the metadata history, which orders the coordinator's grants and lease renewals.
+/// Any index in a newer lineage is higher than every index in an older one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PushPoint {
-    /// Raised when the metadata role was recovered from permanent loss.
+    /// The number of the metadata history. It rises when an operator recovers the metadata from a
+    /// permanent loss.
     pub lineage: u64,
-    /// The Raft index of the entry that decided it.
+    /// The Raft index of the entry that made the decision.
     pub index: u64,
 }
 
-/// What has been applied of a sequence of pushes.
+/// The newest push that has been applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PushOrder {
     applied: PushPoint,
 }
 
 impl PushOrder {
-    /// Accepts a push that is newer than, or the same as, the last one; refuses an older one.
+    /// Accepts a push unless it is older than the last one.
     ///
-    /// The same point again is accepted: one entry may carry pushes for several partitions, and a push may
-    /// be sent twice.
+    /// The same point is accepted again, because one entry may carry pushes for several partitions,
+    /// and a push may be sent twice.
     pub fn accept(&mut self, push: PushPoint) -> bool {
         if push < self.applied {
             return false;

@@ -1,25 +1,28 @@
-//! The role of a replica: candidate, reconciling, owner, leader or follower. [`Role::step_down`] is the only way a role ends.
+//! The role of a replica: candidate, reconciling, owner, leader or follower. [`Role::step_down`] is
+//! the only way a role ends.
 //!
-//! The roles overlap, so they are not one enum. A sole replica owns its epoch without leading anybody, a reconciling replica appends as a follower, and a fenced owner keeps its epoch so that its errors can name the fence.
+//! The roles overlap, so they are not one enum. A sole replica owns its epoch without leading
+//! anybody, a reconciling replica appends as a follower, and a fenced owner keeps its epoch so that
+//! its errors can name the fence.
 
 use std::sync::Arc;
 
 use super::authority::Ownership;
 use crate::id::Epoch;
 use crate::io::disk::DiskError;
-use crate::partition::replication::ballot::Electing;
-use crate::partition::replication::follower::Following;
-use crate::partition::replication::leader::Leading;
-use crate::partition::replication::reconciliation::TakingOver;
+use crate::partition::replication::ballot::SelfElection;
+use crate::partition::replication::follower::Follower;
+use crate::partition::replication::leader::Leader;
+use crate::partition::replication::reconciliation::Reconciliation;
 
 /// The roles that one replica has now. A leader always owns an epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Role {
     owned: Option<Ownership>,
-    leader: Option<Box<Leading>>,
-    follower: Option<Box<Following>>,
-    reconciliation: Option<TakingOver>,
-    election: Option<Electing>,
+    leader: Option<Box<Leader>>,
+    follower: Option<Box<Follower>>,
+    reconciliation: Option<Reconciliation>,
+    election: Option<SelfElection>,
 }
 
 /// Why roles end.
@@ -31,11 +34,13 @@ pub(crate) enum StepDown {
     Closed,
     /// The owner gives up its epoch, or learns that a quorum has promised `promised`.
     Resigned { promised: Epoch },
-    /// This replica has promised a higher epoch. Only a simulation that disables a rule sets `keeps_leader`.
+    /// This replica has promised a higher epoch. Only a simulation that disables a rule sets
+    /// `keeps_leader`.
     Promised { epoch: Epoch, keeps_leader: bool },
     /// The replica cannot follow any more.
     CannotFollow,
-    /// The reconciliation for `epoch` is over. If it failed, so is the fetching that it did as a follower.
+    /// The reconciliation for `epoch` is over. If it failed, so is the fetching that it did as a
+    /// follower.
     Reconciled { epoch: Epoch, has_failed: bool },
     /// The self-election for `epoch` is decided.
     ElectionOver { epoch: Epoch },
@@ -46,7 +51,7 @@ pub(crate) enum StepDown {
 #[must_use]
 pub(crate) struct SteppedDown {
     pub(crate) was_leader: bool,
-    pub(crate) follower: Option<Box<Following>>,
+    pub(crate) follower: Option<Box<Follower>>,
 }
 
 impl Role {
@@ -58,16 +63,16 @@ impl Role {
         self.owned.is_some_and(|owned| owned.epoch == epoch)
     }
 
-    pub(crate) fn leader(&self) -> Option<&Leading> {
+    pub(crate) fn leader(&self) -> Option<&Leader> {
         self.leader.as_deref()
     }
 
-    pub(crate) fn leader_mut(&mut self) -> Option<&mut Leading> {
+    pub(crate) fn leader_mut(&mut self) -> Option<&mut Leader> {
         self.leader.as_deref_mut()
     }
 
     /// The leader state, if this replica leads `epoch`.
-    pub(crate) fn leader_in(&mut self, epoch: Epoch) -> Option<&mut Leading> {
+    pub(crate) fn leader_in(&mut self, epoch: Epoch) -> Option<&mut Leader> {
         self.leader_mut().filter(|leader| leader.epoch() == epoch)
     }
 
@@ -75,24 +80,24 @@ impl Role {
         self.leader.is_some()
     }
 
-    pub(crate) fn follower(&self) -> Option<&Following> {
+    pub(crate) fn follower(&self) -> Option<&Follower> {
         self.follower.as_deref()
     }
 
-    pub(crate) fn follower_mut(&mut self) -> Option<&mut Following> {
+    pub(crate) fn follower_mut(&mut self) -> Option<&mut Follower> {
         self.follower.as_deref_mut()
     }
 
     /// The follower state, if this replica follows `epoch`.
-    pub(crate) fn follower_in(&mut self, epoch: Epoch) -> Option<&mut Following> {
+    pub(crate) fn follower_in(&mut self, epoch: Epoch) -> Option<&mut Follower> {
         self.follower_mut().filter(|follower| follower.epoch() == epoch)
     }
 
-    pub(crate) fn reconciliation(&self) -> Option<&TakingOver> {
+    pub(crate) fn reconciliation(&self) -> Option<&Reconciliation> {
         self.reconciliation.as_ref()
     }
 
-    pub(crate) fn reconciliation_mut(&mut self) -> Option<&mut TakingOver> {
+    pub(crate) fn reconciliation_mut(&mut self) -> Option<&mut Reconciliation> {
         self.reconciliation.as_mut()
     }
 
@@ -100,12 +105,12 @@ impl Role {
         self.reconciliation().is_some_and(|own| own.epoch() == epoch)
     }
 
-    pub(crate) fn election(&self) -> Option<&Electing> {
+    pub(crate) fn election(&self) -> Option<&SelfElection> {
         self.election.as_ref()
     }
 
     /// The election state, if this replica is a candidate for `epoch`.
-    pub(crate) fn election_in(&mut self, epoch: Epoch) -> Option<&mut Electing> {
+    pub(crate) fn election_in(&mut self, epoch: Epoch) -> Option<&mut SelfElection> {
         self.election.as_mut().filter(|election| election.epoch() == epoch)
     }
 
@@ -119,12 +124,12 @@ impl Role {
         self.leader.is_some() || self.reconciliation.is_some() || self.election.is_some()
     }
 
-    pub(crate) fn begin_election(&mut self, election: Electing) {
+    pub(crate) fn begin_election(&mut self, election: SelfElection) {
         self.assert_not_stale(election.epoch());
         self.election = Some(election);
     }
 
-    pub(crate) fn begin_reconciliation(&mut self, reconciliation: TakingOver) {
+    pub(crate) fn begin_reconciliation(&mut self, reconciliation: Reconciliation) {
         self.assert_not_stale(reconciliation.epoch());
         self.reconciliation = Some(reconciliation);
     }
@@ -134,19 +139,16 @@ impl Role {
         self.owned = Some(ownership);
     }
 
-    /// Starts leading the owned epoch. The replica stops following: it has fetched all that it needs.
-    pub(crate) fn lead(&mut self, leader: Leading) {
+    /// Starts leading the owned epoch. The replica stops following: it has fetched all that it
+    /// needs.
+    pub(crate) fn lead(&mut self, leader: Leader) {
         assert!(self.owns(leader.epoch()), "a leader owns its epoch");
         self.leader = Some(Box::new(leader));
         self.follower = None;
     }
 
     /// Returns the follower state for `epoch`. The first message of an epoch creates it with `new`.
-    pub(crate) fn follow(
-        &mut self,
-        epoch: Epoch,
-        new: impl FnOnce() -> Following,
-    ) -> &mut Following {
+    pub(crate) fn follow(&mut self, epoch: Epoch, new: impl FnOnce() -> Follower) -> &mut Follower {
         self.follower.take_if(|follower| follower.epoch() != epoch);
         self.follower.get_or_insert_with(|| Box::new(new()))
     }
@@ -157,7 +159,8 @@ impl Role {
         let mut follower = None;
         match *cause {
             StepDown::Failed(_) => {
-                // A failed leader can promise nothing, so it would never learn of its successor. A sole replica has no successor.
+                // A failed leader can promise nothing, so it would never learn of its successor. A
+                // sole replica has no successor.
                 if self.leader.take().is_some() {
                     self.owned = None;
                 }
@@ -216,10 +219,10 @@ mod tests {
         role
     }
 
-    fn leader_of(term: u32) -> Leading {
+    fn leader_of(term: u32) -> Leader {
         let set = ReplicaSet { members: Vec::new(), ack_quorum: 1 };
         let progress = Progress::new(epoch(term), &set, StorageId(1), Rules::default());
-        Leading::new(LogPoint::new(epoch(term), Offset::ZERO), false, progress, Duration::ZERO)
+        Leader::new(LogPoint::new(epoch(term), Offset::ZERO), false, progress, Duration::ZERO)
     }
 
     fn leader(term: u32) -> Role {
@@ -254,7 +257,7 @@ mod tests {
     #[test]
     fn follower_is_handed_out_once_so_that_its_owner_is_told() {
         let mut role = Role::default();
-        role.follow(epoch(1), || Following::new(epoch(1), LogPoint::START, Arc::default()));
+        role.follow(epoch(1), || Follower::new(epoch(1), LogPoint::START, Arc::default()));
 
         assert!(role.step_down(&StepDown::Resigned { promised: epoch(1) }).follower.is_none());
         assert!(role.step_down(&StepDown::Closed).follower.is_some());

@@ -8,7 +8,8 @@ use crate::partition::write::pipeline::AckAt;
 use crate::replica::message::{Body, Unable};
 
 impl<D: Disk> PartitionLog<D> {
-    /// Ends the roles that `cause` makes impossible. The appends that waited for the ack quorum get an unknown outcome, because the next owner may still commit them.
+    /// Ends the roles that `cause` makes impossible. The appends that waited for the ack quorum get
+    /// an unknown outcome, because the next owner may still commit them.
     pub(crate) fn step_down(&self, cause: &StepDown) {
         let SteppedDown { was_leader, follower } = {
             let mut state = self.state.borrow_mut();

@@ -1,5 +1,7 @@
-//! What a copy must not say of its log: that it holds all it ever reported, after some of that was lost, and that it can
-//! go on, after it was asked to give up what is committed. Both outlive the run (SCENARIOS L25).
+//! The two persistent flags of a suspect replica (scenario L25 in `docs/TESTING.md`).
+//!
+//! *Lost tail*: the replica lost fsynced records and does not count in elections. *Halted*: it was
+//! asked to truncate committed records.
 
 use std::rc::Rc;
 
@@ -10,9 +12,10 @@ use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::replica::LogPoint;
 
-/// What is to be remembered when records are found missing at the end of a log that has promised `term`; `end` had been
-/// durable, if that is known. A copy that is in doubt already may have lost more than the last time.
-pub(crate) fn lost_again(known: Option<LostEnd>, end: Option<Offset>, term: u32) -> LostEnd {
+/// Returns the lost-tail flag for a log that has promised `term` and is missing records at its end.
+/// `end` is the former durable end, if known. An earlier loss in the same term is merged in,
+/// because it may have reached further.
+pub(crate) fn merge_lost_tail(known: Option<LostEnd>, end: Option<Offset>, term: u32) -> LostEnd {
     match known.filter(|known| known.term == term) {
         Some(known) => LostEnd { end: known.end.zip(end).map(|(one, other)| one.max(other)), term },
         None => LostEnd { end, term },
@@ -20,24 +23,29 @@ pub(crate) fn lost_again(known: Option<LostEnd>, end: Option<Offset>, term: u32)
 }
 
 impl<D: Disk> LogState<D> {
-    /// What no owner may ask to be cut (I10): what is committed, unless an operator has accepted a loss since.
-    pub(crate) fn guarded_point(&self) -> LogPoint {
+    /// The point below which no owner may truncate (I10): the committed point, unless an unclean
+    /// election has happened since it was learned.
+    pub(crate) fn truncation_floor(&self) -> LogPoint {
         match self.fence.is_confirmed() {
             true => self.sequencer.committed_point(),
             false => LogPoint::START,
         }
     }
 
-    /// Tells whether a point cannot be compared, because what lies there was dropped and may have been something else.
-    pub(crate) fn must_begin_anew(&self, point: LogPoint) -> bool {
+    /// Returns whether the log must be reset because `point` cannot be matched: it has been
+    /// trimmed, and an unclean election may have replaced the records there.
+    pub(crate) fn must_reset(&self, point: LogPoint) -> bool {
         point.end < self.sequencer.watermarks().log_start && !self.fence.is_confirmed()
     }
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Believes the log again, on disk first. For a copy that has synced the marker of an epoch, and all that its owner had
-    /// committed when it learned of the loss: nothing else was ever acknowledged on this copy's word.
-    pub(crate) fn heal(self: &Rc<Self>, state: &LogState<D>) {
+    /// Clears the lost-tail flag, first in a checkpoint and then in memory.
+    ///
+    /// Call this once the replica has fsynced the current epoch's marker and everything that the
+    /// owner had committed when it learned of the loss. No other record was ever acknowledged on
+    /// the strength of this replica's reports.
+    pub(crate) fn clear_lost_tail(self: &Rc<Self>, state: &LogState<D>) {
         if state.fence.doubt().lost_end.is_none() || !self.tasks.claim(Task::ClearLostTail) {
             return;
         }
@@ -52,10 +60,12 @@ impl<D: Disk> PartitionLog<D> {
             match healed {
                 Ok(()) => {
                     log.state.borrow_mut().fence.clear_lost_tail();
-                    tracing::info!(partition = %log.id, "the lost end of the log is there again");
+                    tracing::info!(partition = %log.id,
+                        "the lost tail of the log has been restored");
                 }
                 Err(error) => {
-                    tracing::warn!(partition = %log.id, %error, "a mended log stays in doubt");
+                    tracing::warn!(partition = %log.id, %error,
+                        "cannot clear the lost-tail flag; the replica stays suspect");
                 }
             }
         }));
@@ -67,12 +77,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn second_loss_forgets_nothing_of_the_first() {
-        let first = lost_again(None, Some(Offset(100)), 5);
+    fn second_lost_tail_is_merged_with_the_first() {
+        let first = merge_lost_tail(None, Some(Offset(100)), 5);
 
-        assert_eq!(lost_again(Some(first), Some(Offset(70)), 5), first);
-        assert_eq!(lost_again(Some(first), None, 5), LostEnd { end: None, term: 5 });
+        assert_eq!(merge_lost_tail(Some(first), Some(Offset(70)), 5), first);
+        assert_eq!(merge_lost_tail(Some(first), None, 5), LostEnd { end: None, term: 5 });
         let later = LostEnd { end: Some(Offset(70)), term: 6 };
-        assert_eq!(lost_again(Some(first), Some(Offset(70)), 6), later);
+        assert_eq!(merge_lost_tail(Some(first), Some(Offset(70)), 6), later);
     }
 }

@@ -1,4 +1,5 @@
-//! The checks that every change of a log makes, and the changes that drop no records: new settings and a roll.
+//! The checks that every change of a log makes, and the changes that drop no records: new settings
+//! and a roll.
 //!
 //! Changes run one at a time, under the partition's `changing` lock.
 
@@ -12,7 +13,7 @@ use crate::partition::fencing::authority::Shut;
 use crate::partition::log::{LogState, PartitionLog};
 
 impl<D: Disk> PartitionLog<D> {
-    /// Refuses changes of a log that is closed, has stopped, or is not owned.
+    /// Fails if the log is closed or has stopped, or if this node is not its current owner.
     pub(crate) fn check_change(&self, state: &LogState<D>) -> Result<(), ChangeError> {
         state.lifecycle.check_open()?;
         if self.context.is_standalone() {
@@ -27,8 +28,9 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Takes other settings, durably; returns the log end. Segments that exist keep their size, retention looks at its
-    /// new limits next time. Says nothing about records, so it needs no epoch.
+    /// Durably changes the settings and returns the log end. Existing segments keep their size, and
+    /// the new retention limits apply from the next retention pass. No epoch is needed, because no
+    /// record changes.
     pub(crate) async fn alter(
         self: &Rc<Self>,
         settings: PartitionSettings,
@@ -43,14 +45,14 @@ impl<D: Disk> PartitionLog<D> {
         if settings != before
             && let Err(error) = self.persist_state().await
         {
-            // Else the same change, asked for again, would find nothing to do.
+            // Roll back, or a retry of the same change would skip the checkpoint.
             self.state.borrow_mut().settings = before;
             return Err(error);
         }
         Ok(log_end)
     }
 
-    /// Closes the active segment; the next append begins a new one.
+    /// Closes the active segment and returns the log end. The next append starts a new segment.
     pub(crate) async fn roll(self: &Rc<Self>) -> Result<Offset, ChangeError> {
         let _changing = self.changing.lock().await;
         self.check_change(&self.state.borrow())?;

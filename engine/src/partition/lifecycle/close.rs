@@ -13,17 +13,18 @@ use crate::partition::log::PartitionLog;
 use crate::partition::write::pipeline::AckAt;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Drains the log and marks it clean; it takes nothing more. One that could not be marked can be closed again.
+    /// Drains and closes the log, and marks its checkpoint clean. If the checkpoint write fails,
+    /// the call can be repeated.
     pub(crate) async fn close(self: &Rc<Self>) -> Result<Offset, ChangeError> {
         let _changing = self.changing.lock().await;
         if self.state.borrow().lifecycle.is_closed() && self.files.is_clean() {
             return Err(ChangeError::Closed);
         }
         let _paused = self.pause();
-        self.refuse_waiting(&AppendError::Closed);
+        self.reject_queued(&AppendError::Closed);
         let drained = self.drain().await;
         if let Err(error @ ChangeError::TooFewFiles { .. }) = drained {
-            // It stays open, because only a running log writes what it has admitted.
+            // The log stays open, because only a running log writes the batches it has admitted.
             self.state.borrow_mut().lifecycle.set_deleting(false);
             return Err(error);
         }
@@ -36,7 +37,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         self.step_down(&StepDown::Closed);
         self.status.set_closed();
-        self.refuse_waiting(&AppendError::Closed);
+        self.reject_queued(&AppendError::Closed);
         self.files.close_readers();
         self.tail_moved.notify_waiters();
         // This comes before the last write, which needs a file descriptor.
@@ -46,12 +47,15 @@ impl<D: Disk> PartitionLog<D> {
         Ok(log_end)
     }
 
-    /// Closes the log and removes its files. It is gone as soon as its directory has another name.
+    /// Closes the log and deletes its files. The deletion takes effect when the directory is
+    /// renamed.
     pub(crate) async fn delete(self: &Rc<Self>) -> Result<(), ChangeError> {
-        // Whoever waits for room to close a segment gives up: deleting makes some.
+        // Makes a task that waits for disk space to close a segment give up. The deletion frees
+        // space.
         self.state.borrow_mut().lifecycle.set_deleting(true);
         match self.close().await {
-            // Nobody needs the checkpoint that found no room: deleting makes some.
+            // A full disk is no obstacle: the closing checkpoint is not needed, and the deletion
+            // frees space.
             Ok(_)
             | Err(
                 ChangeError::Closed | ChangeError::Stopped { .. } | ChangeError::DiskFull { .. },
@@ -61,7 +65,8 @@ impl<D: Disk> PartitionLog<D> {
         self.delete_files().await
     }
 
-    /// Stops the log at its durable end. After the first disk error nothing more is acknowledged (I9).
+    /// Stops the log at its durable end. After the first disk error nothing more is acknowledged
+    /// (I9).
     pub(crate) fn stop(&self, error: Arc<DiskError>) {
         {
             let mut state = self.state.borrow_mut();
@@ -81,7 +86,7 @@ impl<D: Disk> PartitionLog<D> {
         self.context.count_stopped();
         self.step_down(&StepDown::Failed(error.clone()));
         self.fail_acks(&[AckAt::Durable, AckAt::Accepted], &UnknownReason::Device(error.clone()));
-        self.refuse_waiting(&AppendError::Stopped { error });
+        self.reject_queued(&AppendError::Stopped { error });
         self.progress.notify_waiters();
         self.tail_moved.notify_waiters();
     }

@@ -1,5 +1,5 @@
-//! Gives up a copy that no set counts on any more: its records go, its promise stays for as long as this storage can be
-//! addressed (`PROTOCOL.md` 8).
+//! Drops a replica that has left the replica set. Its records are deleted, but its promise stays
+//! for as long as this storage id can be addressed (`PROTOCOL.md` 8).
 
 use std::rc::Rc;
 
@@ -11,10 +11,11 @@ use crate::partition::log::PartitionLog;
 use crate::replica::message::Reset;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Promises the term that does without this copy, and then drops every record of it.
+    /// Promises the term whose replica set excludes this replica, then drops all its records.
     ///
-    /// The promise comes first: whoever asks this storage later learns of the set that has the records. And it tells a late
-    /// order from one that still holds: a copy that was named again since has promised its new owner's epoch, or a new term.
+    /// The promise comes first, so that any later request to this storage learns of the current
+    /// replica set. It also rejects a stale removal: a replica that has been added back since has
+    /// promised a higher epoch.
     pub(crate) async fn remove_copy(
         self: &Rc<Self>,
         request: PromiseRequest,
@@ -35,10 +36,11 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     async fn drop_everything(self: &Rc<Self>) -> Result<(), ChangeError> {
-        self.begin_anew(Reset::default()).await?;
+        self.reset_log(Reset::default()).await?;
         self.free_preallocated().await?;
         self.files.close_readers();
-        tracing::info!(partition = %self.id, "the records of a copy that was moved away are gone");
+        tracing::info!(partition = %self.id,
+            "deleted the records of a replica that left the replica set");
         Ok(())
     }
 }

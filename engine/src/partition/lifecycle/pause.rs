@@ -8,7 +8,7 @@ use crate::partition::api::change::ChangeError;
 use crate::partition::log::PartitionLog;
 use crate::resources::LIMIT_RETRY_AFTER;
 
-/// Holds appends back until dropped; then those that waited are admitted, unless a change around this one goes on.
+/// A guard that queues new appends. Dropping the outermost guard admits them.
 pub(crate) struct Paused<D: Disk> {
     log: Rc<PartitionLog<D>>,
     was_paused: bool,
@@ -24,17 +24,18 @@ impl<D: Disk> Drop for Paused<D> {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Holds appends back while a change is under way.
+    /// Queues new appends until the returned guard is dropped.
     pub(crate) fn pause(self: &Rc<Self>) -> Paused<D> {
         let was_paused = self.state.borrow_mut().lifecycle.pause();
         Paused { log: self.clone(), was_paused }
     }
 
-    /// Waits until everything admitted is durable and no segment is being made or closed.
+    /// Waits until every admitted batch is durable in a segment and no segment is being
+    /// preallocated or closed.
     ///
-    /// A standalone log gives up when that finds no file descriptors. Under a coordinator an
-    /// election may depend on the drain and has its own deadlines, and an engine that closes gets
-    /// descriptors back from its other partitions.
+    /// A standalone log gives up if that work runs out of file descriptors. A log under a
+    /// coordinator keeps waiting, because an election may depend on the drain and has its own
+    /// timeouts. So does a closing engine, whose other partitions release descriptors.
     pub(crate) async fn drain(self: &Rc<Self>) -> Result<(), ChangeError> {
         self.files.take_shortage();
         loop {
@@ -57,12 +58,14 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Admits what waited for room, for a change or for the start, and submits.
+    /// Continues all work that was waiting for space, a pause or the start: admits queued appends,
+    /// processes the follower backlog and schedules a submit.
     pub(crate) fn resume(self: &Rc<Self>) {
-        self.admit_waiting();
-        // Not now: who has just been answered may have more, which then goes into the same group.
-        self.mark_dirty();
-        // A change may have left the log idle while appends waited for its end.
+        self.admit_queued();
+        // Submit at the end of the loop iteration, so that callers who were just acknowledged can
+        // add their next appends to the same group.
+        self.schedule_submit();
+        // A change may have left the log idle while appends were queued behind it.
         let (is_wanted, is_following) = {
             let state = self.state.borrow();
             (state.has_waiting(), state.role.follower().is_some())
@@ -71,14 +74,14 @@ impl<D: Disk> PartitionLog<D> {
             self.start_if_idle();
         }
         if is_following {
-            self.follow_on();
+            self.process_backlog();
         }
         self.progress.notify_waiters();
         self.context.resume_store();
     }
 
-    /// Tries again when memory may have come back: once, however many found none.
-    pub(crate) fn resume_later(self: &Rc<Self>) {
+    /// Schedules a retry after a failed allocation. At most one retry is pending.
+    pub(crate) fn retry_after_memory(self: &Rc<Self>) {
         if !self.tasks.claim(Task::Resume) {
             return;
         }

@@ -1,6 +1,6 @@
-//! Rebuilds the table of producers for a log that is truncated below `committed`. The table
-//! remembers only the last few batches of each producer, so the batches before the cut are searched
-//! in the log, from its end backwards.
+//! Rebuilds the producer table of a log that is truncated below the high watermark. The table holds
+//! only each producer's last few batches, so the batches before the truncation point are found by
+//! searching the segments, newest first.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -17,37 +17,38 @@ use crate::partition::sequencing::producers::{BATCHES_KEPT, Producers};
 use crate::resources::DESCRIPTOR_RETRY_AFTER;
 use crate::segment::PayloadCheck;
 
-/// How often one read of the search is tried while the shard is at a limit: for about a second.
+/// How often a read is attempted while the shard is busy, for about a second in total.
 const READ_ATTEMPTS_MAX: usize = 20;
 
-/// Collects the last batches below a cut of the producers that lose batches by it. It does no I/O.
+/// Collects the last batches below the truncation point for each producer that loses batches. No
+/// I/O.
 #[derive(Debug)]
 struct ProducerSearch {
     to: Offset,
-    wanted: BTreeMap<u64, Wanted>,
+    wanted: BTreeMap<u64, ProducerMatches>,
 }
 
-/// What has been found of one producer.
+/// The search results for one producer.
 #[derive(Debug, Default)]
-struct Wanted {
-    /// Its batches below the cut in the segments that have been searched.
+struct ProducerMatches {
+    /// Its batches below the truncation point in the segments searched so far.
     found: Vec<ProducerEntry>,
-    /// Its last batches below the cut in the segment that is being searched.
+    /// Its last batches below the truncation point in the current segment.
     in_range: VecDeque<ProducerEntry>,
-    /// The lowest epoch and sequence that has been seen of it, on either side of the cut.
+    /// Its lowest (producer epoch, sequence) seen on either side of the truncation point.
     earliest: Option<(u32, u64)>,
 }
 
-impl Wanted {
-    /// Tells whether older segments can add nothing that matters: batches of earlier runs are
-    /// refused anyway.
+impl ProducerMatches {
+    /// Returns whether older segments are irrelevant. Batches from earlier producer epochs are
+    /// rejected anyway.
     fn is_complete(&self) -> bool {
         self.found.len() >= BATCHES_KEPT
             || self.found.iter().any(|entry| entry.producer.sequence == 0)
             || self.earliest == Some((0, 0))
     }
 
-    /// Tells whether it had batches below the cut, of which none could be found.
+    /// Returns whether the producer had batches below the truncation point, but none was found.
     fn is_lost(&self) -> bool {
         self.found.is_empty() && self.earliest.is_none_or(|(_, sequence)| sequence > 0)
     }
@@ -57,15 +58,15 @@ impl ProducerSearch {
     /// Searches for the producers that have batches at or above `to` in `table`.
     fn new(table: &[ProducerEntry], to: Offset) -> ProducerSearch {
         let cut = table.iter().filter(|entry| entry.producer.id != 0 && entry.base_offset >= to);
-        let wanted = cut.map(|entry| (entry.producer.id, Wanted::default())).collect();
+        let wanted = cut.map(|entry| (entry.producer.id, ProducerMatches::default())).collect();
         ProducerSearch { to, wanted }
     }
 
     fn is_complete(&self) -> bool {
-        self.wanted.values().all(Wanted::is_complete)
+        self.wanted.values().all(ProducerMatches::is_complete)
     }
 
-    /// Notes the next batch of the segment that is being searched.
+    /// Records the next batch of the current segment.
     fn note(&mut self, entry: ProducerEntry) {
         let Producer { id, epoch, sequence } = entry.producer;
         let Some(wanted) = self.wanted.get_mut(&id) else { return };
@@ -88,9 +89,9 @@ impl ProducerSearch {
         }
     }
 
-    /// Adds what was found to the entries that the cut leaves in the table. A producer whose
-    /// earlier batches are trimmed or damaged counts as forgotten, so that its first batch is not
-    /// appended a second time.
+    /// Merges the search results with the table entries that survive the truncation. A producer
+    /// whose earlier batches are trimmed or damaged counts as evicted, so that its first batch is
+    /// not appended twice.
     fn finish(self, mut entries: Vec<ProducerEntry>) -> Vec<ProducerEntry> {
         let is_left = |id: &u64| entries.iter().any(|entry| entry.producer.id == *id);
         let is_any_lost = self.wanted.iter().any(|(id, wanted)| wanted.is_lost() && !is_left(id));
@@ -110,8 +111,8 @@ impl ProducerSearch {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// The table of producers of this log once it ends at `to`. The log is drained, and all of it
-    /// lies in closed segments.
+    /// Returns the producer table of this log as truncated to `to`. The log is drained, and all its
+    /// records are in closed segments.
     pub(crate) async fn producers_below(
         self: &Rc<Self>,
         to: Offset,
@@ -136,7 +137,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(Producers::from_entries(&search.finish(left), producers_max).entries_below(to))
     }
 
-    /// Damage does not end the search: a truncation is how a caller gets rid of a damaged end.
+    /// Searches one segment, skipping damaged ranges: truncation is how a caller removes a damaged
+    /// tail.
     async fn search_range(
         self: &Rc<Self>,
         offsets: Range<Offset>,
@@ -144,7 +146,7 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<(), ChangeError> {
         let mut from = offsets.start;
         while from < offsets.end {
-            from = match self.read_patiently(from).await {
+            from = match self.read_with_retries(from).await {
                 Ok(answer) if answer.next_offset <= from => break,
                 Ok(answer) => {
                     let inside = answer.batches.iter().filter(|it| it.base_offset() < offsets.end);
@@ -157,7 +159,8 @@ impl<D: Disk> PartitionLog<D> {
                 }
                 Err(error) => {
                     tracing::warn!(partition = %self.id, %error,
-                        "a truncation cannot see which producers wrote to the rest of a segment");
+                        "cannot read the rest of a segment to rebuild the producer table for a \
+                         truncation");
                     break;
                 }
             };
@@ -165,11 +168,11 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    async fn read_patiently(self: &Rc<Self>, from: Offset) -> Result<ReadAnswer, ReadError> {
+    async fn read_with_retries(self: &Rc<Self>, from: Offset) -> Result<ReadAnswer, ReadError> {
         let mut attempts = 1;
         loop {
-            // Producers are named in the headers, which are always checked.
-            match self.read_cold(&Read::from(from), PayloadCheck::Later).await {
+            // Producer ids are in the batch headers, which are always verified.
+            match self.read_from_disk(&Read::from(from), PayloadCheck::Later).await {
                 Err(ReadError::Busy { .. }) if attempts < READ_ATTEMPTS_MAX => attempts += 1,
                 read => return read.map(|unchecked| unchecked.answer),
             }

@@ -1,37 +1,49 @@
-//! Which closed segments have expired, by bytes and by server append time; and when the active one rolls.
+//! The retention policy: decides which closed segments have expired by size or age, and when the
+//! active segment must roll. The deletion itself is an ordinary trim.
 //!
-//! Pure: the caller brings the time. Data of unknown time never expires by age, and nothing at or above
-//! `committed` ever does.
+//! No I/O and no clock. Records at or above the high watermark never expire, and records with an
+//! unknown time never expire by age.
 
 use std::time::Duration;
 
 use crate::id::Offset;
 use crate::io::clock::WallTime;
 
-/// How long and how much a partition keeps.
+/// How much data a partition retains, and for how long. The default retains everything.
+///
+/// Retention deletes whole closed segments, oldest first, when either limit is exceeded. It never
+/// deletes uncommitted records. The owner applies it about every ten seconds, and followers repeat
+/// the owner's deletions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RetentionLimits {
-    /// Closed segments go, oldest first, while what is left is at least as large as this.
+    /// The size to retain, in bytes. The oldest segment is deleted only if the rest of the log is
+    /// still at least this large, so the log can exceed the limit by up to one segment.
     pub bytes_max: Option<u64>,
-    /// A segment goes once its newest record is older than this.
+    /// The age to retain. A segment is deleted once the append time of its newest record is older
+    /// than this.
+    ///
+    /// The active segment rolls when its oldest record reaches this age, so a record lives for at
+    /// most about twice as long.
     pub age_max: Option<Duration>,
 }
 
-/// What retention must know of a segment.
+/// The facts about a closed segment that retention needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentSpan {
-    /// One past its last record.
+    /// The offset after the segment's last record.
     pub end: Offset,
-    /// Its bytes on disk.
+    /// The segment's size on disk.
     pub bytes: u64,
-    /// The server's append time of its last batch; unknown never expires.
+    /// The append time of the segment's last batch. A segment with an unknown time never expires by
+    /// age.
     pub last_time: WallTime,
 }
 
-/// Returns the log start that retention asks for: the end of the last closed segment that expires.
+/// Returns the new log start under `limits`: the end of the last expired closed segment, or `None`
+/// if none has expired.
 ///
-/// `closed` is oldest first; `active_bytes` counts towards the size. Only whole segments expire, in order:
-/// one that must stay keeps all after it.
+/// `closed` is ordered oldest first, and `active_bytes` counts towards the size. Segments expire in
+/// order, so a segment that must stay keeps all later ones.
 #[must_use]
 pub fn retained_start(
     limits: RetentionLimits,
@@ -43,7 +55,8 @@ pub fn retained_start(
     let mut total: u64 = active_bytes + closed.iter().map(|segment| segment.bytes).sum::<u64>();
     let mut start = None;
     for segment in closed {
-        // Whole segments go. The one that crosses the limit stays: a log smaller than what was asked for would surprise.
+        // Keep the segment that straddles the limit, so that the log never shrinks below the
+        // configured size.
         let left = total - segment.bytes;
         let too_large = limits.bytes_max.is_some_and(|bytes_max| left >= bytes_max);
         if segment.end > committed || !(too_large || is_older(segment.last_time, limits, now)) {
@@ -55,9 +68,11 @@ pub fn retained_start(
     start
 }
 
-/// Tells whether the active segment must roll because its first record, of `first_time`, is older than retention allows.
+/// Returns whether the active segment must roll because its first record, appended at `first_time`,
+/// has expired.
 ///
-/// Without it the records of a slow or idle partition would never expire: so each is gone after twice the age at the latest.
+/// Otherwise the records of a slow or idle partition would never expire. With it, every record is
+/// deleted after at most twice the age limit.
 #[must_use]
 pub fn must_roll_for_age(limits: RetentionLimits, first_time: WallTime, now: WallTime) -> bool {
     is_older(first_time, limits, now)
@@ -94,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn oldest_segments_go_until_the_log_fits() {
+    fn oldest_segments_expire_until_the_log_fits() {
         let closed =
             [segment(10, 100, hours(1)), segment(20, 100, hours(1)), segment(30, 100, hours(1))];
 
@@ -128,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn old_segments_go_by_server_time() {
+    fn old_segments_expire_by_append_time() {
         let closed = [segment(10, 1, hours(1)), segment(20, 1, hours(8)), segment(30, 1, hours(2))];
 
         assert_eq!(retained_start(by_age(), &closed, 0, Offset(30), hours(9)), Some(Offset(10)));

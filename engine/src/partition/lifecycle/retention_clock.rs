@@ -1,49 +1,51 @@
-//! The wall time that retention goes by: one that leaps ahead is believed only once it has stayed there.
+//! The wall clock for retention, which ignores a forward jump until it has lasted an hour.
 //!
-//! What has expired is gone for good, on every replica, and a clock that somebody set wrong is right again in minutes. So is one
-//! that was wrong when the machine started. Pure: the caller reads the clocks.
+//! Expired records are deleted permanently on every replica, while a wrong clock, whether mis-set
+//! or wrong at boot, is usually corrected within minutes. The caller supplies the clock readings.
 
 use std::time::Duration;
 
 use crate::io::clock::WallTime;
 
-/// By how much the wall clock may be ahead of the time that has passed since it was last believed.
-const LEAP_MIN: Duration = Duration::from_secs(60);
+/// A wall clock that is more than this ahead of the expected time has jumped.
+const JUMP_MIN: Duration = Duration::from_secs(60);
 
-/// How long a leap is doubted.
-const DOUBTED_FOR: Duration = Duration::from_secs(3_600);
+/// How long a jump is ignored.
+const JUMP_IGNORED_FOR: Duration = Duration::from_secs(3_600);
 
-/// What retention believes of the time.
+/// Filters forward jumps out of the wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RetentionClock {
-    /// The wall time believed, and the time since boot at that moment.
+    /// The last accepted wall time, and the time since boot at that moment.
     last: Option<(WallTime, Duration)>,
-    /// Since when the wall clock has been far ahead.
-    doubted_since: Option<Duration>,
+    /// When the current jump was first seen.
+    jumped_at: Option<Duration>,
 }
 
 impl RetentionClock {
-    /// Tells whether the wall clock is far ahead of what is believed.
+    /// Returns whether a jump is being ignored.
     #[must_use]
-    pub(crate) fn is_doubting(&self) -> bool {
-        self.doubted_since.is_some()
+    pub(crate) fn is_ignoring_jump(&self) -> bool {
+        self.jumped_at.is_some()
     }
 
-    /// Tells whether nothing was read so far.
+    /// Returns whether the clock has no reading yet.
     #[must_use]
     pub(crate) fn is_new(&self) -> bool {
         self.last.is_none()
     }
 
-    /// Begins with the time of the newest record, if the machine has started a moment ago: its clock may not have been set yet.
+    /// Starts from the newest record's time if the machine booted recently, because its wall clock
+    /// may not be set yet.
     pub(crate) fn begin(&mut self, newest: WallTime, boottime: Duration) {
-        if newest != WallTime::UNKNOWN && boottime < DOUBTED_FOR {
+        if newest != WallTime::UNKNOWN && boottime < JUMP_IGNORED_FOR {
             self.last = Some((newest, boottime));
-            self.doubted_since = Some(Duration::ZERO);
+            self.jumped_at = Some(Duration::ZERO);
         }
     }
 
-    /// Takes in a reading of the clocks and returns the time to go by. `boottime` runs whatever anybody sets.
+    /// Takes a reading of both clocks, and returns the time for retention. `boottime` cannot be
+    /// set, so it reveals jumps.
     pub(crate) fn read(&mut self, wall: WallTime, boottime: Duration) -> WallTime {
         let Some((believed, at)) = self.last else {
             self.last = Some((wall, boottime));
@@ -51,14 +53,14 @@ impl RetentionClock {
         };
         let passed = u64::try_from(boottime.saturating_sub(at).as_micros()).unwrap_or(u64::MAX);
         let expected = WallTime(believed.0.saturating_add(passed));
-        let is_leap = u128::from(wall.0.saturating_sub(expected.0)) > LEAP_MIN.as_micros();
-        let since = self.doubted_since.unwrap_or(boottime);
-        if is_leap && boottime.saturating_sub(since) < DOUBTED_FOR {
-            self.doubted_since = Some(since);
+        let is_jump = u128::from(wall.0.saturating_sub(expected.0)) > JUMP_MIN.as_micros();
+        let since = self.jumped_at.unwrap_or(boottime);
+        if is_jump && boottime.saturating_sub(since) < JUMP_IGNORED_FOR {
+            self.jumped_at = Some(since);
             self.last = Some((expected, boottime));
             return expected;
         }
-        self.doubted_since = None;
+        self.jumped_at = None;
         self.last = Some((wall, boottime));
         wall
     }
@@ -75,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn leap_that_is_taken_back_expires_nothing() {
+    fn corrected_jump_expires_nothing() {
         let mut clock = RetentionClock::default();
         assert_eq!(read(&mut clock, 1_000, 0), 1_000);
         assert_eq!(read(&mut clock, 1_012, 10), 1_012, "clocks are corrected all the time");
@@ -87,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn leap_that_stays_is_believed_in_the_end() {
+    fn lasting_jump_is_accepted_after_an_hour() {
         let mut clock = RetentionClock::default();
         read(&mut clock, 1_000, 0);
 
@@ -98,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_of_a_machine_that_has_just_started_is_believed_once_it_had_time_to_be_set() {
+    fn clock_after_boot_is_trusted_once_it_had_time_to_be_set() {
         let newest = WallTime(1_000 * 1_000_000);
         let mut clock = RetentionClock::default();
         clock.begin(newest, Duration::from_secs(20));
@@ -116,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_that_is_set_back_is_believed_at_once() {
+    fn backward_jump_is_accepted_at_once() {
         let mut clock = RetentionClock::default();
         read(&mut clock, 90_000, 0);
 

@@ -7,7 +7,8 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::retention_clock::RetentionClock;
 use crate::io::clock::{Clock, WallTime};
 
-/// The partitions of a shard that retention handles at the same time. Partitions that were created together expire together, and each pauses its appends for a moment.
+/// The partitions of a shard that retention handles at the same time. Partitions that were created
+/// together expire together, and each pauses its appends for a moment.
 const RETAINED_AT_ONCE: usize = 4;
 
 /// The retention state of one shard.
@@ -29,7 +30,8 @@ impl RetentionScheduler {
         self.permits.acquire().await.expect("the semaphore is never closed")
     }
 
-    /// The wall time by which records expire; unknown while the system clock is not trusted. The first call asks `newest_time` for the latest append time on the shard.
+    /// The wall time by which records expire; unknown while the system clock is not trusted. The
+    /// first call asks `newest_time` for the latest append time on the shard.
     pub(crate) fn now(
         &self,
         system: &dyn Clock,
@@ -43,11 +45,12 @@ impl RetentionScheduler {
             self.clock.set(clock);
             return WallTime::UNKNOWN;
         }
-        let (was_doubting, wall) = (clock.is_doubting(), system.wall());
+        let (was_ignoring_jump, wall) = (clock.is_ignoring_jump(), system.wall());
         let time = clock.read(wall, boottime);
-        if clock.is_doubting() && !was_doubting {
+        if clock.is_ignoring_jump() && !was_ignoring_jump {
             tracing::error!(?wall, expected = ?time,
-                "the wall clock has leapt ahead: set it right, or records expire by it in an hour");
+                "the wall clock has jumped ahead; correct it within an hour, or retention will \
+                 delete records by it");
         }
         self.clock.set(clock);
         time

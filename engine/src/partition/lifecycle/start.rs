@@ -1,9 +1,10 @@
-//! Starts an idle log: opens the store for writing, makes the promise durable and begins the epoch, all before the first append gets an offset (scenario L7).
+//! Starts an idle log: opens the store for writing, makes the promise durable and begins the epoch,
+//! all before the first append gets an offset (scenario L7).
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::state::NoRoom;
+use super::state::NoSpace;
 use crate::format::{Descriptor, GROUP_HEADER_BYTES, Member, Policy, ReplicaSet};
 use crate::id::{BLOCK_BYTES, Epoch, NodeId};
 use crate::io::disk::{Disk, DiskError};
@@ -13,19 +14,19 @@ use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::log_store::Purpose;
 use crate::resources::DESCRIPTOR_RETRY_AFTER;
 
-/// How often a full disk is looked at again.
-pub(crate) const ROOM_RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The retry interval while the disk is full.
+pub(crate) const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// An epoch to take up with the start.
+/// An epoch to activate, with its descriptor and lease rule.
 #[derive(Clone, Debug)]
-pub(crate) struct TakeUp {
+pub(crate) struct Activation {
     pub(crate) epoch: Epoch,
     pub(crate) descriptor: Descriptor,
     pub(crate) rule: LeaseRule,
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Starts the log if an append waits for that.
+    /// Starts the log in the background if it is idle.
     pub(crate) fn start_if_idle(self: &Rc<Self>) {
         if self.claim_start() {
             let log = self.clone();
@@ -33,14 +34,15 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Notes that the log is being started, if it is idle.
+    /// Moves an idle log to the starting phase. Returns whether the caller must now start it.
     pub(crate) fn claim_start(&self) -> bool {
         self.state.borrow_mut().lifecycle.claim_start()
     }
 
     pub(crate) async fn start_claimed(self: &Rc<Self>) {
         let _changing = self.changing.lock().await;
-        // The log may have been closed, cut or started by a grant before it was this one's turn.
+        // The log may have been closed, truncated or started by a grant while this task waited for
+        // the lock.
         if self.is_start_due()
             && let Err(error) = self.start().await
         {
@@ -54,49 +56,57 @@ impl<D: Disk> PartitionLog<D> {
         state.lifecycle.is_starting() && !state.lifecycle.is_stopped()
     }
 
-    /// Brings the log from idle to running. The caller holds `changing`.
+    /// Takes the log from idle to running. A standalone log grants itself a new epoch. The caller
+    /// holds `changing`.
     pub(crate) async fn start(self: &Rc<Self>) -> Result<(), DiskError> {
-        let take_up = {
+        let activation = {
             let state = self.state.borrow();
             let grants_itself = self.context.is_standalone() && state.role.owned().is_none();
             grants_itself.then(|| self.own_grant(&state))
         };
-        self.begin_changes(take_up).await
+        self.begin_changes(activation).await
     }
 
-    /// Opens or makes the segment to write, then makes the promise and the end of cleanness durable in one
-    /// checkpoint, then takes up the epoch. The caller holds `changing`.
+    /// Opens or creates the active segment, and makes the promise and the unclean flag durable in
+    /// one checkpoint. Then activates the epoch, if one is given, and buffers its marker. The
+    /// caller holds `changing`.
     pub(crate) async fn begin_changes(
         self: &Rc<Self>,
-        take_up: Option<TakeUp>,
+        activation: Option<Activation>,
     ) -> Result<(), DiskError> {
         let is_starting = self.state.borrow_mut().lifecycle.begin_start();
         if is_starting {
-            // A standalone log takes up its epoch with its first append, and may drop records without one.
-            let purpose = match take_up.is_some() && !self.context.is_standalone() {
+            // A standalone log activates its epoch on the first append, and can trim without one,
+            // so its marker may not use the reserve.
+            let purpose = match activation.is_some() && !self.context.is_standalone() {
                 true => Purpose::Marker,
                 false => Purpose::Appends,
             };
-            // Boxed like the checkpoint below: thousands take up epochs at once and need neither.
+            // Boxed, like the checkpoint below: thousands of partitions activate epochs at once,
+            // and most need neither future.
             Box::pin(self.open_store(purpose)).await?;
         }
-        // Not only while it looks for others: they have to find it, too.
-        let _counted = take_up.is_some().then(|| self.context.store.count_activation());
-        let promise = take_up.as_ref().map(|take_up| (take_up.epoch, take_up.descriptor.clone()));
+        // Stay counted until the end, so that partitions that activate later still see enough
+        // others to batch with.
+        let _counted = activation.is_some().then(|| self.context.store.count_activation());
+        let promise =
+            activation.as_ref().map(|activation| (activation.epoch, activation.descriptor.clone()));
         self.persist_start(promise, is_starting).await?;
-        // What the marker needs is lent before the epoch is taken up, so that both come together.
-        let marker_room = match &take_up {
-            Some(take_up) => Some(self.marker_room(&take_up.descriptor).await),
+        // Allocate the marker's buffer first, so that no await separates the activation from its
+        // marker.
+        let allocate_marker_buffer = match &activation {
+            Some(activation) => Some(self.allocate_marker_buffer(&activation.descriptor).await),
             None => None,
         };
         let mut state = self.state.borrow_mut();
         if state.lifecycle.is_stopped() {
-            // While memory was waited for. Nothing is owned by who can promise nothing any more.
+            // The log stopped during the wait for memory. A stopped replica cannot promise, so it
+            // must not become the owner.
             return Ok(());
         }
-        if let (Some(take_up), Some(room)) = (take_up, marker_room) {
-            let TakeUp { epoch, descriptor, rule } = take_up;
-            assert!(epoch >= state.fence.promised(), "an epoch is taken up once");
+        if let (Some(activation), Some(room)) = (activation, allocate_marker_buffer) {
+            let Activation { epoch, descriptor, rule } = activation;
+            assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
             state.role.own(Ownership { epoch, rule });
             let (now, is_replicated) = (self.context.clock.wall(), !self.context.is_standalone());
             let stamp = state.sequencer.assign_marker(epoch, now, is_replicated);
@@ -112,10 +122,15 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// The grant a standalone engine gives itself: a new term in every run, never an epoch of an earlier one.
-    fn own_grant(&self, state: &LogState<D>) -> TakeUp {
-        let term =
-            state.fence.promised().term().checked_add(1).expect("2^32 runs of one partition");
+    /// Returns the grant that a standalone engine gives itself. It always uses a new term, so no
+    /// epoch is ever resumed.
+    fn own_grant(&self, state: &LogState<D>) -> Activation {
+        let term = state
+            .fence
+            .promised()
+            .term()
+            .checked_add(1)
+            .expect("a partition has fewer than 2^32 terms");
         let member = Member { node: NodeId::STANDALONE, storage: self.context.identity.storage };
         let descriptor = Descriptor {
             term,
@@ -126,22 +141,23 @@ impl<D: Disk> PartitionLog<D> {
             successors: Vec::new(),
         };
         let epoch = Epoch::named(term, NodeId::STANDALONE);
-        TakeUp { epoch, descriptor, rule: LeaseRule::Unbounded }
+        Activation { epoch, descriptor, rule: LeaseRule::Unbounded }
     }
 
-    async fn marker_room(&self, descriptor: &Descriptor) -> crate::io::arena::Extent {
+    async fn allocate_marker_buffer(&self, descriptor: &Descriptor) -> crate::io::arena::Extent {
         let bytes =
             GROUP_HEADER_BYTES + crate::format::BATCH_HEADER_BYTES + descriptor.encode().len();
         let room = bytes.next_multiple_of(BLOCK_BYTES).max(4 * BLOCK_BYTES);
         self.context.memory.allocate_waiting(room).await
     }
 
-    /// Goes back to idle after a start that failed, and answers those who waited for it.
+    /// Handles a failed start, and fails the queued appends. After a lack of descriptors or disk
+    /// space the log returns to idle; any other error stops it.
     pub(crate) async fn fail_start(self: &Rc<Self>, error: DiskError) {
         if self.context.is_shortage(&error) {
             self.release_files();
-            self.answer_shortage(error);
-            // A follower starts again at once, for its owner's entries.
+            self.fail_for_descriptors(error);
+            // Back off, because a follower with a backlog would start again at once.
             self.context.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
             self.state.borrow_mut().lifecycle.abort_start();
             return;
@@ -150,36 +166,37 @@ impl<D: Disk> PartitionLog<D> {
             self.stop(std::sync::Arc::new(error));
             return;
         }
-        let no_room = self.room_for_next().await;
+        let no_space = self.space_for_next().await;
         self.state.borrow_mut().lifecycle.abort_start();
-        self.refuse_for_room(no_room);
+        self.reject_for_disk_full(no_space);
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            log.context.runtime.sleep(ROOM_RETRY_AFTER).await;
-            log.clear_no_room();
+            log.context.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+            log.clear_disk_full();
             log.resume();
         }));
     }
 
-    /// Refuses appends from here on, those that wait included, until there is room again.
-    pub(crate) fn refuse_for_room(&self, no_room: NoRoom) {
-        tracing::warn!(partition = %self.id, ?no_room, "the disk is full: appends are refused");
+    /// Rejects the queued appends, and further ones that need a segment, until the disk has space
+    /// again.
+    pub(crate) fn reject_for_disk_full(&self, no_space: NoSpace) {
+        tracing::warn!(partition = %self.id, ?no_space, "the disk is full: appends are refused");
         {
             let mut state = self.state.borrow_mut();
-            state.lifecycle.set_no_room(Some(no_room.clone()));
-            state.store.forget_wanted_room();
+            state.lifecycle.set_no_space(Some(no_space.clone()));
+            state.store.forget_wanted_space();
             self.context.counters.disk_full.add(state.pipeline.waiting() as u64);
         }
         self.status.set_disk_full(true);
-        // Whoever fetches entries to own an epoch gives up.
+        // Wake a reconciliation in progress, so that it gives up.
         self.progress.notify_waiters();
-        let NoRoom { path, available_bytes, needed_bytes } = no_room;
-        self.refuse_waiting(&AppendError::DiskFull { path, available_bytes, needed_bytes });
+        let NoSpace { path, available_bytes, needed_bytes } = no_space;
+        self.reject_queued(&AppendError::DiskFull { path, available_bytes, needed_bytes });
     }
 
-    /// Lets appends try again.
-    pub(crate) fn clear_no_room(&self) {
-        self.state.borrow_mut().lifecycle.set_no_room(None);
+    /// Clears the disk-full state, so that appends are accepted again.
+    pub(crate) fn clear_disk_full(&self) {
+        self.state.borrow_mut().lifecycle.set_no_space(None);
         self.status.set_disk_full(false);
     }
 }

@@ -14,22 +14,23 @@ use crate::partition::api::change::ChangeError;
 use crate::partition::api::grant::{GrantError, SelfElectError};
 use crate::partition::api::promise::PromiseError;
 
-/// How far a partition is in its life of this run.
+/// A log's lifecycle phase in this incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// Nothing has been changed since it was opened: on disk it is as the last run left it.
+    /// The log has no open segment to append to. This is the phase after opening, and after a
+    /// manual roll, a truncation or a reset.
     Idle,
-    /// The first change is being prepared: the unclean checkpoint, the epoch, a segment.
+    /// The log is preparing for its first append: a segment, an epoch and an unclean checkpoint.
     Starting,
-    /// Takes appends.
+    /// The log accepts appends.
     Running,
-    /// Takes nothing any more.
+    /// The log rejects all requests.
     Closed,
 }
 
-/// The lack of room that makes appends be refused.
+/// The lack of disk space for which appends are rejected.
 #[derive(Clone, Debug)]
-pub(crate) struct NoRoom {
+pub(crate) struct NoSpace {
     /// The partition's directory.
     pub(crate) path: Arc<Path>,
     pub(crate) available_bytes: u64,
@@ -54,7 +55,7 @@ pub(crate) struct Lifecycle {
     is_deleting: bool,
     /// The first disk error.
     stopped: Option<Arc<DiskError>>,
-    no_room: Option<NoRoom>,
+    no_space: Option<NoSpace>,
 }
 
 impl Lifecycle {
@@ -65,7 +66,7 @@ impl Lifecycle {
             is_paused: false,
             is_deleting: false,
             stopped: None,
-            no_room: None,
+            no_space: None,
         }
     }
 
@@ -112,8 +113,8 @@ impl Lifecycle {
         self.stopped.as_ref()
     }
 
-    pub(crate) fn no_room(&self) -> Option<&NoRoom> {
-        self.no_room.as_ref()
+    pub(crate) fn no_space(&self) -> Option<&NoSpace> {
+        self.no_space.as_ref()
     }
 
     /// Fails if the log has ended. Every error type of a partition converts from [`Ended`].
@@ -125,10 +126,11 @@ impl Lifecycle {
         }
     }
 
-    /// Begins the start of an idle log for an append. Returns `false` if no start is needed or possible.
+    /// Begins the start of an idle log for an append. Returns `false` if no start is needed or
+    /// possible.
     pub(crate) fn claim_start(&mut self) -> bool {
         // After a full disk, the failed start schedules the next attempt.
-        self.is_idle() && !self.is_stopped() && self.no_room.is_none() && self.begin_start()
+        self.is_idle() && !self.is_stopped() && self.no_space.is_none() && self.begin_start()
     }
 
     /// Begins the start unless the log is running. Returns whether the log is starting.
@@ -187,8 +189,8 @@ impl Lifecycle {
     }
 
     /// Records that the disk is full, or that it has space again.
-    pub(crate) fn set_no_room(&mut self, no_room: Option<NoRoom>) {
-        self.no_room = no_room;
+    pub(crate) fn set_no_space(&mut self, no_space: Option<NoSpace>) {
+        self.no_space = no_space;
     }
 }
 
@@ -235,7 +237,7 @@ mod tests {
         let mut lifecycle = Lifecycle::new();
         let path = Path::new("partition").into();
 
-        lifecycle.set_no_room(Some(NoRoom { path, available_bytes: 0, needed_bytes: 1 }));
+        lifecycle.set_no_space(Some(NoSpace { path, available_bytes: 0, needed_bytes: 1 }));
 
         assert!(!lifecycle.claim_start());
         assert!(lifecycle.begin_start());

@@ -15,7 +15,8 @@ use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::read::read_index::ROUND_RETRY_AFTER;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Drops the records below `to`; whole segments below it are removed once a checkpoint says so.
+    /// Drops the records below `to` and returns the new log start. Segments entirely below it are
+    /// deleted once the checkpoint is durable.
     pub(crate) async fn trim(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
         let _changing = self.changing.lock().await;
         self.trim_locked(to).await
@@ -27,14 +28,16 @@ impl<D: Disk> PartitionLog<D> {
         self.trim_to(to).await
     }
 
-    /// What an owner drops its copies drop, too: one that was replaced unawares must not take records along, by limits that were
-    /// changed since, for example. So enough copies have to be there.
+    /// Confirms with an ack quorum that this node is still the owner.
+    ///
+    /// Followers repeat the owner's trims. Without this check, an owner that does not know it was
+    /// replaced could delete records on other replicas, for example by outdated retention limits.
     async fn confirm_trim(self: &Rc<Self>) -> Result<(), ChangeError> {
         if self.state.borrow().role.leader().is_none() {
             return Ok(());
         }
         let reaches_enough = || match self.state.borrow().role.leader() {
-            Some(leading) if !leading.progress().reaches_quorum() => {
+            Some(leader) if !leader.progress().reaches_quorum() => {
                 Err(ChangeError::Busy { retry_after: ROUND_RETRY_AFTER })
             }
             _ => Ok(()),
@@ -43,12 +46,17 @@ impl<D: Disk> PartitionLog<D> {
         match self.confirm_ownership().await {
             Ok(()) => Ok(()),
             Err(ReadError::NotOwner) => Err(ChangeError::NotOwner),
-            // A copy that is there and has no room answers nothing until something is dropped.
+            // A connected replica with a full disk does not respond until a trim frees space, so
+            // being connected is enough.
             Err(_) => reaches_enough(),
         }
     }
 
-    /// Drops what lies below `to`, whoever says so. The caller holds `changing`.
+    /// Drops the records below `to`, without checking ownership: writes the checkpoint, advances
+    /// the log start, then deletes or recycles the segments below it.
+    ///
+    /// Trims, retention and followers all delete data through this function. The caller holds
+    /// `changing`.
     pub(crate) async fn trim_to(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
         {
             let state = self.state.borrow();
@@ -65,14 +73,16 @@ impl<D: Disk> PartitionLog<D> {
         self.state.borrow_mut().sequencer.trim(to);
         self.publish(&self.state.borrow());
         if self.state.borrow().role.is_leader() {
-            // Followers drop what their owner has dropped, and an idle partition sends them nothing else.
-            self.context.tell_committed(self);
+            // Followers trim to the owner's log start, and an idle partition sends no append that
+            // would carry it.
+            self.context.schedule_watermarks(self);
         }
         self.free(dropped).await;
         Ok(self.state.borrow().sequencer.watermarks().log_start)
     }
 
-    /// Lets expired segments go, and rolls an active one whose records have all expired.
+    /// Applies retention: rolls the active segment if its first record has expired, then trims the
+    /// expired closed segments. Returns the new log start.
     pub(crate) async fn apply_retention(self: &Rc<Self>) -> Result<Offset, ChangeError> {
         let _changing = self.changing.lock().await;
         self.check_change(&self.state.borrow())?;
@@ -96,8 +106,8 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Closes the active segment if its first record has expired: only closed ones can go, each once its last one has. The caller
-    /// holds `changing`.
+    /// Rolls the active segment if its first record has expired, because retention deletes only
+    /// closed segments. The caller holds `changing`.
     pub(crate) async fn roll_expired(self: &Rc<Self>) -> Result<(), ChangeError> {
         let now = self.context.retention_time();
         let must_roll = {
@@ -111,7 +121,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// Applies retention if this log has limits, in its own time.
+    /// Starts a background retention pass, if the log has retention limits, this node owns it, and
+    /// no pass is running.
     pub(crate) fn apply_retention_in_background(self: &Rc<Self>) {
         {
             let state = self.state.borrow();
@@ -128,7 +139,8 @@ impl<D: Disk> PartitionLog<D> {
         self.context.runtime.spawn(Box::pin(async move {
             let _turn = log.context.retention.acquire().await;
             match log.apply_retention().await {
-                // Too few copies are there to say who owns it; that is told elsewhere.
+                // `Busy` means that too few replicas confirmed ownership, which a gate event
+                // already reports.
                 Ok(_) | Err(ChangeError::Busy { .. }) => {}
                 Err(error) => {
                     tracing::warn!(partition = %log.id, %error, "retention was not applied");
@@ -140,8 +152,9 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> LogContext<D> {
-    /// Looks at the clock before anything is written by it: it may have to be doubted, and then would agree with the newest record.
-    pub(crate) fn look_at_clock(&self) {
+    /// Initializes the retention clock before the first append. A wrong wall clock is detected by
+    /// comparing it with the newest record, which stops working once it has stamped a record.
+    pub(crate) fn check_clock(&self) {
         if self.newest_time() != WallTime::UNKNOWN {
             self.retention_time();
         }

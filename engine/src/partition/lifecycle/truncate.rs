@@ -1,6 +1,7 @@
 //! Truncates a log, or resets it to a later start (`PROTOCOL.md` 16).
 //!
-//! The store makes the new end durable first. Only then does the state in memory change, and only then is space freed.
+//! The store makes the new end durable first. Only then does the state in memory change, and only
+//! then is space freed.
 
 use std::rc::Rc;
 
@@ -16,25 +17,26 @@ use crate::replica::message::Reset;
 use crate::resources::LIMIT_RETRY_AFTER;
 use crate::segment::PayloadCheck;
 
-/// A cut that is due, as the log was when it was compared with its owner's.
+/// A truncation that log matching asked for, with the log end that it was based on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DueCut {
-    /// Behind the last entry. A log that ends elsewhere when it is the cut's turn has to be compared again.
+pub(crate) struct TruncationRequest {
+    /// The log's last point at the time of matching. If it has changed when the truncation runs,
+    /// the logs must be matched again.
     pub(crate) last: LogPoint,
-    /// Behind the last entry that stays.
+    /// The point after the last entry to keep.
     pub(crate) at: LogPoint,
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Drops the records from `to` on, durably. Returns the new log end.
+    /// Durably drops the records from `to` on. Returns the new log end.
     pub(crate) async fn truncate(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
         let _changing = self.changing.lock().await;
-        self.check_cut(to)?;
+        self.check_truncation(to)?;
         let _paused = self.pause();
         self.drain().await?;
-        self.check_cut(to)?;
+        self.check_truncation(to)?;
         if to == self.state.borrow().sequencer.watermarks().log_end {
-            // Nothing to take away but epochs that wrote nothing (SCENARIOS L12).
+            // No record is dropped, only epochs that have none (scenario L12 in `docs/TESTING.md`).
             let before = self.state.borrow().sequencer.save_epochs();
             self.state.borrow_mut().sequencer.truncate_epochs(to, None);
             let written = self.persist_state().await;
@@ -44,32 +46,35 @@ impl<D: Disk> PartitionLog<D> {
             return written.map(|()| to);
         }
         self.check_batch_boundary(to).await?;
-        // From here on all of the log lies in closed segments; one without groups may begin behind the cut.
+        // After the roll, all records are in closed segments. An empty active segment may start
+        // after the truncation point, so it is put back.
         self.roll_locked().await?;
         let producers = self.producers_below(to).await?;
         self.drop_suffix(to, None, &producers).await?;
         Ok(to)
     }
 
-    /// Ends the log at a point it has, as the owner of `epoch` says, or to be that owner (`PROTOCOL.md` 12 and 16). Leaves a log
-    /// alone that has changed since the cut was due.
-    pub(crate) async fn cut_to(
+    /// Truncates the log to a point that it contains, to match the owner of `epoch` or to become
+    /// that owner (`PROTOCOL.md` 12 and 16). Does nothing if the log has changed since it was
+    /// matched.
+    pub(crate) async fn truncate_to_point(
         self: &Rc<Self>,
         epoch: Epoch,
-        DueCut { last, at }: DueCut,
+        TruncationRequest { last, at }: TruncationRequest,
     ) -> Result<(), ChangeError> {
         let _changing = self.changing.lock().await;
         if self.state.borrow().sequencer.points().last() != last {
             return Ok(());
         }
-        self.check_cut_by(epoch, at)?;
+        self.check_truncation_by(epoch, at)?;
         let _paused = self.pause();
         self.drain().await?;
-        self.check_cut_by(epoch, at)?;
+        self.check_truncation_by(epoch, at)?;
         let log_end = self.state.borrow().sequencer.watermarks().log_end;
-        tracing::info!(partition = %self.id, %at, %log_end, %epoch, "the log is cut to what was elected");
+        tracing::info!(partition = %self.id, %at, %log_end, %epoch,
+            "truncating the log to match the elected owner");
         if at.end == log_end {
-            // Only markers go.
+            // Only markers are dropped.
             {
                 let mut state = self.state.borrow_mut();
                 state.sequencer.truncate_epochs(at.end, Some(at));
@@ -78,22 +83,27 @@ impl<D: Disk> PartitionLog<D> {
             return self.persist_state().await;
         }
         self.roll_locked().await?;
-        self.keep_aside(at.end).await?;
+        self.save_dropped_records(at.end).await?;
 
-        // Nothing above `committed` has driven anything out of the table.
+        // Uncommitted batches never evict entries from the producer table, so no search is needed.
         let producers = self.state.borrow().sequencer.producers().entries_below(at.end);
         self.drop_suffix(at.end, Some(at), &producers).await
     }
 
-    /// Refuses a cut of an epoch that is over; one below what is committed ends this replica's part.
-    fn check_cut_by(self: &Rc<Self>, epoch: Epoch, at: LogPoint) -> Result<(), ChangeError> {
+    /// Rejects a truncation requested in a stale epoch. Halts the replica if the truncation would
+    /// drop committed records (`PROTOCOL.md` 15).
+    fn check_truncation_by(self: &Rc<Self>, epoch: Epoch, at: LogPoint) -> Result<(), ChangeError> {
         let (promised, guarded, log_start) = {
             let state = self.state.borrow();
             state.lifecycle.check_open()?;
             if state.fence.doubt().is_halted {
                 return Err(ChangeError::Closed);
             }
-            (state.fence.promised(), state.guarded_point(), state.sequencer.watermarks().log_start)
+            (
+                state.fence.promised(),
+                state.truncation_floor(),
+                state.sequencer.watermarks().log_start,
+            )
         };
         if promised != epoch {
             return Err(ChangeError::Fenced { promised });
@@ -105,7 +115,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// Drops everything and begins anew at `to`: what lies before is gone everywhere, or will be. A trim, not a cut.
+    /// Drops all records and restarts the log at the reset point, because the owner has trimmed the
+    /// entries before it. This counts as a trim, not a truncation.
     pub(crate) async fn reset_to(
         self: &Rc<Self>,
         epoch: Epoch,
@@ -117,13 +128,14 @@ impl<D: Disk> PartitionLog<D> {
         self.drain().await?;
         let (last, guarded) = {
             let state = self.state.borrow();
-            (state.sequencer.points().last(), state.guarded_point())
+            (state.sequencer.points().last(), state.truncation_floor())
         };
-        self.check_cut_by(epoch, last)?;
+        self.check_truncation_by(epoch, last)?;
         {
             let state = self.state.borrow();
-            // What came meanwhile, on a connection that is gone, may have brought the log further than its owner knew.
-            if state.sequencer.points().has(to) && !state.must_begin_anew(to) {
+            // Entries from an earlier connection may have taken the log further than the owner
+            // knew.
+            if state.sequencer.points().has(to) && !state.must_reset(to) {
                 return Ok(());
             }
         }
@@ -131,14 +143,15 @@ impl<D: Disk> PartitionLog<D> {
             self.halt(guarded, to);
             return Err(ChangeError::Closed);
         }
-        self.begin_anew(reset).await
+        self.reset_log(reset).await
     }
 
-    /// Drops everything; the log goes on at `reset`. The caller holds `changing`, and the log is drained.
-    pub(crate) async fn begin_anew(self: &Rc<Self>, reset: Reset) -> Result<(), ChangeError> {
+    /// Drops all records and restarts the log at `reset`. The caller holds `changing` and has
+    /// drained the log.
+    pub(crate) async fn reset_log(self: &Rc<Self>, reset: Reset) -> Result<(), ChangeError> {
         let to = reset.to;
         self.roll_locked().await?;
-        self.keep_aside(Offset::ZERO).await?;
+        self.save_dropped_records(Offset::ZERO).await?;
         let producers =
             Producers::from_entries(&reset.producers, self.context.limits.producers_max);
         let dropped = self.persist_reset(reset).await?;
@@ -153,14 +166,15 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    fn check_cut(&self, to: Offset) -> Result<(), ChangeError> {
+    fn check_truncation(&self, to: Offset) -> Result<(), ChangeError> {
         let state = self.state.borrow();
         self.check_change(&state)?;
-        // No cut goes below `committed`, but for the one who has no replicas and no coordinator.
+        // Only a standalone log, which has no replicas and no coordinator, may truncate committed
+        // records.
         let end = state.sequencer.watermarks().log_end;
         let start = match self.context.is_standalone() {
             true => state.sequencer.watermarks().log_start,
-            // Other replicas have, or will have, what this one has admitted.
+            // Followers have, or will receive, everything that the owner has admitted.
             false if state.role.is_leader() => end,
             false => state.sequencer.watermarks().committed,
         };
@@ -170,7 +184,7 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    /// A batch is the unit of the log: a cut through one is refused with the places that are possible.
+    /// Rejects a truncation that would split a batch. The error carries that batch's boundaries.
     async fn check_batch_boundary(self: &Rc<Self>, to: Offset) -> Result<(), ChangeError> {
         let (reply, answer) = tokio::sync::oneshot::channel();
         self.read(Read { bytes_max: 1, ..Read::from(to) }, PayloadCheck::Now, reply);
@@ -189,7 +203,8 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Drops the records from `to` on; `last` is the last entry that stays, if an epoch names it. The caller holds `changing`, and has drained and rolled the log.
+    /// Drops the records from `to` on; `last` is the last entry that stays, if an epoch names it.
+    /// The caller holds `changing`, and has drained and rolled the log.
     async fn drop_suffix(
         &self,
         to: Offset,
@@ -211,11 +226,13 @@ impl<D: Disk> PartitionLog<D> {
             state.lifecycle.make_idle();
         }
         if self.context.is_standalone() {
-            // The next append takes a new epoch, so that an epoch and an offset never name two records.
+            // The next append starts a new epoch, so that an (epoch, offset) pair never identifies
+            // two different records.
             self.resign();
         }
         self.publish(&self.state.borrow());
-        // Readers at the old end learn of it now: later the log may have grown past that offset again, with other records.
+        // Readers at the old end learn of it now: later the log may have grown past that offset
+        // again, with other records.
         self.tail_moved.notify_waiters();
         self.free(dropped).await;
         Ok(())

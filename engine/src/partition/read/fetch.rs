@@ -1,7 +1,8 @@
-//! Answers reads: from the groups in memory, from the segments on disk, or when there is more to read.
+//! The read path: serves reads from the tail cache or the segments, and parks readers at the high
+//! watermark until it moves.
 //!
-//! Never above `committed`. A group leaves memory only once it is durable on disk, so between the two there is
-//! no gap at any instant (SCENARIOS L11).
+//! Reads never go above the high watermark. A group leaves the tail cache only when it is durable
+//! in a segment, so every offset is always in one of the two (scenario L11 in `docs/TESTING.md`).
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -18,13 +19,14 @@ use crate::partition::log::{LogState, PartitionLog};
 use crate::resources::LIMIT_RETRY_AFTER;
 use crate::segment::PayloadCheck;
 
-/// Where the answer to a read goes.
+/// The reply channel of a read.
 pub(crate) type ReadReply = oneshot::Sender<Result<UncheckedAnswer, ReadError>>;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Takes a read. What lies in memory is answered at once.
+    /// Handles a read. A tail cache hit is answered at once; any other read runs on its own task.
     pub(crate) fn read(self: &Rc<Self>, read: Read, payloads: PayloadCheck, reply: ReadReply) {
-        // A standalone log has no other owner, whether or not it has taken up an epoch yet.
+        // A standalone log has no other owner, so its reads are always linearizable, even before it
+        // has an epoch.
         let freshness =
             if self.context.is_standalone() { Freshness::Known } else { read.freshness };
         let read = Read { freshness, ..read };
@@ -40,7 +42,8 @@ impl<D: Disk> PartitionLog<D> {
                 self.context.runtime.spawn(Box::pin(async move {
                     let mut reply = reply;
                     let mut read_on = pin!(log.read_later(read, payloads));
-                    // A caller that has gone away must not leave a waiter behind.
+                    // Cancel the read when the caller drops its future, so that no waiter is left
+                    // behind.
                     let answer = match select(read_on.as_mut(), pin!(reply.closed())).await {
                         Either::Left((answer, _)) => answer,
                         Either::Right(_) => return,
@@ -51,7 +54,7 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Answers from memory alone; `None` when the read must wait or go to the disk.
+    /// Serves a read from memory. Returns `None` if the read has to wait or go to disk.
     fn read_now(&self, read: &Read) -> Result<Option<UncheckedAnswer>, ReadError> {
         let state = self.state.borrow();
         self.check_read(&state, read.from)?;
@@ -82,7 +85,8 @@ impl<D: Disk> PartitionLog<D> {
         if read.freshness == Freshness::Latest {
             self.confirm_ownership().await?;
             let answer = self.read_now(&read)?;
-            // The lease or the epoch may have ended since the end of the log was looked at (`PROTOCOL.md` 25).
+            // The lease or the epoch may have ended since the high watermark was read
+            // (`PROTOCOL.md` 25).
             self.owned_epoch(&self.state.borrow())?;
             if let Some(answer) = answer {
                 return Ok(answer);
@@ -98,17 +102,18 @@ impl<D: Disk> PartitionLog<D> {
             self.context.load.disk_reads.try_enter(self.context.limits.reads_in_flight_max);
         let _counted = counted.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })?;
         self.context.counters.cold_reads.add(1);
-        self.read_cold(&read, payloads).await
+        self.read_from_disk(&read, payloads).await
     }
 
-    /// Waits, woken and not polling, until there is something behind `from` or the time is over.
+    /// Waits, without polling, until the high watermark passes `from` or the read times out.
     async fn wait_for_more(&self, read: &Read) -> Result<(), ReadError> {
         let counted =
             self.context.load.waiting_readers.try_enter(self.context.limits.readers_waiting_max);
         let _counted = counted.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })?;
         let was_owner = !self.context.is_standalone() && {
             let state = self.state.borrow();
-            // Also of an epoch that was taken back before this shard came to it.
+            // This includes an epoch that another thread has revoked before the shard has processed
+            // the revocation.
             state.role.owned().is_some_and(|owned| owned.epoch >= state.fence.promised())
         };
         let more = async {
@@ -121,7 +126,7 @@ impl<D: Disk> PartitionLog<D> {
                         return Ok(());
                     }
                 }
-                // What the next owner appends may never come here.
+                // The next owner's appends may never reach this replica.
                 if was_owner && self.status.owned().is_none() {
                     return Err(ReadError::NotOwner);
                 }
@@ -154,10 +159,10 @@ impl<D: Disk> PartitionLog<D> {
             return Err(ReadError::BelowLogStart { from, log_start });
         }
         if from > committed {
-            // An owner learns what was committed before it with its own first entry.
+            // A new owner learns the true high watermark only when its marker is committed.
             return Err(match state.role.leader() {
-                Some(leading)
-                    if !leading.is_ready() && from <= state.sequencer.watermarks().log_end =>
+                Some(leader)
+                    if !leader.is_ready() && from <= state.sequencer.watermarks().log_end =>
                 {
                     ReadError::Busy { retry_after: ROUND_RETRY_AFTER }
                 }
@@ -168,7 +173,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-/// An answer from memory: this process made its payloads.
+/// Builds a reply from the tail cache, whose payloads need no verification.
 fn checked_answer<D: Disk>(
     state: &LogState<D>,
     batches: Vec<StoredBatch>,

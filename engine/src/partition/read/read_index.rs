@@ -1,4 +1,5 @@
-//! Makes sure that nobody else can have acknowledged anything before a fresh read is answered (`PROTOCOL.md` 25).
+//! Linearizable reads (Raft's ReadIndex): confirms with an ack quorum that no newer owner can have
+//! acknowledged anything (`PROTOCOL.md` 25).
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -10,29 +11,29 @@ use crate::id::Epoch;
 use crate::io::disk::Disk;
 use crate::partition::api::read::ReadError;
 use crate::partition::log::{LogState, PartitionLog};
-use crate::replica::progress::Ask;
+use crate::replica::progress::ConfirmationRound;
 use crate::replica::rules::Rule;
 
-/// How long enough members have to answer.
+/// The timeout of a confirmation round.
 const ROUND_WAIT: Duration = Duration::from_secs(1);
 
-/// How long a caller should wait whose round found too few.
+/// The retry delay after a round that did not reach a quorum.
 pub(crate) const ROUND_RETRY_AFTER: Duration = Duration::from_millis(50);
 
 impl<D: Disk> PartitionLog<D> {
-    /// Resolves once `committed` holds every record acknowledged before the call: by a round of `w` members that begins
-    /// now and finds them still in this node's epoch. A sole copy need ask nobody.
+    /// Resolves once `committed` covers every record acknowledged before the call. It starts a
+    /// round in which an ack quorum confirms this node's epoch. A sole replica needs no round.
     pub(crate) async fn confirm_ownership(self: &Rc<Self>) -> Result<(), ReadError> {
         let (epoch, ask) = {
             let mut state = self.state.borrow_mut();
             let epoch = self.owned_epoch(&state)?;
-            let Some(leading) = state.role.leader_mut() else { return Ok(()) };
-            if !leading.is_ready() {
+            let Some(leader) = state.role.leader_mut() else { return Ok(()) };
+            if !leader.is_ready() {
                 return Err(ReadError::Busy { retry_after: ROUND_RETRY_AFTER });
             }
-            (epoch, leading.ask_all())
+            (epoch, leader.begin_confirmation())
         };
-        self.context.note_news(self);
+        self.context.schedule_send(self);
         let round = self.confirmed(epoch, &ask);
         match select(pin!(round), self.context.runtime.sleep(ROUND_WAIT)).await {
             Either::Left((confirmed, _)) => confirmed,
@@ -40,7 +41,7 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    async fn confirmed(&self, epoch: Epoch, ask: &Ask) -> Result<(), ReadError> {
+    async fn confirmed(&self, epoch: Epoch, ask: &ConfirmationRound) -> Result<(), ReadError> {
         let needs_quorum = self.context.gate.rules.keeps(Rule::FreshReadAsksQuorum);
         loop {
             let progress = self.progress.notified();
@@ -49,8 +50,8 @@ impl<D: Disk> PartitionLog<D> {
                 if self.owned_epoch(&state)? != epoch {
                     return Err(ReadError::NotOwner);
                 }
-                let leading = state.role.leader().ok_or(ReadError::NotOwner)?;
-                if leading.progress().is_answered(ask, needs_quorum) {
+                let leader = state.role.leader().ok_or(ReadError::NotOwner)?;
+                if leader.progress().is_answered(ask, needs_quorum) {
                     return Ok(());
                 }
             }

@@ -1,4 +1,5 @@
-//! The state of a self-election: the next ballot, the promises collected for it, and their outcome. It does no I/O.
+//! The state of a self-election: the next ballot, the promises collected for it, and their outcome.
+//! It does no I/O.
 
 use crate::format::{Descriptor, Member, Policy, ReplicaSet};
 use crate::id::{Epoch, NodeId};
@@ -7,21 +8,22 @@ use crate::replica::LogPoint;
 use crate::replica::rules::{Rule, Rules};
 use crate::replica::seal::{Answer, decide_with, seal_quorum};
 
-/// The highest ballot: whoever has promised it waits for the coordinator.
+/// The highest ballot. After it, only the coordinator can elect an owner, in a new term.
 const BALLOT_LAST: u8 = 255;
 
-/// An epoch this node has promised, to elect itself.
+/// A self-election in progress, in an epoch that this node has promised.
 #[derive(Debug)]
-pub(crate) struct Electing {
+pub(crate) struct SelfElection {
     epoch: Epoch,
-    /// What must be sealed.
+    /// The replica sets that must be sealed.
     sets: Vec<ReplicaSet>,
     answers: Vec<Answer>,
-    /// The highest promise by which somebody refused.
+    /// The highest promise that a member reported when it rejected the ballot.
     refused: Option<Epoch>,
 }
 
-/// Finds the epoch that comes next when a node elects itself, and the sets it must seal. Pure.
+/// Returns the epoch for this node's next self-election, and the replica sets that it must seal. No
+/// I/O.
 pub(crate) fn next_ballot(
     descriptor: &Descriptor,
     promised: Epoch,
@@ -39,7 +41,7 @@ pub(crate) fn next_ballot(
     }
     assert!(promised.term() == descriptor.term, "a promise is stored with its descriptor");
     let epoch = Epoch::self_elected(descriptor.term, promised.ballot() + 1, own.node);
-    // What is committed in this term was committed after the older sets had been sealed.
+    // A commit in this term proves that the earlier sets have already been sealed.
     let mut sets = match committed.epoch.term() == descriptor.term {
         true => Vec::new(),
         false => descriptor.seal_sets.clone(),
@@ -48,7 +50,7 @@ pub(crate) fn next_ballot(
     Ok((epoch, sets))
 }
 
-/// The point from which to start, once the answers seal every set.
+/// Returns the winning point once the promises seal every set.
 fn decide(rules: Rules, sets: &[ReplicaSet], answers: &[Answer]) -> Option<LogPoint> {
     let fewer = usize::from(!rules.keeps(Rule::SealQuorum));
     let start = decide_with(sets, answers, |set| seal_quorum(set) - fewer)?;
@@ -58,9 +60,9 @@ fn decide(rules: Rules, sets: &[ReplicaSet], answers: &[Answer]) -> Option<LogPo
     }
 }
 
-impl Electing {
-    pub(crate) fn new(epoch: Epoch, sets: Vec<ReplicaSet>, own: Answer) -> Electing {
-        Electing { epoch, sets, answers: vec![own], refused: None }
+impl SelfElection {
+    pub(crate) fn new(epoch: Epoch, sets: Vec<ReplicaSet>, own: Answer) -> SelfElection {
+        SelfElection { epoch, sets, answers: vec![own], refused: None }
     }
 
     pub(crate) fn epoch(&self) -> Epoch {
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn others_than_members_of_a_set_that_allows_it_do_not_elect_themselves() {
+    fn self_election_needs_membership_and_the_policy() {
         let promised = Epoch::promise_of(5);
         let ballot = |policy, own| next_ballot(&descriptor(policy), promised, committed_in(5), own);
 

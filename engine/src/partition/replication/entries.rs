@@ -4,18 +4,19 @@ use crate::format::BatchHeader;
 use crate::replica::LogPoint;
 use crate::replica::message::Entries;
 
-/// Entries that follow each other, and the point behind them.
+/// Consecutive entries, and the point after the last one.
 #[derive(Debug)]
-pub(crate) struct Piece {
+pub(crate) struct EntryChunk {
     pub(crate) entries: Entries,
     pub(crate) after: LogPoint,
 }
 
-/// Finds where in `bytes`, whole batches that follow each other, the first one begins that ends behind `point`.
-pub(crate) fn position_behind(bytes: &[u8], point: LogPoint) -> usize {
+/// Returns the position in `bytes` of the first batch that ends after `point`. `bytes` holds whole,
+/// consecutive batches.
+pub(crate) fn position_after(bytes: &[u8], point: LogPoint) -> usize {
     let mut at = 0;
     while at < bytes.len() {
-        let header = BatchHeader::decode(&bytes[at..]).expect("we wrote these batches");
+        let header = BatchHeader::decode(&bytes[at..]).expect("this process wrote these batches");
         if LogPoint::new(header.stamp.epoch, header.next_offset()) > point {
             break;
         }

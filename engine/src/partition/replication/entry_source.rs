@@ -1,10 +1,11 @@
-//! The entries of a log behind a point, for another replica: from memory where they are there, else from its segments.
+//! Reads the entries after a log point for another replica, from the tail cache or else from the
+//! segments.
 
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
 
-use super::entries::Piece;
+use super::entries::EntryChunk;
 use crate::format::{BATCH_HEADER_BYTES, BatchHeader, BatchStamp, StoredBatch};
 use crate::id::Offset;
 use crate::io::disk::Disk;
@@ -13,34 +14,37 @@ use crate::partition::log::PartitionLog;
 use crate::replica::LogPoint;
 use crate::replica::message::Entries;
 
-/// Why there are no entries behind a point.
+/// Why the entries after a point are unavailable.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NoEntries {
-    /// They were trimmed: a log that ends there begins anew at `first`, in front of what is left.
-    #[error("they were trimmed up to {first}")]
+    /// The entries were trimmed. The other replica must reset its log to `first`, the start of the
+    /// remaining entries.
+    #[error("the entries were trimmed up to {first}")]
     Trimmed { first: LogPoint },
     #[error(transparent)]
     Read(#[from] ReadError),
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Returns some of the entries that follow `point`, none behind `until`. An empty piece when there are no more.
+    /// Returns a chunk of the entries after `point` and up to `until`. The chunk is empty if there
+    /// are none.
     ///
-    /// A point of another log may lie inside a batch of this one; then they begin with that batch, and the piece says
-    /// from where.
+    /// Another log's point may fall inside one of this log's batches. The chunk then starts with
+    /// that batch, and its start point says so.
     ///
-    /// Markers of epochs that have ended come without their descriptor: nothing reads it any more, and it may not be in
-    /// the segments, because an epoch is durable with the checkpoint that names it, too.
+    /// Markers of past epochs are rebuilt from the epoch history, without their descriptor. Nothing
+    /// reads that descriptor any more, and the segments may lack the marker, because a checkpoint
+    /// also makes an epoch durable.
     pub(crate) async fn entries_after(
         self: &Rc<Self>,
         point: LogPoint,
         until: Option<LogPoint>,
         bytes_max: usize,
-    ) -> Result<Piece, NoEntries> {
+    ) -> Result<EntryChunk, NoEntries> {
         let first = {
             let state = self.state.borrow();
-            if let Some(piece) = state.store.cache().after(point, until, bytes_max) {
-                return Ok(piece);
+            if let Some(chunk) = state.store.cache().after(point, until, bytes_max) {
+                return Ok(chunk);
             }
             (point.end < state.sequencer.watermarks().log_start)
                 .then(|| state.sequencer.points().first())
@@ -49,22 +53,23 @@ impl<D: Disk> PartitionLog<D> {
             return Ok(self.stored_entries(point, until, bytes_max).await?);
         };
         let in_memory = self.state.borrow().store.cache().after(first, until, bytes_max);
-        let piece = match in_memory {
-            Some(piece) => piece,
+        let chunk = match in_memory {
+            Some(chunk) => chunk,
             None => self.stored_entries(first, until, bytes_max).await?,
         };
-        if piece.entries.parts.is_empty() && self.state.borrow().sequencer.points().last() != first
+        if chunk.entries.parts.is_empty() && self.state.borrow().sequencer.points().last() != first
         {
-            // On their way from memory to a segment: where the first of them begins is seen there.
-            return Ok(Piece {
+            // The entries are moving from memory to a segment. A later read finds where the first
+            // one starts.
+            return Ok(EntryChunk {
                 entries: Entries { before: point, parts: Vec::new() },
                 after: point,
             });
         }
-        // The log start may lie inside a batch: who ends in front of that one lacks nothing, or only markers. Those are
-        // kept at offset 0 alone.
-        match piece.entries.before {
-            before if before.end <= point.end && before.epoch <= point.epoch => Ok(piece),
+        // The log start may fall inside a batch. A replica that ends just before that batch lacks
+        // nothing, or only markers, and those are kept only at offset 0.
+        match chunk.entries.before {
+            before if before.end <= point.end && before.epoch <= point.epoch => Ok(chunk),
             before if before.end == Offset::ZERO => {
                 Ok(self.stored_entries(point, until, bytes_max).await?)
             }
@@ -77,7 +82,7 @@ impl<D: Disk> PartitionLog<D> {
         point: LogPoint,
         until: Option<LogPoint>,
         bytes_max: usize,
-    ) -> Result<Piece, ReadError> {
+    ) -> Result<EntryChunk, ReadError> {
         let (marker, records_end) = {
             let state = self.state.borrow();
             let points = state.sequencer.points();
@@ -86,23 +91,23 @@ impl<D: Disk> PartitionLog<D> {
         let is_wanted = |after: &LogPoint| until.is_none_or(|until| *after <= until);
         if let Some(after) = marker.filter(is_wanted) {
             let parts = vec![bare_marker(after)];
-            return Ok(Piece { entries: Entries { before: point, parts }, after });
+            return Ok(EntryChunk { entries: Entries { before: point, parts }, after });
         }
         let end = until.map_or(records_end, |until| until.end.min(records_end));
-        let mut piece =
-            Piece { entries: Entries { before: point, parts: Vec::new() }, after: point };
+        let mut chunk =
+            EntryChunk { entries: Entries { before: point, parts: Vec::new() }, after: point };
         if marker.is_some() || point.end >= end {
-            return Ok(piece);
+            return Ok(chunk);
         }
         let batches = self.read_for_replica(point.end, bytes_max).await?;
         if let Some(first) = batches.first() {
-            piece.entries.before.end = first.base_offset();
+            chunk.entries.before.end = first.base_offset();
         }
         for batch in batches.iter().take_while(|batch| batch.next_offset() <= end) {
-            piece.after = LogPoint::new(batch.epoch(), batch.next_offset());
-            piece.entries.parts.push(StoredBatch::bytes(batch).clone());
+            chunk.after = LogPoint::new(batch.epoch(), batch.next_offset());
+            chunk.entries.parts.push(StoredBatch::bytes(batch).clone());
         }
-        Ok(piece)
+        Ok(chunk)
     }
 }
 

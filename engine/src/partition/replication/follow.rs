@@ -1,11 +1,11 @@
-//! Takes what the owner of an epoch sends: compares it with the log, appends what is new, cuts what differs, and reports
-//! what is synced (`PROTOCOL.md` 12 to 15).
+//! The follower: matches the owner's entries against the local log, truncates where they diverge,
+//! appends new entries and reports its durable end (`PROTOCOL.md` 12 to 15).
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::follower::Following;
-use super::follower_backlog::{Entry, Untaken};
+use super::follower::Follower;
+use super::follower_backlog::{Entry, PendingMessage};
 use crate::format::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp};
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
@@ -14,7 +14,7 @@ use crate::partition::api::change::ChangeError;
 use crate::partition::fencing::events::GateEvent;
 use crate::partition::fencing::role::StepDown;
 use crate::partition::lifecycle::task_flags::Task;
-use crate::partition::lifecycle::truncate::DueCut;
+use crate::partition::lifecycle::truncate::TruncationRequest;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::sequencing::log_match::Judgement;
 use crate::partition::store::log_store::buffer_bytes_min;
@@ -24,26 +24,29 @@ use crate::replica::outbox::Outbox;
 use crate::replica::rules::Rule;
 use crate::resources::LIMIT_RETRY_AFTER;
 
-/// What to do next with what waits.
+/// The result of processing the oldest message in the backlog.
 enum Step {
-    /// The log has all of it: look at the next one.
-    Taken,
-    /// The log lacks the point before it: the owner is told, and goes on from another one.
+    /// The log contains the whole message. Continue with the next one.
+    Applied,
+    /// The log lacks the message's previous point. The owner is told, and resends from an earlier
+    /// point.
     Missing {
         has: LogPoint,
     },
-    /// Nothing, or not now: whatever it waits for calls again.
-    Waits,
+    /// The backlog is empty or blocked. Processing resumes when that changes.
+    Blocked,
     Start,
-    /// Memory for a new group: lent while the log's state is free, because this log may have to let go of some.
-    Lend {
-        room: usize,
-        /// What will do where memory lies in pieces.
-        least: usize,
+    /// A new group needs a buffer. It is allocated after the log's state is released, because the
+    /// allocation may evict from this log's tail cache.
+    Allocate {
+        buffer_bytes: usize,
+        /// The smallest size that is enough, if the arena is fragmented.
+        bytes_min: usize,
     },
-    Cut(Epoch, DueCut),
-    /// What the owner speaks of was dropped here, and may have been something else.
-    BeginAnew(Epoch),
+    Truncate(Epoch, TruncationRequest),
+    /// The log must be reset: the owner's previous point is trimmed here, and an unclean election
+    /// may have replaced it.
+    ResetLog(Epoch),
     Halt {
         committed: LogPoint,
         asked: LogPoint,
@@ -55,25 +58,27 @@ impl<D: Disk> PartitionLog<D> {
         Message { partition: self.id, epoch, body }
     }
 
-    /// Takes entries, or news, of the owner of `epoch`. Answers go to `outbox`.
+    /// Handles an append message, which may carry only watermarks, from the owner of `epoch`.
+    /// Replies go to `outbox`.
     pub(crate) fn follow_owner(
         self: &Rc<Self>,
         epoch: Epoch,
         append: Append,
         outbox: &Arc<Outbox>,
     ) {
-        if let Some(refusal) = self.refuse_epoch(epoch) {
+        if let Some(refusal) = self.reject_stale_epoch(epoch) {
             outbox.send(self.message(epoch, refusal));
             return;
         }
-        let owed = append.committed;
-        let new = || Following::new(epoch, owed, outbox.clone());
+        let lost_tail_target = append.committed;
+        let new = || Follower::new(epoch, lost_tail_target, outbox.clone());
         self.state.borrow_mut().role.follow(epoch, new).receive(append, outbox.clone());
-        self.follow_on();
+        self.process_backlog();
     }
 
-    /// Why nothing of `epoch` is taken here; `None` if it is the epoch promised.
-    pub(crate) fn refuse_epoch(&self, epoch: Epoch) -> Option<Body> {
+    /// Returns the rejection for a message in `epoch`, or `None` if that is the promised epoch.
+    /// This is where a follower rejects a stale owner.
+    pub(crate) fn reject_stale_epoch(&self, epoch: Epoch) -> Option<Body> {
         let state = self.state.borrow();
         if state.lifecycle.has_ended() {
             return Some(Body::Unable(Unable::Out));
@@ -81,40 +86,42 @@ impl<D: Disk> PartitionLog<D> {
         state.fence.check_message(epoch).err()
     }
 
-    /// Goes on with what waits, as far as that is possible now.
-    pub(crate) fn follow_on(self: &Rc<Self>) {
+    /// Processes the backlog until it is empty or blocked, then commits and reports.
+    pub(crate) fn process_backlog(self: &Rc<Self>) {
         loop {
             let step = self.next_step(&mut self.state.borrow_mut());
             match step {
-                Step::Taken | Step::Missing { .. } => {}
-                Step::Waits => break,
+                Step::Applied | Step::Missing { .. } => {}
+                Step::Blocked => break,
                 Step::Start => {
                     self.start_if_idle();
                     break;
                 }
-                Step::Lend { room, least } => {
-                    let lent = self.context.memory.allocate_for_append(room);
-                    let lent = lent.or_else(|| self.context.memory.allocate_for_append(least));
-                    let Some(lent) = lent else {
-                        match self.context.memory.could_take(least) {
-                            true => self.resume_later(),
-                            false => self.give_up_following(least),
+                Step::Allocate { buffer_bytes, bytes_min } => {
+                    let buffer = self.context.memory.allocate_for_append(buffer_bytes);
+                    let buffer =
+                        buffer.or_else(|| self.context.memory.allocate_for_append(bytes_min));
+                    let Some(buffer) = buffer else {
+                        match self.context.memory.could_allocate(bytes_min) {
+                            true => self.retry_after_memory(),
+                            false => self.stop_following_for_memory(bytes_min),
                         }
                         break;
                     };
-                    if let Some(following) = self.state.borrow_mut().role.follower_mut() {
-                        following.keep_buffer(lent);
+                    if let Some(follower) = self.state.borrow_mut().role.follower_mut() {
+                        follower.keep_buffer(buffer);
                     }
                 }
-                Step::Cut(epoch, cut) => {
-                    let shorten = async move |log: &Rc<Self>| log.cut_to(epoch, cut).await;
-                    self.shorten_in_background(epoch, shorten);
+                Step::Truncate(epoch, cut) => {
+                    let shorten =
+                        async move |log: &Rc<Self>| log.truncate_to_point(epoch, cut).await;
+                    self.truncate_in_background(epoch, shorten);
                     break;
                 }
-                Step::BeginAnew(epoch) => {
+                Step::ResetLog(epoch) => {
                     let reset = Reset::default();
                     let shorten = async move |log: &Rc<Self>| log.reset_to(epoch, reset).await;
-                    self.shorten_in_background(epoch, shorten);
+                    self.truncate_in_background(epoch, shorten);
                     break;
                 }
                 Step::Halt { committed, asked } => {
@@ -126,7 +133,7 @@ impl<D: Disk> PartitionLog<D> {
         let has_moved = {
             let mut state = self.state.borrow_mut();
             let before = state.sequencer.watermarks().committed;
-            self.settle_following(&mut state);
+            self.commit_and_report(&mut state);
             self.status.watermarks.publish(state.sequencer.watermarks());
             state.sequencer.watermarks().committed > before
         };
@@ -136,32 +143,32 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn next_step(self: &Rc<Self>, state: &mut LogState<D>) -> Step {
-        let Some(following) = state.role.follower_mut() else { return Step::Waits };
-        let epoch = following.epoch();
-        let Some(mut message) = following.next_message() else { return Step::Waits };
-        let step = self.take_message(state, epoch, &mut message);
-        if let Some(following) = state.role.follower_mut() {
+        let Some(follower) = state.role.follower_mut() else { return Step::Blocked };
+        let epoch = follower.epoch();
+        let Some(mut message) = follower.next_message() else { return Step::Blocked };
+        let step = self.apply_message(state, epoch, &mut message);
+        if let Some(follower) = state.role.follower_mut() {
             match step {
-                Step::Taken => following.note_taken(message),
+                Step::Applied => follower.record_applied(message),
                 Step::Missing { has } => {
                     let missing = Body::Missing { number: message.number, has };
                     message.outbox.send(self.message(epoch, missing));
                 }
-                _ => following.put_back(message),
+                _ => follower.put_back(message),
             }
         }
         step
     }
 
-    /// Compares a message with the log, and appends of it what is new.
-    fn take_message(
+    /// Matches a message against the log and appends its new entries.
+    fn apply_message(
         self: &Rc<Self>,
         state: &mut LogState<D>,
         epoch: Epoch,
-        message: &mut Untaken,
+        message: &mut PendingMessage,
     ) -> Step {
-        if state.must_begin_anew(message.before) {
-            return Step::BeginAnew(epoch);
+        if state.must_reset(message.before) {
+            return Step::ResetLog(epoch);
         }
         let entries = message.entries.iter().map(Entry::after);
         let judgement = match state.sequencer.points().judge(message.before, entries) {
@@ -174,12 +181,15 @@ impl<D: Disk> PartitionLog<D> {
         };
         match judgement {
             Judgement::Missing { has } => Step::Missing { has },
-            Judgement::Present => Step::Taken,
+            Judgement::Present => Step::Applied,
             Judgement::Differs { at } => {
-                let committed = state.guarded_point();
+                let committed = state.truncation_floor();
                 match at < committed {
                     true => Step::Halt { committed, asked: at },
-                    false => Step::Cut(epoch, DueCut { last: state.sequencer.points().last(), at }),
+                    false => Step::Truncate(
+                        epoch,
+                        TruncationRequest { last: state.sequencer.points().last(), at },
+                    ),
                 }
             }
             Judgement::New { present } => {
@@ -189,52 +199,57 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Appends the entries of a message, in order, as far as there is room. What is left is judged again later.
-    fn append_new(self: &Rc<Self>, state: &mut LogState<D>, message: &mut Untaken) -> Step {
+    /// Appends a message's entries in order while there is space. The remainder is matched again
+    /// later.
+    fn append_new(self: &Rc<Self>, state: &mut LogState<D>, message: &mut PendingMessage) -> Step {
         if !state.lifecycle.is_running() {
             return Step::Start;
         }
         if state.lifecycle.is_paused() {
-            return Step::Waits;
+            return Step::Blocked;
         }
-        self.mark_dirty();
+        self.schedule_submit();
         while let Some(entry) = message.entries.front() {
             let bytes = entry.bytes.len();
             let is_full = state.store.buffered_bytes() >= self.context.limits.gathered_bytes_max;
             if is_full || !state.store.has_room(bytes) {
-                state.store.want_room(bytes);
-                return Step::Waits;
+                state.store.want_space(bytes);
+                return Step::Blocked;
             }
-            if let Some(room) = state.store.buffer_needed(bytes) {
-                let lent = state.role.follower_mut().and_then(Following::take_buffer);
-                match lent.filter(|lent| lent.len() >= buffer_bytes_min(bytes)) {
-                    Some(lent) => {
-                        state.store.open_buffer(lent, state.sequencer.watermarks().log_end)
+            if let Some(buffer_bytes) = state.store.buffer_needed(bytes) {
+                let buffer = state.role.follower_mut().and_then(Follower::take_buffer);
+                match buffer.filter(|buffer| buffer.len() >= buffer_bytes_min(bytes)) {
+                    Some(buffer) => {
+                        state.store.open_buffer(buffer, state.sequencer.watermarks().log_end)
                     }
-                    None => return Step::Lend { room, least: buffer_bytes_min(bytes) },
+                    None => {
+                        return Step::Allocate { buffer_bytes, bytes_min: buffer_bytes_min(bytes) };
+                    }
                 }
             }
             append_entry(state, entry);
             message.pass();
             self.context.counters.followed_bytes.add(bytes as u64);
         }
-        Step::Taken
+        Step::Applied
     }
 
-    /// Moves `committed` as far as the owner says and this replica has matched and synced, and reports what is new.
-    pub(crate) fn settle_following(self: &Rc<Self>, state: &mut LogState<D>) {
+    /// Reports new durable progress to the owner, advances the high watermark to the lower of the
+    /// owner's and the durable matched point, and trims to the owner's log start.
+    pub(crate) fn commit_and_report(self: &Rc<Self>, state: &mut LogState<D>) {
         let durable = state.sequencer.durable_point();
-        let Some(following) = state.role.follower_mut() else { return };
-        let matched = following.report(self.id, durable);
+        let Some(follower) = state.role.follower_mut() else { return };
+        let matched = follower.report(self.id, durable);
         let committed = match self.context.gate.rules.keeps(Rule::CommittedOnlyMatched) {
-            true => following.committed().min(matched),
-            false => following.committed().min(durable),
+            true => follower.committed().min(matched),
+            false => follower.committed().min(durable),
         };
-        let (epoch, owed, log_start) = (following.epoch(), following.owed(), following.log_start());
+        let (epoch, lost_tail_target, log_start) =
+            (follower.epoch(), follower.lost_tail_target(), follower.log_start());
         if matched.epoch == epoch {
             state.fence.confirm_committed();
-            if matched >= owed {
-                self.heal(state);
+            if matched >= lost_tail_target {
+                self.clear_lost_tail(state);
             }
         }
         state.sequencer.commit(committed);
@@ -244,8 +259,9 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Takes nothing more in `epoch` until the log is shorter. What became of that says nothing about later epochs.
-    fn shorten_in_background(
+    /// Runs a truncation or reset in the background, and blocks the backlog of `epoch` until it
+    /// ends. A later epoch is not affected.
+    fn truncate_in_background(
         self: &Rc<Self>,
         epoch: Epoch,
         shorten: impl AsyncFnOnce(&Rc<Self>) -> Result<(), ChangeError> + 'static,
@@ -254,7 +270,8 @@ impl<D: Disk> PartitionLog<D> {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             if let Err(error) = shorten(&log).await {
-                tracing::warn!(partition = %log.id, %error, "a log was not cut yet");
+                tracing::warn!(partition = %log.id, %error,
+                    "cannot truncate the log yet; retrying");
                 log.context.runtime.sleep(LIMIT_RETRY_AFTER).await;
             }
             log.set_truncating(epoch, false);
@@ -263,12 +280,13 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn set_truncating(&self, epoch: Epoch, is_truncating: bool) {
-        if let Some(following) = self.state.borrow_mut().role.follower_in(epoch) {
-            following.set_truncating(is_truncating);
+        if let Some(follower) = self.state.borrow_mut().role.follower_in(epoch) {
+            follower.set_truncating(is_truncating);
         }
     }
 
-    /// Begins anew at a point, because the owner has nothing before it any more (`PROTOCOL.md` 16).
+    /// Handles a reset message: the owner has trimmed the entries that this replica needs next
+    /// (`PROTOCOL.md` 16).
     pub(crate) fn reset(
         self: &Rc<Self>,
         epoch: Epoch,
@@ -276,13 +294,14 @@ impl<D: Disk> PartitionLog<D> {
         reset: Reset,
         outbox: &Arc<Outbox>,
     ) {
-        if let Some(refusal) = self.refuse_epoch(epoch) {
+        if let Some(refusal) = self.reject_stale_epoch(epoch) {
             outbox.send(self.message(epoch, refusal));
             return;
         }
-        if let Some(following) = self.state.borrow_mut().role.follower_in(epoch) {
-            // Judged behind the reset it would differ from what is dropped everywhere.
-            following.forget_before(number);
+        if let Some(follower) = self.state.borrow_mut().role.follower_in(epoch) {
+            // Drop older messages. Matched after the reset, they would appear to diverge in the
+            // trimmed prefix.
+            follower.forget_before(number);
         }
         let (log, outbox) = (self.clone(), outbox.clone());
         self.context.runtime.spawn(Box::pin(async move {
@@ -299,23 +318,25 @@ impl<D: Disk> PartitionLog<D> {
         }));
     }
 
-    /// Takes no part in the epoch any more, because an entry of it takes a piece of memory of `bytes` and the shard has not
-    /// as much: the owner goes on without this replica, and tries it again when it is reached anew.
-    fn give_up_following(&self, bytes: usize) {
-        let Some(epoch) = self.state.borrow().role.follower().map(Following::epoch) else { return };
+    /// Stops following the epoch, because an entry needs a buffer of `bytes` that the shard's arena
+    /// cannot provide. The owner continues without this replica, and tries again when it
+    /// reconnects.
+    fn stop_following_for_memory(&self, bytes: usize) {
+        let Some(epoch) = self.state.borrow().role.follower().map(Follower::epoch) else { return };
         let arena_bytes = self.context.disk.arena().capacity_bytes();
         tracing::error!(partition = %self.id, %epoch, bytes, arena_bytes,
-            "a batch is too long for this node's memory: open the engine with a larger arena, as large as its owner's");
+            "a batch does not fit in this node's memory: open the engine with a larger arena, as \
+             large as the owner's");
         self.step_down(&StepDown::CannotFollow);
         self.status.set_lacks_memory();
         let partition = self.id;
         self.context.gate.events.post(GateEvent::TooLittleMemory { partition, epoch, bytes });
     }
 
-    /// Takes this replica out: it was asked to give up what is committed (I10).
+    /// Halts this replica, because it was asked to truncate committed records (I10).
     pub(crate) fn halt(self: &Rc<Self>, committed: LogPoint, asked: LogPoint) {
         tracing::error!(partition = %self.id, %committed, %asked,
-            "asked to cut below what is committed: this replica has halted");
+            "this replica has halted: it was asked to truncate committed records");
         self.state.borrow_mut().fence.halt();
         self.status.set_halted(true);
         self.step_down(&StepDown::CannotFollow);
@@ -324,46 +345,49 @@ impl<D: Disk> PartitionLog<D> {
             let _changing = log.changing.lock().await;
             let is_closed = log.state.borrow().lifecycle.is_closed();
             if !is_closed && let Err(error) = log.persist_state().await {
-                tracing::error!(partition = %log.id, %error, "the next run will not know that this replica has halted");
+                tracing::error!(partition = %log.id, %error,
+                    "cannot checkpoint that this replica has halted; a restart will forget it");
             }
         }));
         let partition = self.id;
         self.context.gate.events.post(GateEvent::Halted { partition, committed, asked });
     }
 
-    async fn trim_as_owner(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
-        // It may have been closed meanwhile, and a change would make it unclean again.
+    async fn trim_to_owner_start(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
+        // The log may have been closed meanwhile, and a new checkpoint would mark it unclean.
         self.state.borrow().lifecycle.check_open()?;
         if to == self.state.borrow().sequencer.watermarks().log_end {
-            // The owner has closed its last segment, to let it go.
+            // The owner has rolled its last segment so that retention can delete it. Do the same.
             self.roll_expired().await?;
         }
         self.trim_to(to).await
     }
 
-    /// Drops what the owner has dropped, in its own time.
+    /// Trims to the owner's log start in the background.
     fn trim_in_background(self: &Rc<Self>, to: Offset) {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             let _changing = log.changing.lock().await;
-            let trimmed = log.trim_as_owner(to).await;
+            let trimmed = log.trim_to_owner_start(to).await;
             log.tasks.finish(Task::Trim);
             match trimmed {
                 Ok(_) | Err(ChangeError::Closed | ChangeError::Stopped { .. }) => {}
                 Err(error) => {
-                    tracing::warn!(partition = %log.id, %error, "what the owner dropped is kept longer");
+                    tracing::warn!(partition = %log.id, %error,
+                        "cannot trim to the owner's log start yet");
                 }
             }
         }));
     }
 }
 
-/// Copies an entry to the end of the log, where it has the place its owner gave it.
+/// Copies a replicated entry into the write buffer, keeping the offset that the owner assigned.
 fn append_entry<D: Disk>(state: &mut LogState<D>, entry: &Entry) {
     let header = &entry.header;
     state.sequencer.accept(header);
     if header.kind == BatchKind::Marker && header.stamp.append_time == WallTime::UNKNOWN {
-        // The owner no longer knew when it was written. Times never fall along a log.
+        // The owner rebuilt this marker without its time. Use the last time, because times never
+        // decrease along a log.
         let stamp = BatchStamp { append_time: state.sequencer.last_time(), ..header.stamp };
         let mut marker = entry.bytes.to_vec();
         let descriptor = marker.split_off(BATCH_HEADER_BYTES);

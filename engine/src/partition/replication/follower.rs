@@ -1,78 +1,81 @@
-//! The state of a follower in one epoch: what it has received, matched and reported. It does no disk I/O.
+//! The state of a follower in one epoch: what it has received, matched and reported. It does no
+//! disk I/O.
 
 use std::sync::Arc;
 
-use super::follower_backlog::{Backlog, Untaken};
+use super::follower_backlog::{Backlog, PendingMessage};
 use crate::id::{Epoch, Offset, PartitionId};
 use crate::io::arena::Extent;
 use crate::replica::LogPoint;
 use crate::replica::message::{Append, Body, Message};
 use crate::replica::outbox::Outbox;
 
-/// What a follower knows of the epoch it follows.
+/// A follower's state in one epoch.
 #[derive(Debug)]
-pub(crate) struct Following {
+pub(crate) struct Follower {
     epoch: Epoch,
-    /// Where the last message came from: reports go there.
+    /// The connection of the newest message, where reports are sent.
     outbox: Arc<Outbox>,
-    /// Behind the last entry found the same, or appended, in this epoch.
+    /// The end of the prefix known to match the owner's log in this epoch.
     matched: LogPoint,
-    /// What the owner says is committed, and where its log begins.
+    /// The owner's committed point. The next field is the owner's log start.
     committed: LogPoint,
     log_start: Offset,
-    /// What was committed when the owner first spoke to this run: the most that reports of an earlier run can have counted for.
-    owed: LogPoint,
-    /// The last message taken.
+    /// The owner's committed point in its first message to this incarnation. No earlier
+    /// incarnation's report can have committed more, so a lost tail is restored once the log
+    /// reaches it.
+    lost_tail_target: LogPoint,
+    /// The number of the last message processed.
     number: u64,
     reported: LogPoint,
     must_report: bool,
     waiting: Backlog,
-    is_cutting: bool,
-    /// Memory for the next group.
-    lent: Option<Extent>,
+    is_truncating: bool,
+    /// A buffer allocated for the next group.
+    buffer: Option<Extent>,
 }
 
-impl Following {
-    pub(crate) fn new(epoch: Epoch, owed: LogPoint, outbox: Arc<Outbox>) -> Following {
-        Following {
+impl Follower {
+    pub(crate) fn new(epoch: Epoch, lost_tail_target: LogPoint, outbox: Arc<Outbox>) -> Follower {
+        Follower {
             epoch,
             outbox,
             matched: LogPoint::START,
             committed: LogPoint::START,
             log_start: Offset::ZERO,
-            owed,
+            lost_tail_target,
             number: 0,
             reported: LogPoint::START,
             must_report: false,
             waiting: Backlog::default(),
-            is_cutting: false,
-            lent: None,
+            is_truncating: false,
+            buffer: None,
         }
     }
 
-    /// Notes that the log is as the owner's up to the end of a message.
-    pub(crate) fn note_taken(&mut self, message: Untaken) {
+    /// Records that the log matches the owner's up to the end of `message`.
+    pub(crate) fn record_applied(&mut self, message: PendingMessage) {
         self.must_report |= message.must_report;
         self.matched = self.matched.max(message.end());
-        // One that is late comes from a connection that the owner has given up.
+        // An older message comes from a connection that the owner has abandoned.
         if message.number >= self.number {
             self.number = message.number;
             self.outbox = message.outbox;
         }
     }
 
-    /// Tells whether the owner may wait for what this log, which ends at `last`, has not synced yet: all of it that is not
-    /// committed without this replica.
+    /// Returns whether the owner may be waiting for this replica's fsync: the log, which ends at
+    /// `last`, has entries that are not committed yet.
     pub(crate) fn is_awaited(&self, last: LogPoint) -> bool {
         self.committed < last
     }
 
-    /// Tells whether something waits to be appended.
+    /// Returns whether the backlog has messages.
     pub(crate) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Tells the owner why this replica says nothing more in its epoch.
+    /// Tells the owner why this replica stops following its epoch.
     pub(crate) fn leave(&self, partition: PartitionId, reason: Body) {
         self.outbox.send(Message { partition, epoch: self.epoch, body: reason });
     }
@@ -92,25 +95,26 @@ impl Following {
     }
 
     /// The point that a replica which lost its tail must reach before it is trusted again.
-    pub(crate) fn owed(&self) -> LogPoint {
-        self.owed
+    pub(crate) fn lost_tail_target(&self) -> LogPoint {
+        self.lost_tail_target
     }
 
     /// Queues a message from the owner.
     pub(crate) fn receive(&mut self, append: Append, outbox: Arc<Outbox>) {
-        // At once: what the owner has dropped may be the room that the entries wait for.
+        // Apply the watermarks at once: the owner's trim may free the disk space that the backlog
+        // is waiting for.
         self.committed = self.committed.max(append.committed);
         self.log_start = self.log_start.max(append.log_start);
-        self.waiting.push(Untaken::new(append, outbox));
+        self.waiting.push(PendingMessage::new(append, outbox));
     }
 
     /// Takes the next message, unless the log is being truncated.
-    pub(crate) fn next_message(&mut self) -> Option<Untaken> {
-        if self.is_cutting { None } else { self.waiting.pop() }
+    pub(crate) fn next_message(&mut self) -> Option<PendingMessage> {
+        if self.is_truncating { None } else { self.waiting.pop() }
     }
 
     /// Returns a message of which only a part was appended.
-    pub(crate) fn put_back(&mut self, message: Untaken) {
+    pub(crate) fn put_back(&mut self, message: PendingMessage) {
         self.waiting.put_back(message);
     }
 
@@ -120,18 +124,19 @@ impl Following {
     }
 
     pub(crate) fn set_truncating(&mut self, is_truncating: bool) {
-        self.is_cutting = is_truncating;
+        self.is_truncating = is_truncating;
     }
 
     pub(crate) fn keep_buffer(&mut self, buffer: Extent) {
-        self.lent = Some(buffer);
+        self.buffer = Some(buffer);
     }
 
     pub(crate) fn take_buffer(&mut self) -> Option<Extent> {
-        self.lent.take()
+        self.buffer.take()
     }
 
-    /// Reports to the owner how far the log is both matched and durable, if that is new or was asked for. Returns that point.
+    /// Reports to the owner how far the log is both matched and durable, if that is new or was
+    /// asked for. Returns that point.
     pub(crate) fn report(&mut self, partition: PartitionId, durable: LogPoint) -> LogPoint {
         let matched = self.matched.min(durable);
         if self.must_report || matched > self.reported {
@@ -150,19 +155,19 @@ mod tests {
     use crate::replica::message::Entries;
 
     #[test]
-    fn reports_go_where_the_newest_message_came_from() {
+    fn reports_use_the_newest_connection() {
         let (old, new) = (Arc::<Outbox>::default(), Arc::<Outbox>::default());
         let message = |number, outbox: &Arc<Outbox>| {
             let entries = Entries { before: LogPoint::START, parts: Vec::new() };
             let (committed, log_start) = (LogPoint::START, Offset::ZERO);
             let append = Append { number, entries, committed, log_start, asks: true };
-            Untaken::new(append, outbox.clone())
+            PendingMessage::new(append, outbox.clone())
         };
-        let mut following = Following::new(Epoch::NONE, LogPoint::START, old.clone());
+        let mut following = Follower::new(Epoch::NONE, LogPoint::START, old.clone());
 
-        following.note_taken(message(3, &old));
-        following.note_taken(message(5, &new));
-        following.note_taken(message(4, &old));
+        following.record_applied(message(3, &old));
+        following.record_applied(message(5, &new));
+        following.record_applied(message(4, &old));
 
         assert!(Arc::ptr_eq(&following.outbox, &new), "the old connection is gone");
         assert_eq!(following.number, 5);

@@ -1,7 +1,8 @@
-//! What a follower has been sent and has not taken yet: its log starts, is being cut, or is at a limit, a full disk say.
+//! A follower's backlog: messages that it has received but not yet applied, for example because the
+//! log is starting, is being truncated, or has a full disk.
 //!
-//! Holds no more than the owner's window for one connection, however long that takes: entries are bounded by it, news of what is
-//! committed joins the message before, and a new connection takes the place of the one before.
+//! The backlog never exceeds the owner's send window for one connection. Watermark-only messages
+//! merge into the previous message, and a new connection replaces the old one's messages.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,16 +14,16 @@ use crate::replica::LogPoint;
 use crate::replica::message::Append;
 use crate::replica::outbox::Outbox;
 
-/// What is left of a message to take.
+/// The part of an append message that has not been applied yet.
 #[derive(Debug)]
-pub(crate) struct Untaken {
+pub(crate) struct PendingMessage {
     pub(crate) number: u64,
-    /// The owner waits for an answer: it asked, or has sent entries.
+    /// Whether the owner expects a report, because it asked for one or sent entries.
     pub(crate) must_report: bool,
-    /// The point of the last entry before those that are left.
+    /// The point before the remaining entries.
     pub(crate) before: LogPoint,
     pub(crate) entries: VecDeque<Entry>,
-    /// Where it came from.
+    /// The connection that the message came from.
     pub(crate) outbox: Arc<Outbox>,
 }
 
@@ -33,9 +34,9 @@ pub(crate) struct Entry {
     pub(crate) bytes: Bytes,
 }
 
-/// The messages of one epoch that wait, in order.
+/// The queued messages of one epoch, in order.
 #[derive(Debug, Default)]
-pub(crate) struct Backlog(VecDeque<Untaken>);
+pub(crate) struct Backlog(VecDeque<PendingMessage>);
 
 impl Entry {
     pub(crate) fn after(&self) -> LogPoint {
@@ -43,21 +44,21 @@ impl Entry {
     }
 }
 
-impl Untaken {
-    /// Takes a message apart; its entries were checked when it was received.
-    pub(crate) fn new(append: Append, outbox: Arc<Outbox>) -> Untaken {
+impl PendingMessage {
+    /// Splits a message into its entries, which were validated on receipt.
+    pub(crate) fn new(append: Append, outbox: Arc<Outbox>) -> PendingMessage {
         let Append { number, asks, entries, .. } = append;
         let must_report = asks || !entries.parts.is_empty();
         let (before, entries) = (entries.before, split(&entries.parts));
-        Untaken { number, must_report, before, entries, outbox }
+        PendingMessage { number, must_report, before, entries, outbox }
     }
 
-    /// Behind the last entry.
+    /// The point after the last entry.
     pub(crate) fn end(&self) -> LogPoint {
         self.entries.back().map_or(self.before, Entry::after)
     }
 
-    /// Passes over the first entry: the log has it.
+    /// Drops the first entry, which the log now has.
     pub(crate) fn pass(&mut self) {
         if let Some(entry) = self.entries.pop_front() {
             self.before = entry.after();
@@ -66,15 +67,16 @@ impl Untaken {
 }
 
 impl Backlog {
-    /// Puts a message behind the others.
-    pub(crate) fn push(&mut self, message: Untaken) {
+    /// Queues a message.
+    pub(crate) fn push(&mut self, message: PendingMessage) {
         if let Some(last) = self.0.back_mut() {
             if !Arc::ptr_eq(&last.outbox, &message.outbox) {
                 if message.number < last.number {
-                    // Late, on a connection that is gone.
+                    // A late message from an abandoned connection.
                     return;
                 }
-                // On a new connection the owner goes on from what was durable here, and sends all behind it again.
+                // On a new connection, the owner resends everything after this replica's durable
+                // end.
                 self.0.clear();
             } else if message.entries.is_empty() && message.before == last.end() {
                 last.number = message.number;
@@ -85,16 +87,16 @@ impl Backlog {
         self.0.push_back(message);
     }
 
-    pub(crate) fn pop(&mut self) -> Option<Untaken> {
+    pub(crate) fn pop(&mut self) -> Option<PendingMessage> {
         self.0.pop_front()
     }
 
-    /// Gives back the first message: not all of it was taken.
-    pub(crate) fn put_back(&mut self, message: Untaken) {
+    /// Puts a partly applied message back at the front.
+    pub(crate) fn put_back(&mut self, message: PendingMessage) {
         self.0.push_front(message);
     }
 
-    /// Forgets what came before message `number`, with which the owner has begun anew.
+    /// Drops the messages up to `number`, the owner's reset message.
     pub(crate) fn forget_before(&mut self, number: u64) {
         self.0.retain(|message| message.number > number);
     }
@@ -109,7 +111,8 @@ fn split(parts: &[Bytes]) -> VecDeque<Entry> {
     for part in parts {
         let mut at = 0;
         while at < part.len() {
-            let header = BatchHeader::decode(&part[at..]).expect("checked when it was received");
+            let header =
+                BatchHeader::decode(&part[at..]).expect("the entries were validated on receipt");
             let bytes = part.slice(at..at + header.total_bytes());
             at += bytes.len();
             entries.push_back(Entry { header, bytes });
@@ -131,8 +134,8 @@ mod tests {
         LogPoint::new(Epoch::promise_of(term), Offset(10))
     }
 
-    /// Message `number`, which brings the marker of epoch `number`, or news behind it.
-    fn message(number: u32, has_entry: bool, outbox: &Arc<Outbox>) -> Untaken {
+    /// Builds message `number`, with the marker of epoch `number` or with watermarks only.
+    fn message(number: u32, has_entry: bool, outbox: &Arc<Outbox>) -> PendingMessage {
         let mut marker = BytesMut::zeroed(BATCH_HEADER_BYTES);
         let LogPoint { epoch, end: base_offset } = at(number);
         let stamp = BatchStamp { base_offset, epoch, ..BatchStamp::default() };
@@ -143,7 +146,10 @@ mod tests {
         };
         let (committed, log_start) = (LogPoint::START, Offset::ZERO);
         let number = u64::from(number);
-        Untaken::new(Append { number, entries, committed, log_start, asks: false }, outbox.clone())
+        PendingMessage::new(
+            Append { number, entries, committed, log_start, asks: false },
+            outbox.clone(),
+        )
     }
 
     fn numbers(backlog: &Backlog) -> Vec<u64> {
@@ -151,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn news_joins_the_message_before() {
+    fn watermark_update_merges_into_the_previous_message() {
         let (outbox, mut backlog) = (Arc::default(), Backlog::default());
         backlog.push(message(1, true, &outbox));
         backlog.push(message(2, true, &outbox));
@@ -166,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn new_connection_takes_the_place_of_the_one_before() {
+    fn new_connection_replaces_the_old_backlog() {
         let (old, new, mut backlog) = (Arc::default(), Arc::default(), Backlog::default());
         backlog.push(message(1, true, &old));
         backlog.push(message(2, true, &old));
@@ -179,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn reset_forgets_what_came_before_it() {
+    fn reset_drops_earlier_messages() {
         let (outbox, mut backlog) = (Arc::default(), Backlog::default());
         for number in [1, 2, 4] {
             backlog.push(message(number, true, &outbox));

@@ -1,6 +1,6 @@
-//! Measures how far each replica is behind its owner, by sampling: an append does nothing for it.
+//! Measures each follower's lag by sampling, so that appends do no extra work.
 //!
-//! Pure: the caller brings the time. Nothing that could cost a record is decided by these figures.
+//! No I/O and no clock. The results are for monitoring: no safety decision depends on them.
 
 use std::time::Duration;
 
@@ -8,27 +8,28 @@ use crate::id::NodeId;
 use crate::replica::LogPoint;
 use crate::replica::progress::{Copy, Progress, Stage};
 
-/// A replica is in sync while it has everything that its owner had this long ago.
+/// A replica is in sync if it has everything that its owner had this long ago.
 const IN_SYNC_WITHIN: Duration = Duration::from_secs(2);
 
-/// A replica that is not in sync with its owner.
+/// The lag of a replica that is not in sync: it is unreachable, or lacks records that its owner had
+/// two seconds ago.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicaLag {
     /// The node of the replica.
     pub node: NodeId,
-    /// Whether the replica is connected and takes what the owner sends.
+    /// Whether the replica is connected and accepts the owner's entries.
     pub is_reached: bool,
-    /// The owner's durable records that the replica has not confirmed. `None` until the replica
-    /// has confirmed anything in this epoch.
+    /// The number of the owner's durable records that the replica has not confirmed. `None` until
+    /// the replica's first confirmation in this epoch.
     pub records: Option<u64>,
-    /// The time since the replica was last known to have everything, or since the epoch began.
+    /// The time since the replica was last known to be caught up, or since the epoch began.
     pub duration: Duration,
 }
 
-/// The history of one member of the replica set.
+/// The sampling state of one follower.
 #[derive(Clone, Copy, Debug)]
-struct Follower {
+struct FollowerSample {
     /// The owner's durable end at an earlier sample, which the replica has not reached yet.
     target: LogPoint,
     target_sampled_at: Duration,
@@ -39,21 +40,22 @@ struct Follower {
 /// The lag of the replicas in one epoch.
 #[derive(Debug)]
 pub(crate) struct LagMeter {
-    /// The point behind the epoch's marker.
+    /// The point after the epoch's marker.
     marker: LogPoint,
     began_at: Duration,
     /// In the order of the members in [`Progress`], which is fixed for an epoch.
-    followers: Vec<Follower>,
+    followers: Vec<FollowerSample>,
 }
 
 impl LagMeter {
     pub(crate) fn new(progress: &Progress, marker: LogPoint, now: Duration) -> LagMeter {
-        let follower = Follower { target: marker, target_sampled_at: now, caught_up_at: None };
+        let follower =
+            FollowerSample { target: marker, target_sampled_at: now, caught_up_at: None };
         LagMeter { marker, began_at: now, followers: vec![follower; members(progress).count()] }
     }
 
-    /// Takes a sample while the owner's log is durable up to `durable`, and returns the replicas
-    /// that are not in sync.
+    /// Takes a sample against the owner's durable point, and returns the replicas that are not in
+    /// sync.
     pub(crate) fn sample(
         &mut self,
         progress: &Progress,
@@ -67,8 +69,11 @@ impl LagMeter {
                 matches!(copy.stage, Stage::Following | Stage::CatchingUp | Stage::Resetting);
             if is_reached && copy.matched >= follower.target.min(durable) {
                 let at = if copy.matched >= durable { now } else { follower.target_sampled_at };
-                *follower =
-                    Follower { target: durable, target_sampled_at: now, caught_up_at: Some(at) };
+                *follower = FollowerSample {
+                    target: durable,
+                    target_sampled_at: now,
+                    caught_up_at: Some(at),
+                };
             }
             let duration = now.saturating_sub(follower.caught_up_at.unwrap_or(self.began_at));
             if !is_reached || follower.caught_up_at.is_none() || duration > IN_SYNC_WITHIN {

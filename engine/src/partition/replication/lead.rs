@@ -1,10 +1,11 @@
-//! What an owner does with the copies of its log: has them begin its epoch, sends them what is new, and turns their
-//! reports into `committed` (`PROTOCOL.md` 10 and 13). Local writes and sending go on side by side.
+//! The owner's side of replication: starts the epoch on each follower, sends new entries, and
+//! advances the high watermark from the followers' reports (`PROTOCOL.md` 10 and 13). Sending runs
+//! in parallel with the local write.
 
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use super::leader::{Leading, Received};
+use super::leader::{Leader, Received};
 use crate::format::Member;
 use crate::id::{Epoch, NodeId, Offset, StorageId};
 use crate::io::disk::Disk;
@@ -17,41 +18,46 @@ use crate::replica::LogPoint;
 use crate::replica::message::{Begin, Body, Entries, Message};
 use crate::replica::progress::{Copy, CopyStatus, Progress};
 
-/// What one message takes of the log, unless one group alone is longer.
+/// The most entry bytes in one message, unless a single group is larger.
 const SEND_BYTES: usize = 512 << 10;
 
-/// How long a copy that could not begin the epoch is left alone.
-const BEGIN_AGAIN_AFTER: Duration = Duration::from_millis(50);
+/// The retry delay for a replica that could not start the epoch.
+const BEGIN_RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// How long an owner reaches too few copies before it says so: a node may be back in a moment.
-const CUT_OFF_AFTER: Duration = Duration::from_secs(2);
+/// How long the ack quorum must be unreachable before the owner reports it, so that a brief
+/// disconnect causes no failover.
+const QUORUM_LOST_AFTER: Duration = Duration::from_secs(2);
 
-/// How often one that has said so looks whether they are back: others may be about to take its place.
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(100);
+/// How often an owner that has reported a lost quorum checks whether it is back. The interval is
+/// short because a failover may be imminent.
+const RECHECK_AFTER: Duration = Duration::from_millis(100);
 
-/// Among how many of the last epochs self-elected ones are told: a coordinator remembers no more.
-const EPOCHS_TOLD_MAX: usize = 16;
+/// How many recent epochs are checked for self-elections to report. The coordinator remembers no
+/// more.
+const REPORTED_EPOCHS_MAX: usize = 16;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Brings the copies into the epoch whose marker has just been written. There is none if the device failed meanwhile.
+    /// Starts replicating the epoch whose marker was just buffered. Does nothing if the log has
+    /// stopped meanwhile.
     pub(crate) fn lead(self: &Rc<Self>, start: Offset, elected_itself: bool) {
         let nodes: Vec<NodeId> = {
             let mut state = self.state.borrow_mut();
             if state.lifecycle.is_stopped() {
                 return;
             }
-            let epoch = state.role.owned().expect("it has been taken up").epoch;
-            let set = &state.fence.descriptor().expect("it came with the promise").set;
+            let epoch = state.role.owned().expect("the epoch has been activated").epoch;
+            let set = &state.fence.descriptor().expect("a promise has a descriptor").set;
             let own = self.context.identity.storage;
             let progress = Progress::new(epoch, set, own, self.context.gate.rules);
             let now = self.context.clock.now().boottime;
-            let mut leading =
-                Leading::new(LogPoint::new(epoch, start), elected_itself, progress, now);
-            self.status.set_lagging(leading.sample_lag(state.sequencer.durable_point(), now));
-            // Elected is not ready, and may never be.
+            let mut leader =
+                Leader::new(LogPoint::new(epoch, start), elected_itself, progress, now);
+            self.status.set_lagging(leader.sample_lag(state.sequencer.durable_point(), now));
+            // Show the epoch as lacking a quorum until its marker is committed, which may never
+            // happen.
             self.status.set_cut_off(epoch);
-            let nodes = leading.unreached_nodes();
-            state.role.lead(leading);
+            let nodes = leader.unreached_nodes();
+            state.role.lead(leader);
             nodes
         };
         self.context.connections.subscribe(self.id, self);
@@ -62,15 +68,17 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Shows other threads which replicas are not in sync. `now` is on CLOCK_BOOTTIME.
+    /// Samples replica lag and publishes the replicas that are not in sync. `now` is on
+    /// CLOCK_BOOTTIME.
     pub(crate) fn sample_lag(&self, now: Duration) {
         let mut state = self.state.borrow_mut();
         let durable = state.sequencer.durable_point();
-        let lagging = state.role.leader_mut().map(|leading| leading.sample_lag(durable, now));
+        let lagging = state.role.leader_mut().map(|leader| leader.sample_lag(durable, now));
         self.status.set_lagging(lagging.unwrap_or_default());
     }
 
-    /// Brings copies up that are to become members, and says how far all copies have come.
+    /// Sets the learners, which receive the log but do not count for the quorum. Returns the
+    /// progress of all replicas.
     pub(crate) fn set_learners(
         self: &Rc<Self>,
         epoch: Epoch,
@@ -81,9 +89,9 @@ impl<D: Disk> PartitionLog<D> {
             learners.iter().filter(|learner| learner.storage != own).copied().collect();
         let (status, away) = {
             let mut state = self.state.borrow_mut();
-            let leading = state.role.leader_in(epoch).ok_or(GrantError::NotOwner { epoch })?;
-            leading.set_learners(&learners);
-            (leading.progress().copies.iter().map(Copy::status).collect(), leading.unreached_nodes())
+            let leader = state.role.leader_in(epoch).ok_or(GrantError::NotOwner { epoch })?;
+            leader.set_learners(&learners);
+            (leader.progress().copies.iter().map(Copy::status).collect(), leader.unreached_nodes())
         };
         for node in away {
             if let Some(storage) = self.context.link(node).storage() {
@@ -93,18 +101,19 @@ impl<D: Disk> PartitionLog<D> {
         Ok(status)
     }
 
-    /// A node answers: if the copy that is meant is there, it is asked to begin the epoch.
+    /// Handles a new connection to a node. If its storage is the expected replica, asks it to start
+    /// the epoch.
     pub(crate) fn peer_connected(self: &Rc<Self>, node: NodeId, storage: StorageId) {
-        // Whoever looks for entries to fetch may ask there.
+        // Wake tasks that are waiting for a source to fetch entries from.
         self.progress.notify_waiters();
         self.ask_for_ballot(node, storage);
         let begin = {
             let mut state = self.state.borrow_mut();
-            let Some(leading) = state.role.leader_mut() else { return };
-            if !leading.connect(node, storage) {
+            let Some(leader) = state.role.leader_mut() else { return };
+            if !leader.connect(node, storage) {
                 let node = self.context.gate.name_of(node);
                 tracing::warn!(partition = %self.id, node, %storage,
-                    "the copy on this node is not the one in the replica set");
+                    "the node's storage is not the one in the replica set");
                 return;
             }
             self.begin_message(&state)
@@ -115,10 +124,10 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) fn peer_disconnected(self: &Rc<Self>, node: NodeId) {
         self.progress.notify_waiters();
         let mut state = self.state.borrow_mut();
-        let Some(leading) = state.role.leader_mut() else { return };
-        if leading.disconnect(node) {
-            let (log, epoch) = (Rc::downgrade(self), leading.epoch());
-            self.context.runtime.spawn(Box::pin(tell_while_cut_off(
+        let Some(leader) = state.role.leader_mut() else { return };
+        if leader.disconnect(node) {
+            let (log, epoch) = (Rc::downgrade(self), leader.epoch());
+            self.context.runtime.spawn(Box::pin(watch_lost_quorum(
                 log,
                 self.context.clone(),
                 epoch,
@@ -126,30 +135,32 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// The wish that a replica promise the epoch promised here, with all that it must know of it.
+    /// Builds the request that a replica promise this replica's promised epoch, with the
+    /// partition's name, descriptor and settings.
     pub(crate) fn begin_message(&self, state: &LogState<D>) -> Message {
         let begin = Begin {
             name: self.name.clone(),
-            descriptor: state.fence.descriptor().cloned().expect("it came with the promise"),
+            descriptor: state.fence.descriptor().cloned().expect("a promise has a descriptor"),
             settings: state.settings.to_stored(),
         };
         self.message(state.fence.promised(), Body::Begin(Box::new(begin)))
     }
 
-    /// Takes what another node says.
-    pub(crate) fn hear(self: &Rc<Self>, node: NodeId, message: Message) {
+    /// Handles a reply from another node: passes it to repair, self-election or reconciliation if
+    /// one of them is waiting, and otherwise updates that follower's progress.
+    pub(crate) fn handle_reply(self: &Rc<Self>, node: NodeId, message: Message) {
         let Message { epoch, body, .. } = message;
         if epoch == Epoch::NONE {
-            self.hear_to_mend(node, body);
+            self.handle_repair_reply(node, body);
             return;
         }
-        let body = self.hear_to_elect(node, epoch, body);
-        let body = body.and_then(|body| self.hear_to_take_over(node, epoch, body));
+        let body = self.handle_ballot_reply(node, epoch, body);
+        let body = body.and_then(|body| self.handle_fetch_reply(node, epoch, body));
         let (Some(body), Some(storage)) = (body, self.context.link(node).storage()) else { return };
         let received = {
             let state = &mut *self.state.borrow_mut();
-            let Some(leading) = state.role.leader_in(epoch) else { return };
-            leading.receive(Member { node, storage }, &body, state.sequencer.points())
+            let Some(leader) = state.role.leader_in(epoch) else { return };
+            leader.receive(Member { node, storage }, &body, state.sequencer.points())
         };
         match received {
             Received::Ignored => return,
@@ -158,92 +169,96 @@ impl<D: Disk> PartitionLog<D> {
                 let partition = self.id;
                 self.context.gate.events.post(GateEvent::Refused { partition, epoch, promised });
             }
-            Received::Retry => self.begin_again_later(node),
+            Received::Retry => self.retry_begin_later(node),
             Received::Offline => {
                 let node = self.context.gate.name_of(node);
-                tracing::warn!(partition = %self.id, node, "a replica takes no part");
+                tracing::warn!(partition = %self.id, node, "a replica is offline");
             }
         }
-        self.take_reports();
+        self.process_reports();
     }
 
-    pub(crate) fn begin_again_later(self: &Rc<Self>, node: NodeId) {
+    pub(crate) fn retry_begin_later(self: &Rc<Self>, node: NodeId) {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            log.context.runtime.sleep(BEGIN_AGAIN_AFTER).await;
+            log.context.runtime.sleep(BEGIN_RETRY_AFTER).await;
             if let Some(storage) = log.context.link(node).storage() {
                 log.peer_connected(node, storage);
             }
         }));
     }
 
-    /// Moves on after a copy has said something.
-    fn take_reports(self: &Rc<Self>) {
+    /// Commits, acknowledges and schedules sends after a follower's reply. Steps down if too many
+    /// replicas have promised a higher epoch.
+    fn process_reports(self: &Rc<Self>) {
         let state = self.state.borrow_mut();
-        let ended_by = state.role.leader().and_then(|leading| leading.progress().ended_by());
+        let ended_by = state.role.leader().and_then(|leader| leader.progress().ended_by());
         let committed_before = state.sequencer.watermarks().committed;
-        self.answer(state, committed_before);
+        self.commit_and_acknowledge(state, committed_before);
         if let Some(promised) = ended_by {
             self.lose_epoch(promised);
         }
         self.progress.notify_waiters();
-        self.context.note_news(self);
+        self.context.schedule_send(self);
     }
 
-    /// Moves `committed` to what `w` members have. The first time, the epoch is ready.
+    /// Advances the high watermark to the point that is durable on an ack quorum. The first advance
+    /// makes the epoch ready.
     pub(crate) fn commit_by_quorum(self: &Rc<Self>, state: &mut LogState<D>) {
         let durable = state.sequencer.durable_point();
-        let Some(leading) = state.role.leader() else { return };
-        let Some(point) = leading.progress().committed(durable) else { return };
-        let (epoch, point) = (leading.epoch(), point.min(durable));
-        if point <= state.sequencer.committed_point() && leading.is_ready() {
+        let Some(leader) = state.role.leader() else { return };
+        let Some(point) = leader.progress().committed(durable) else { return };
+        let (epoch, point) = (leader.epoch(), point.min(durable));
+        if point <= state.sequencer.committed_point() && leader.is_ready() {
             return;
         }
         state.sequencer.commit(point);
         state.fence.confirm_committed();
         if point.epoch == epoch {
-            self.heal(state);
+            self.clear_lost_tail(state);
         }
-        let leading = state.role.leader_mut().expect("just seen");
-        if leading.mark_ready() {
+        let leader = state.role.leader_mut().expect("this node is the owner");
+        if leader.mark_ready() {
             self.status.set_cut_off(Epoch::NONE);
-            if leading.progress().refused_by().is_some() {
-                self.tell_refused_later(leading.epoch());
+            if leader.progress().refused_by().is_some() {
+                self.post_refused_later(leader.epoch());
             }
-            self.tell_ready(state);
+            self.post_ready(state);
         }
-        self.context.tell_committed(self);
+        self.context.schedule_watermarks(self);
     }
 
-    /// Tells again that a member refuses: only the newest event of an epoch is kept, and that it is ready comes between.
-    fn tell_refused_later(self: &Rc<Self>, epoch: Epoch) {
+    /// Reports a rejecting member again after a delay, because the `Ready` event replaces the
+    /// earlier `Refused` event.
+    fn post_refused_later(self: &Rc<Self>, epoch: Epoch) {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            log.context.runtime.sleep(LOOK_AGAIN_AFTER).await;
+            log.context.runtime.sleep(RECHECK_AFTER).await;
             let state = log.state.borrow();
-            let leading = state.role.leader().filter(|leading| leading.epoch() == epoch);
-            if let Some(promised) = leading.and_then(|leading| leading.progress().refused_by()) {
+            let leader = state.role.leader().filter(|leader| leader.epoch() == epoch);
+            if let Some(promised) = leader.and_then(|leader| leader.progress().refused_by()) {
                 let refused = GateEvent::Refused { partition: log.id, epoch, promised };
                 log.context.gate.events.post(refused);
             }
         }));
     }
 
-    fn tell_ready(&self, state: &LogState<D>) {
-        let leading = state.role.leader().expect("whoever is ready leads");
-        let descriptor = state.fence.descriptor().cloned().expect("it came with the promise");
-        let last = state.sequencer.epochs().entries().iter().rev().take(EPOCHS_TOLD_MAX).rev();
+    fn post_ready(&self, state: &LogState<D>) {
+        let leader = state.role.leader().expect("a ready epoch has an owner");
+        let descriptor = state.fence.descriptor().cloned().expect("a promise has a descriptor");
+        let last = state.sequencer.epochs().entries().iter().rev().take(REPORTED_EPOCHS_MAX).rev();
         self.context.gate.events.post(GateEvent::Ready {
             partition: self.id,
-            epoch: leading.epoch(),
-            start: leading.start(),
-            elected_itself: leading.elected_itself(),
+            epoch: leader.epoch(),
+            start: leader.start(),
+            elected_itself: leader.elected_itself(),
             self_elected: last.map(|it| it.epoch).filter(|epoch| epoch.ballot() > 0).collect(),
             descriptor: Box::new(descriptor),
         });
     }
 
-    /// Puts what followers have not been sent on their links, as far as there is room.
+    /// Queues unsent entries for each follower, within its window and the connection's limit.
+    /// Starts catch-up for followers that are behind the tail cache.
     pub(crate) fn send_to_followers(self: &Rc<Self>) {
         let mut behind = Vec::new();
         {
@@ -251,9 +266,9 @@ impl<D: Disk> PartitionLog<D> {
             let state = &mut *state;
             let (committed, log_start) =
                 (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
-            let Some(leading) = state.role.leader_mut() else { return };
-            let epoch = leading.epoch();
-            for copy in leading.streaming() {
+            let Some(leader) = state.role.leader_mut() else { return };
+            let epoch = leader.epoch();
+            for copy in leader.streaming() {
                 self.context.memory.want_tail();
                 let link = self.context.link(copy.member.node);
                 while copy.has_room() {
@@ -261,15 +276,15 @@ impl<D: Disk> PartitionLog<D> {
                         self.context.connections.push_blocked(self);
                         break;
                     }
-                    let Some(piece) = state.store.cache().after(copy.sent, None, SEND_BYTES) else {
+                    let Some(chunk) = state.store.cache().after(copy.sent, None, SEND_BYTES) else {
                         copy.fall_behind();
                         behind.push(copy.member);
                         break;
                     };
-                    if piece.entries.parts.is_empty() && !copy.must_ask {
+                    if chunk.entries.parts.is_empty() && !copy.needs_report {
                         break;
                     }
-                    let append = copy.append(piece.entries, piece.after, committed, log_start);
+                    let append = copy.append(chunk.entries, chunk.after, committed, log_start);
                     link.send(self.message(epoch, Body::Append(append)));
                 }
             }
@@ -279,15 +294,16 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Tells followers that have everything what is committed, and where the log begins.
-    pub(crate) fn tell_followers(self: &Rc<Self>) {
+    /// Sends the committed point and the log start to followers that have not been told the current
+    /// values.
+    pub(crate) fn send_watermarks(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
         let (committed, log_start) =
             (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
-        let Some(leading) = state.role.leader_mut() else { return };
-        let epoch = leading.epoch();
-        for copy in leading.streaming() {
-            if copy.is_untold(committed, log_start) {
+        let Some(leader) = state.role.leader_mut() else { return };
+        let epoch = leader.epoch();
+        for copy in leader.streaming() {
+            if copy.needs_update(committed, log_start) {
                 let entries = Entries { before: copy.sent, parts: Vec::new() };
                 let append = copy.append(entries, copy.sent, committed, log_start);
                 let message = self.message(epoch, Body::Append(append));
@@ -296,46 +312,48 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Ends an epoch that can commit nothing more, because replicas have promised a higher one.
+    /// Steps down because so many replicas have promised a higher epoch that this one can commit
+    /// nothing more.
     fn lose_epoch(self: &Rc<Self>, promised: Epoch) {
-        let led = self.state.borrow().role.leader().map(Leading::epoch);
+        let led = self.state.borrow().role.leader().map(Leader::epoch);
         self.step_down(&StepDown::Resigned { promised });
         if let Some(epoch) = led {
             let partition = self.id;
             self.context.gate.events.post(GateEvent::Fenced { partition, epoch, promised });
         }
 
-        self.refuse_waiting(&AppendError::Fenced { promised });
+        self.reject_queued(&AppendError::Fenced { promised });
     }
 }
 
-/// Tells that an owner reaches too few copies to commit anything, and later that it does again.
-async fn tell_while_cut_off<D: Disk>(
+/// Reports that the owner cannot reach an ack quorum, and later that it can again.
+async fn watch_lost_quorum<D: Disk>(
     log: Weak<PartitionLog<D>>,
     context: Rc<LogContext<D>>,
     epoch: Epoch,
 ) {
-    let mut is_told = false;
+    let mut is_reported = false;
     loop {
-        context.runtime.sleep(if is_told { LOOK_AGAIN_AFTER } else { CUT_OFF_AFTER }).await;
+        context.runtime.sleep(if is_reported { RECHECK_AFTER } else { QUORUM_LOST_AFTER }).await;
         let Some(log) = log.upgrade() else { return };
         let mut state = log.state.borrow_mut();
-        let Some(leading) = state.role.leader_in(epoch) else { return };
-        if leading.progress().reaches_quorum() {
-            leading.end_watch();
+        let Some(leader) = state.role.leader_in(epoch) else { return };
+        if leader.progress().reaches_quorum() {
+            leader.end_watch();
             log.status.set_cut_off(Epoch::NONE);
-            match leading.progress().refused_by() {
-                _ if !is_told => {}
-                // That needs a new term, and only the newest event of an epoch is kept.
+            match leader.progress().refused_by() {
+                _ if !is_reported => {}
+                // Report the rejection instead of `Ready`: it needs a new term, and only the newest
+                // epoch event is kept.
                 Some(promised) => {
                     let refused = GateEvent::Refused { partition: log.id, epoch, promised };
                     context.gate.events.post(refused);
                 }
-                None => log.tell_ready(&state),
+                None => log.post_ready(&state),
             }
             return;
         }
-        if !std::mem::replace(&mut is_told, true) {
+        if !std::mem::replace(&mut is_reported, true) {
             log.status.set_cut_off(epoch);
             context.gate.events.post(GateEvent::CutOff { partition: log.id, epoch });
         }

@@ -1,4 +1,5 @@
-//! The state of an owner that has other replicas: how far each has come, and whether the epoch is ready. It does no I/O.
+//! The state of an owner that has other replicas: how far each has come, and whether the epoch is
+//! ready. It does no I/O.
 
 use std::time::Duration;
 
@@ -8,11 +9,11 @@ use crate::id::{Epoch, NodeId, Offset, StorageId};
 use crate::partition::sequencing::log_match::Points;
 use crate::replica::LogPoint;
 use crate::replica::message::{Append, Body, Entries, Unable};
-use crate::replica::progress::{Ask, Copy, Progress, Stage};
+use crate::replica::progress::{ConfirmationRound, Copy, Progress, Stage};
 
 /// What the owner of an epoch knows about its followers.
 #[derive(Debug)]
-pub(crate) struct Leading {
+pub(crate) struct Leader {
     /// The epoch, and the offset at which its records begin.
     start: LogPoint,
     elected_itself: bool,
@@ -39,15 +40,15 @@ pub(crate) enum Received {
     Offline,
 }
 
-impl Leading {
+impl Leader {
     pub(crate) fn new(
         start: LogPoint,
         elected_itself: bool,
         progress: Progress,
         now: Duration,
-    ) -> Leading {
+    ) -> Leader {
         let lag = LagMeter::new(&progress, start, now);
-        Leading { start, elected_itself, is_ready: false, is_watched: false, progress, lag }
+        Leader { start, elected_itself, is_ready: false, is_watched: false, progress, lag }
     }
 
     pub(crate) fn epoch(&self) -> Epoch {
@@ -90,8 +91,8 @@ impl Leading {
     }
 
     /// Starts a round in which every follower confirms the epoch.
-    pub(crate) fn ask_all(&mut self) -> Ask {
-        self.progress.ask_all()
+    pub(crate) fn begin_confirmation(&mut self) -> ConfirmationRound {
+        self.progress.begin_confirmation()
     }
 
     /// Returns the followers that are not in sync.
@@ -106,14 +107,15 @@ impl Leading {
 
     /// Records that a node is connected. Returns `false` if its storage is not a replica.
     pub(crate) fn connect(&mut self, node: NodeId, storage: StorageId) -> bool {
-        let Some(copy) = self.progress.copy_of(node, storage) else { return false };
+        let Some(copy) = self.progress.replica_on(node, storage) else { return false };
         copy.stage = Stage::Beginning;
         true
     }
 
-    /// Records that a node is gone. Returns `true` if the ack quorum is now unreachable and the caller must start watching it.
+    /// Records that a node is gone. Returns `true` if the ack quorum is now unreachable and the
+    /// caller must start watching it.
     pub(crate) fn disconnect(&mut self, node: NodeId) -> bool {
-        // A member whose disk was replaced is there twice: as what it was, and as a learner.
+        // A node whose disk was replaced appears twice: as the old member and as a learner.
         for copy in self.progress.copies.iter_mut().filter(|copy| copy.member.node == node) {
             if !matches!(copy.stage, Stage::Refused(_)) {
                 copy.stage = Stage::Away;
@@ -130,13 +132,14 @@ impl Leading {
 
     /// Applies a message from a follower. `points` are those of the owner's log.
     pub(crate) fn receive(&mut self, from: Member, body: &Body, points: Points<'_>) -> Received {
-        let Some(copy) = self.progress.copy_of(from.node, from.storage) else {
+        let Some(copy) = self.progress.replica_on(from.node, from.storage) else {
             return Received::Ignored;
         };
         match *body {
             Body::Begun { last, has_lost_end, .. } if copy.stage == Stage::Beginning => {
                 if has_lost_end {
-                    // So it answers for nothing beyond what is committed now, which it is told next.
+                    // Forget its progress, so that it counts for nothing beyond the current
+                    // committed point, which it is sent next.
                     copy.matched = LogPoint::START;
                 }
                 copy.stage = Stage::Following;
@@ -160,7 +163,7 @@ impl Leading {
                 return Received::Offline;
             }
             Body::Report { number, durable } => copy.take_report(number, durable),
-            // Also a late answer to who was not the owner yet.
+            // This includes late replies to requests sent before this node became the owner.
             _ => return Received::Ignored,
         }
         Received::Progress
@@ -168,7 +171,7 @@ impl Leading {
 }
 
 impl Copy {
-    /// The next message to this copy.
+    /// Builds the next append message for this replica, and records it as sent.
     pub(crate) fn append(
         &mut self,
         entries: Entries,
@@ -177,7 +180,7 @@ impl Copy {
         log_start: Offset,
     ) -> Append {
         self.told = (committed, log_start);
-        let asks = std::mem::take(&mut self.must_ask);
+        let asks = std::mem::take(&mut self.needs_report);
         let number = self.note_sent(after, entries.bytes());
         Append { number, entries, committed, log_start, asks }
     }
@@ -213,11 +216,11 @@ mod tests {
     }
 
     /// Member 1 leads the members 1 and 2, both of which are needed.
-    fn leader() -> Leading {
+    fn leader() -> Leader {
         let epoch = Epoch::named(1, member(1).node);
         let set = ReplicaSet { members: vec![member(1), member(2)], ack_quorum: 2 };
         let progress = Progress::new(epoch, &set, member(1).storage, Rules::default());
-        Leading::new(LogPoint::new(epoch, Offset::ZERO), false, progress, Duration::ZERO)
+        Leader::new(LogPoint::new(epoch, Offset::ZERO), false, progress, Duration::ZERO)
     }
 
     #[test]

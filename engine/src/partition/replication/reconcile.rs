@@ -1,5 +1,5 @@
-//! Becomes the owner of a set of several: the log is brought to exactly the point that won, then the marker is written
-//! (`PROTOCOL.md` 9 and 10).
+//! Log reconciliation: a newly elected owner fetches or truncates entries until its log ends
+//! exactly at the winning point, then writes its marker (`PROTOCOL.md` 9 and 10).
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -15,49 +15,50 @@ use crate::partition::api::change::ChangeError;
 use crate::partition::api::grant::GrantError;
 use crate::partition::fencing::events::GateEvent;
 use crate::partition::fencing::role::StepDown;
-use crate::partition::lifecycle::start::TakeUp;
-use crate::partition::lifecycle::truncate::DueCut;
+use crate::partition::lifecycle::start::Activation;
+use crate::partition::lifecycle::truncate::TruncationRequest;
 use crate::partition::log::PartitionLog;
 use crate::replica::LogPoint;
 use crate::replica::message::{Append, Body, Entries, Reset, Unable};
 use crate::replica::outbox::Outbox;
 
-/// What a replica is asked for at a time.
+/// The most bytes in the reply to one fetch.
 const FETCH_BYTES: usize = 1 << 20;
 
-/// How long one replica may take to answer.
+/// The timeout for one replica's reply.
 const FETCH_WAIT: Duration = Duration::from_secs(1);
 
-/// How often all replicas are asked, and the pause in between, before nobody can supply the point.
+/// How often all replicas are asked before the reconciliation gives up. The next constant is the
+/// pause between rounds.
 const ROUNDS_MAX: u32 = 40;
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
 
-/// Why the log does not end at the point that won.
+/// Why a reconciliation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Unreached {
-    /// A higher epoch was promised, or the log takes no part any more.
+enum ReconcileError {
+    /// A higher epoch was promised, the epoch was revoked, or the log is offline.
     Ended,
-    /// Nobody has what is missing.
+    /// No replica supplied the missing entries.
     NoSource,
     /// The disk is full.
-    NoRoom,
+    NoSpace,
     /// The process has no file descriptors left.
-    NoFiles,
+    NoDescriptors,
 }
 
-/// What a replica supplied to one that lacks entries.
-enum Supplied {
+/// A replica's reply to a fetch.
+enum FetchReply {
     Entries(Entries),
-    /// What is missing lies below the log start of the others: it is gone everywhere, or will be.
+    /// The other replica has trimmed the missing entries, so this log is reset to that log's start.
     Reset(Reset),
 }
 
-/// How the log and the point that won stand to each other.
+/// How the log's end relates to the winning point.
 enum Gap {
     None,
-    /// The log has the point and goes on behind it.
+    /// The log contains the point and has entries after it.
     Beyond,
-    /// The log has dropped what lies there, and it may have been something else.
+    /// The point is trimmed here, and an unclean election may have replaced the records there.
     Dropped,
     Missing {
         from: LogPoint,
@@ -65,36 +66,37 @@ enum Gap {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Brings the log to `start`, then writes the marker and leads.
-    pub(crate) fn take_over_in_background(
+    /// Reconciles the log to `start` in the background, then writes the marker and starts
+    /// replicating.
+    pub(crate) fn reconcile_in_background(
         self: &Rc<Self>,
-        take_up: TakeUp,
+        activation: Activation,
         start: LogPoint,
         elected_itself: bool,
     ) {
         self.context.connections.subscribe(self.id, self);
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let epoch = take_up.epoch;
-            let begun = match Box::pin(log.reach(epoch, start)).await {
-                Ok(()) => log.begin_epoch(take_up, start.end, elected_itself).await,
-                unreached => unreached,
+            let epoch = activation.epoch;
+            let begun = match Box::pin(log.reconcile_to(epoch, start)).await {
+                Ok(()) => log.begin_epoch(activation, start.end, elected_itself).await,
+                reconcile_error => reconcile_error,
             };
-            log.end_taking_over(epoch, begun);
+            log.end_reconciliation(epoch, begun);
         }));
     }
 
-    fn end_taking_over(&self, epoch: Epoch, begun: Result<(), Unreached>) {
+    fn end_reconciliation(&self, epoch: Epoch, begun: Result<(), ReconcileError>) {
         self.step_down(&StepDown::Reconciled { epoch, has_failed: begun.is_err() });
         let partition = self.id;
         let event = match begun {
-            Ok(()) | Err(Unreached::Ended) => return,
-            Err(Unreached::NoSource) => GateEvent::NoSource { partition, epoch },
-            Err(Unreached::NoFiles) => {
+            Ok(()) | Err(ReconcileError::Ended) => return,
+            Err(ReconcileError::NoSource) => GateEvent::NoSource { partition, epoch },
+            Err(ReconcileError::NoDescriptors) => {
                 let reason = "the node is at its limit on open files".to_owned();
                 GateEvent::NotBegun { partition, epoch, reason }
             }
-            Err(Unreached::NoRoom) => {
+            Err(ReconcileError::NoSpace) => {
                 GateEvent::NotBegun { partition, epoch, reason: "the disk is full".to_owned() }
             }
         };
@@ -103,73 +105,80 @@ impl<D: Disk> PartitionLog<D> {
 
     async fn begin_epoch(
         self: &Rc<Self>,
-        take_up: TakeUp,
+        activation: Activation,
         start: Offset,
         elected_itself: bool,
-    ) -> Result<(), Unreached> {
+    ) -> Result<(), ReconcileError> {
         let _changing = self.changing.lock().await;
-        if !self.is_taking_over(take_up.epoch) {
-            return Err(Unreached::Ended);
+        if !self.is_reconciling(activation.epoch) {
+            return Err(ReconcileError::Ended);
         }
         let _paused = self.pause();
-        if self.drain().await.is_err() || !self.is_taking_over(take_up.epoch) {
-            return Err(Unreached::Ended);
+        if self.drain().await.is_err() || !self.is_reconciling(activation.epoch) {
+            return Err(ReconcileError::Ended);
         }
-        let epoch = take_up.epoch;
-        if let Err(error) = self.begin_changes(Some(take_up)).await {
+        let epoch = activation.epoch;
+        if let Err(error) = self.begin_changes(Some(activation)).await {
             return Err(match self.fail_grant(error) {
-                GrantError::DiskFull => Unreached::NoRoom,
-                GrantError::Busy { .. } => Unreached::NoFiles,
-                _ => Unreached::Ended,
+                GrantError::DiskFull => ReconcileError::NoSpace,
+                GrantError::Busy { .. } => ReconcileError::NoDescriptors,
+                _ => ReconcileError::Ended,
             });
         }
-        if !self.is_taking_over(epoch) {
-            // It was given back while the disk took its time, and others rely on that.
+        if !self.is_reconciling(epoch) {
+            // The epoch was revoked during the disk writes, and the coordinator relies on that
+            // revocation.
             if self.state.borrow().role.owns(epoch) {
                 self.resign();
             }
-            return Err(Unreached::Ended);
+            return Err(ReconcileError::Ended);
         }
         self.lead(start, elected_itself);
         Ok(())
     }
 
-    fn is_taking_over(&self, epoch: Epoch) -> bool {
+    fn is_reconciling(&self, epoch: Epoch) -> bool {
         let state = self.state.borrow();
         state.role.is_reconciling(epoch)
             && state.fence.promised() == epoch
             && !state.lifecycle.has_ended()
     }
 
-    /// Makes the log end at exactly `start`.
-    async fn reach(self: &Rc<Self>, epoch: Epoch, start: LogPoint) -> Result<(), Unreached> {
+    /// Fetches, truncates or resets until the log ends exactly at `start`.
+    async fn reconcile_to(
+        self: &Rc<Self>,
+        epoch: Epoch,
+        start: LogPoint,
+    ) -> Result<(), ReconcileError> {
         let mut from = None;
         loop {
-            if !self.is_taking_over(epoch) {
-                return Err(Unreached::Ended);
+            if !self.is_reconciling(epoch) {
+                return Err(ReconcileError::Ended);
             }
             match self.gap(start, from) {
                 Gap::None => return Ok(()),
                 Gap::Dropped => {
-                    self.reset_to(epoch, Reset::default()).await.map_err(unreached)?;
+                    self.reset_to(epoch, Reset::default()).await.map_err(reconcile_error)?;
                     from = None;
                 }
                 Gap::Beyond => {
                     let last = self.state.borrow().sequencer.points().last();
-                    self.cut_to(epoch, DueCut { last, at: start }).await.map_err(unreached)?;
+                    self.truncate_to_point(epoch, TruncationRequest { last, at: start })
+                        .await
+                        .map_err(reconcile_error)?;
                 }
                 Gap::Missing { from: after } => {
                     let entries = match self.fetch(epoch, after, start).await? {
-                        Supplied::Entries(entries) => entries,
-                        Supplied::Reset(reset) => {
-                            self.reset_to(epoch, reset).await.map_err(unreached)?;
+                        FetchReply::Entries(entries) => entries,
+                        FetchReply::Reset(reset) => {
+                            self.reset_to(epoch, reset).await.map_err(reconcile_error)?;
                             from = None;
                             continue;
                         }
                     };
                     let before = entries.before;
                     if self.state.borrow().sequencer.points().has(before) {
-                        self.take_fetched(epoch, entries).await?;
+                        self.append_fetched(epoch, entries).await?;
                         from = None;
                     } else {
                         from = Some(self.state.borrow().sequencer.points().floor(before));
@@ -185,7 +194,7 @@ impl<D: Disk> PartitionLog<D> {
         if points.last() == start {
             return Gap::None;
         }
-        if state.must_begin_anew(start) {
+        if state.must_reset(start) {
             return Gap::Dropped;
         }
         match points.has(start) {
@@ -194,34 +203,34 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Asks one replica after the other for the entries behind `after`.
+    /// Asks the other replicas in turn for the entries after `after`.
     async fn fetch(
         self: &Rc<Self>,
         epoch: Epoch,
         after: LogPoint,
         until: LogPoint,
-    ) -> Result<Supplied, Unreached> {
+    ) -> Result<FetchReply, ReconcileError> {
         let sources = match self.state.borrow().role.reconciliation() {
-            Some(taking) => taking.sources().to_vec(),
-            None => return Err(Unreached::Ended),
+            Some(reconciliation) => reconciliation.sources().to_vec(),
+            None => return Err(ReconcileError::Ended),
         };
         for _ in 0..ROUNDS_MAX {
             for node in &sources {
                 let answer = self.ask(*node, epoch, after, until).await;
-                if !self.is_taking_over(epoch) {
-                    return Err(Unreached::Ended);
+                if !self.is_reconciling(epoch) {
+                    return Err(ReconcileError::Ended);
                 }
                 match answer {
                     Some(Body::Fetched(entries)) if !entries.parts.is_empty() => {
-                        return Ok(Supplied::Entries(entries));
+                        return Ok(FetchReply::Entries(entries));
                     }
-                    Some(Body::Reset { reset, .. }) => return Ok(Supplied::Reset(reset)),
+                    Some(Body::Reset { reset, .. }) => return Ok(FetchReply::Reset(reset)),
                     _ => {}
                 }
             }
             self.context.runtime.sleep(ROUND_PAUSE).await;
         }
-        Err(Unreached::NoSource)
+        Err(ReconcileError::NoSource)
     }
 
     async fn ask(
@@ -233,8 +242,8 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Option<Body> {
         let link = self.context.link(node);
         link.storage()?;
-        if let Some(taking) = self.state.borrow_mut().role.reconciliation_mut() {
-            taking.ask(node);
+        if let Some(reconciliation) = self.state.borrow_mut().role.reconciliation_mut() {
+            reconciliation.ask(node);
         }
         link.send(self.message(epoch, Body::Fetch { after, until }));
         let answered = async {
@@ -256,11 +265,16 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Takes the answer to [`ask`](Self::ask); gives back what is for the owner of an epoch.
-    pub(crate) fn hear_to_take_over(&self, node: NodeId, epoch: Epoch, body: Body) -> Option<Body> {
+    /// Handles the reply to [`ask`](Self::ask). Returns the message if it is not that reply.
+    pub(crate) fn handle_fetch_reply(
+        &self,
+        node: NodeId,
+        epoch: Epoch,
+        body: Body,
+    ) -> Option<Body> {
         let mut state = self.state.borrow_mut();
-        let Some(taking) = state.role.reconciliation_mut() else { return Some(body) };
-        let other = taking.receive(node, epoch, body);
+        let Some(reconciliation) = state.role.reconciliation_mut() else { return Some(body) };
+        let other = reconciliation.receive(node, epoch, body);
         drop(state);
         if other.is_none() {
             self.progress.notify_waiters();
@@ -268,12 +282,12 @@ impl<D: Disk> PartitionLog<D> {
         other
     }
 
-    /// Appends what was fetched as a follower would, and waits until it is durable.
-    async fn take_fetched(
+    /// Appends fetched entries through the follower path, and waits until they are durable.
+    async fn append_fetched(
         self: &Rc<Self>,
         epoch: Epoch,
         entries: Entries,
-    ) -> Result<(), Unreached> {
+    ) -> Result<(), ReconcileError> {
         let to_nobody = Arc::new(Outbox::default());
         to_nobody.close();
         let (committed, log_start) = (LogPoint::START, Offset::ZERO);
@@ -281,13 +295,13 @@ impl<D: Disk> PartitionLog<D> {
         self.follow_owner(epoch, append, &to_nobody);
         loop {
             let progress = self.progress.notified();
-            if !self.is_taking_over(epoch) || self.state.borrow().fence.doubt().is_halted {
-                return Err(Unreached::Ended);
+            if !self.is_reconciling(epoch) || self.state.borrow().fence.doubt().is_halted {
+                return Err(ReconcileError::Ended);
             }
             {
                 let state = self.state.borrow();
-                if state.lifecycle.no_room().is_some() {
-                    return Err(Unreached::NoRoom);
+                if state.lifecycle.no_space().is_some() {
+                    return Err(ReconcileError::NoSpace);
                 }
                 let is_waiting = state.role.follower().is_some_and(|own| own.has_waiting());
 
@@ -300,8 +314,9 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Gives another replica the entries behind `after`, up to `until`, if this one has them.
-    pub(crate) fn supply(
+    /// Serves another replica's fetch: sends the entries after `after` and up to `until`, if this
+    /// log has them.
+    pub(crate) fn serve_fetch(
         self: &Rc<Self>,
         epoch: Epoch,
         after: LogPoint,
@@ -316,12 +331,12 @@ impl<D: Disk> PartitionLog<D> {
                 let is_out = state.lifecycle.is_stopped() || state.fence.doubt().is_halted;
                 (points.has(until) && !is_out).then(|| points.floor(after))
             };
-            let piece = match from {
+            let chunk = match from {
                 Some(from) => Some(log.entries_after(from, Some(until), FETCH_BYTES).await),
                 None => None,
             };
-            let body = match piece {
-                Some(Ok(piece)) => Body::Fetched(piece.entries),
+            let body = match chunk {
+                Some(Ok(chunk)) => Body::Fetched(chunk.entries),
                 Some(Err(NoEntries::Trimmed { first: to }))
                     if log.state.borrow().fence.is_confirmed() =>
                 {
@@ -335,10 +350,10 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-fn unreached(error: ChangeError) -> Unreached {
+fn reconcile_error(error: ChangeError) -> ReconcileError {
     match error {
-        ChangeError::DiskFull { .. } => Unreached::NoRoom,
-        ChangeError::TooFewFiles { .. } => Unreached::NoFiles,
-        _stopped_or_fenced => Unreached::Ended,
+        ChangeError::DiskFull { .. } => ReconcileError::NoSpace,
+        ChangeError::TooFewFiles { .. } => ReconcileError::NoDescriptors,
+        _stopped_or_fenced => ReconcileError::Ended,
     }
 }

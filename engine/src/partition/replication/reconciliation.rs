@@ -6,7 +6,7 @@ use crate::replica::message::Body;
 
 /// An epoch that this replica has promised and will own once its log ends at the elected point.
 #[derive(Debug)]
-pub(crate) struct TakingOver {
+pub(crate) struct Reconciliation {
     epoch: Epoch,
     /// The nodes that may have the missing entries.
     sources: Vec<NodeId>,
@@ -15,10 +15,10 @@ pub(crate) struct TakingOver {
     answer: Option<Body>,
 }
 
-impl TakingOver {
-    pub(crate) fn new(epoch: Epoch, descriptor: &Descriptor) -> TakingOver {
+impl Reconciliation {
+    pub(crate) fn new(epoch: Epoch, descriptor: &Descriptor) -> Reconciliation {
         let sources = descriptor.nodes_beside(epoch.node());
-        TakingOver { epoch, sources, asked: None, answer: None }
+        Reconciliation { epoch, sources, asked: None, answer: None }
     }
 
     pub(crate) fn epoch(&self) -> Epoch {

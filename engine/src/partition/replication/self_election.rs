@@ -1,4 +1,5 @@
-//! Seals a partition and takes it over while the metadata majority is lost (`PROTOCOL.md` 22 to 24).
+//! Self-election: a successor seals the replica set and becomes the owner while the metadata
+//! majority is lost (`PROTOCOL.md` 22 to 24).
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -6,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 
-use super::ballot::{Electing, next_ballot};
+use super::ballot::{SelfElection, next_ballot};
 use crate::format::{Descriptor, Doubt, Member, Policy};
 use crate::id::{Epoch, NodeId, StorageId};
 use crate::io::disk::Disk;
@@ -14,26 +15,27 @@ use crate::partition::api::grant::{GrantOutcome, SelfElectError};
 use crate::partition::fencing::authority::LeaseRule;
 use crate::partition::fencing::grant::grant_error;
 use crate::partition::fencing::role::StepDown;
-use crate::partition::lifecycle::start::TakeUp;
+use crate::partition::lifecycle::start::Activation;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::replica::LogPoint;
 use crate::replica::message::{Body, Unable};
 use crate::replica::rules::Rule;
 use crate::replica::seal::Answer;
 
-/// How long the other members have to answer.
+/// The timeout for the other members' promises.
 const SEAL_WAIT: Duration = Duration::from_secs(2);
 
 impl<D: Disk> PartitionLog<D> {
-    /// Promises the next ballot, seals, and goes on to own the epoch. Resolves once that is decided; being ready is told
-    /// by an event.
+    /// Promises the next ballot, seals the replica sets, and starts to become the owner. Resolves
+    /// once the election is decided; a gate event reports when the epoch is ready.
     pub(crate) async fn self_elect(self: &Rc<Self>) -> Result<GrantOutcome, SelfElectError> {
         let (epoch, descriptor) = {
             let _changing = self.changing.lock().await;
             self.promise_ballot().await?
         };
         self.context.connections.subscribe(self.id, self);
-        let nodes = self.state.borrow().role.election().map(Electing::nodes).unwrap_or_default();
+        let nodes =
+            self.state.borrow().role.election().map(SelfElection::nodes).unwrap_or_default();
         for node in nodes {
             if let Some(storage) = self.context.link(node).storage() {
                 self.ask_for_ballot(node, storage);
@@ -56,7 +58,7 @@ impl<D: Disk> PartitionLog<D> {
         let _changing = self.changing.lock().await;
         let promised = {
             let state = self.state.borrow();
-            state.check_able()?;
+            state.check_electable()?;
             state.fence.promised()
         };
         if promised != epoch {
@@ -64,17 +66,18 @@ impl<D: Disk> PartitionLog<D> {
         }
         let _paused = self.pause();
         self.drain().await.map_err(grant_error)?;
-        let take_up = TakeUp { epoch, descriptor, rule: LeaseRule::of(Policy::SelfElect) };
-        Ok(self.take_over(take_up, start, true).await?)
+        let activation = Activation { epoch, descriptor, rule: LeaseRule::of(Policy::SelfElect) };
+        Ok(self.become_owner(activation, start, true).await?)
     }
 
-    /// Makes the promise of the next ballot durable before anybody is asked for it. The caller holds `changing`.
+    /// Durably promises the next ballot, before any other member is asked. The caller holds
+    /// `changing`.
     async fn promise_ballot(self: &Rc<Self>) -> Result<(Epoch, Descriptor), SelfElectError> {
         let identity = self.context.identity;
         let own = Member { node: identity.node, storage: identity.storage };
         let (epoch, sets, descriptor) = {
             let state = self.state.borrow();
-            state.check_able()?;
+            state.check_electable()?;
             let descriptor =
                 state.fence.descriptor().cloned().ok_or(SelfElectError::NoDescriptor)?;
             let (promised, committed) = (state.fence.promised(), state.sequencer.committed_point());
@@ -84,31 +87,31 @@ impl<D: Disk> PartitionLog<D> {
         self.persist_promise(epoch, descriptor.clone(), false).await.map_err(grant_error)?;
         let mut state = self.state.borrow_mut();
         let own = Answer { member: own, last: state.sequencer.durable_point() };
-        state.role.begin_election(Electing::new(epoch, sets, own));
+        state.role.begin_election(SelfElection::new(epoch, sets, own));
         Ok((epoch, descriptor))
     }
 
-    /// Asks a member for its promise, if this node elects itself now.
+    /// Asks a member for its promise, if a self-election is in progress.
     pub(crate) fn ask_for_ballot(&self, node: NodeId, storage: StorageId) {
         let state = self.state.borrow();
-        let Some(electing) = state.role.election() else { return };
+        let Some(election) = state.role.election() else { return };
         let asked = Member { node, storage };
-        let is_member = electing.members().any(|member| *member == asked);
+        let is_member = election.members().any(|member| *member == asked);
         if is_member || !self.context.gate.rules.keeps(Rule::StorageMatched) {
             self.context.link(node).send(self.begin_message(&state));
         }
     }
 
-    /// Waits until every set is sealed.
+    /// Waits until every set is sealed, and returns the winning point.
     async fn sealed(&self, epoch: Epoch) -> Result<LogPoint, SelfElectError> {
         loop {
             let progress = self.progress.notified();
             {
                 let state = self.state.borrow();
                 let promised = state.fence.promised();
-                let electing = state.role.election().filter(|own| own.epoch() == epoch);
-                let electing = electing.ok_or(SelfElectError::Fenced { promised })?;
-                if let Some(start) = electing.outcome(self.context.gate.rules)? {
+                let election = state.role.election().filter(|own| own.epoch() == epoch);
+                let election = election.ok_or(SelfElectError::Fenced { promised })?;
+                if let Some(start) = election.outcome(self.context.gate.rules)? {
                     return Ok(start);
                 }
             }
@@ -116,32 +119,32 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Takes an answer to the ballot; gives back what is for somebody else.
-    pub(crate) fn hear_to_elect(
+    /// Handles a reply to the ballot. Returns the message if it is not for the election.
+    pub(crate) fn handle_ballot_reply(
         self: &Rc<Self>,
         node: NodeId,
         epoch: Epoch,
         body: Body,
     ) -> Option<Body> {
         let mut state = self.state.borrow_mut();
-        let Some(electing) = state.role.election_in(epoch) else {
+        let Some(election) = state.role.election_in(epoch) else {
             return Some(body);
         };
         match body {
-            // It may lack what it once reported: that is no word on what was committed.
+            // A replica with a lost tail may lack committed records, so its promise does not count.
             Body::Begun { has_lost_end: true, .. } => {}
             Body::Begun { last, .. } => {
                 let mut member =
                     self.context.link(node).storage().map(|storage| Member { node, storage });
                 if !self.context.gate.rules.keeps(Rule::StorageMatched) {
-                    member = electing.members().find(|member| member.node == node).copied();
+                    member = election.members().find(|member| member.node == node).copied();
                 }
                 if let Some(member) = member {
-                    electing.note_answer(Answer { member, last });
+                    election.note_answer(Answer { member, last });
                 }
             }
-            Body::Refused { promised, .. } => electing.note_refusal(promised),
-            Body::Unable(Unable::Busy) => self.begin_again_later(node),
+            Body::Refused { promised, .. } => election.note_refusal(promised),
+            Body::Unable(Unable::Busy) => self.retry_begin_later(node),
             Body::Unable(Unable::NotBegun | Unable::NotThere | Unable::Out) => {}
             other => return Some(other),
         }
@@ -152,7 +155,7 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> LogState<D> {
-    fn check_able(&self) -> Result<(), SelfElectError> {
+    fn check_electable(&self) -> Result<(), SelfElectError> {
         self.lifecycle.check_open()?;
         if self.fence.doubt() != Doubt::default() {
             return Err(SelfElectError::LogUnknown);

@@ -1,4 +1,5 @@
-//! Connects the partitions of a shard to its links: sends new entries once per turn, and routes each incoming message to its partition.
+//! Connects the partitions of a shard to its links: sends new entries once per turn, and routes
+//! each incoming message to its partition.
 
 use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
@@ -13,26 +14,27 @@ use crate::partition::log::{LogContext, PartitionLog};
 use crate::replica::link::{Link, LinkOwner};
 use crate::replica::message::Message;
 
-/// How long a follower that has everything may not know yet that it is committed: so long there is mostly more to send,
-/// and the news goes with it.
-const TELL_COMMITTED_AFTER: Duration = Duration::from_millis(5);
+/// The delay before a new committed point is sent on its own. Usually another append follows sooner
+/// and carries it.
+const SEND_WATERMARKS_AFTER: Duration = Duration::from_millis(5);
 
 impl<D: Disk> LogContext<D> {
-    /// The link to a node; made when it is first asked for.
+    /// Returns the connection to a node, opening it on first use.
     pub(crate) fn link(self: &Rc<Self>, node: NodeId) -> Rc<Link> {
         self.connections.link(node, || Rc::downgrade(self) as Weak<dyn LinkOwner>)
     }
 
-    /// Has the partition look for something to send at the end of this turn.
-    pub(crate) fn note_news(&self, log: &Rc<PartitionLog<D>>) {
+    /// Schedules the partition to send to its followers at the end of this loop iteration.
+    pub(crate) fn schedule_send(&self, log: &Rc<PartitionLog<D>>) {
         if log.tasks.claim(Task::Send) {
             self.connections.push_sender(log.clone());
             self.run_queue.wake();
         }
     }
 
-    /// Puts what is new on the links. Called at the end of a turn, so that one frame takes it all.
-    pub(crate) fn send_news(&self) {
+    /// Lets each scheduled partition send. Called at the end of a loop iteration, so that one
+    /// network frame carries all messages for a node.
+    pub(crate) fn send_scheduled(&self) {
         if !self.connections.has_senders() {
             return;
         }
@@ -42,17 +44,18 @@ impl<D: Disk> LogContext<D> {
         }
     }
 
-    /// Has followers told soon what is committed, if nothing else tells them before.
-    pub(crate) fn tell_committed(self: &Rc<Self>, log: &Rc<PartitionLog<D>>) {
+    /// Schedules a watermark update for the partition's followers, unless an append carries it
+    /// first.
+    pub(crate) fn schedule_watermarks(self: &Rc<Self>, log: &Rc<PartitionLog<D>>) {
         if !log.tasks.claim(Task::AnnounceCommit) || !self.connections.push_announcer(log) {
             return;
         }
         let context = self.clone();
         self.runtime.spawn(Box::pin(async move {
-            context.runtime.sleep(TELL_COMMITTED_AFTER).await;
+            context.runtime.sleep(SEND_WATERMARKS_AFTER).await;
             for log in context.connections.take_announcers().iter().filter_map(Weak::upgrade) {
                 log.tasks.finish(Task::AnnounceCommit);
-                log.tell_followers();
+                log.send_watermarks();
             }
         }));
     }
@@ -63,8 +66,8 @@ impl<D: Disk> LinkOwner for LogContext<D> {
         self.gate.peer(node)
     }
 
-    fn told_addresses(&self) -> OwnedNotified {
-        self.gate.told_peers()
+    fn addresses_changed(&self) -> OwnedNotified {
+        self.gate.wait_for_peer_change()
     }
 
     fn connected(self: Rc<Self>, node: NodeId, storage: StorageId) {
@@ -78,13 +81,13 @@ impl<D: Disk> LinkOwner for LogContext<D> {
     fn received(self: Rc<Self>, node: NodeId, messages: Vec<Message>) {
         for message in messages {
             if let Some(log) = self.connections.subscriber(&message.partition) {
-                log.hear(node, message);
+                log.handle_reply(node, message);
             }
         }
     }
 
     fn sent(self: Rc<Self>) {
         let blocked = self.connections.take_blocked();
-        blocked.iter().filter_map(Weak::upgrade).for_each(|log| self.note_news(&log));
+        blocked.iter().filter_map(Weak::upgrade).for_each(|log| self.schedule_send(&log));
     }
 }

@@ -1,7 +1,8 @@
-//! Which epoch wrote from which offset on, so that a later owner finds where two logs part.
+//! The start offset of each epoch in a log, used to find where two logs diverge. Kafka calls this
+//! the leader epoch cache.
 //!
-//! Epochs never fall along a log (I1), and at most one entry starts at an offset. Fault met in the field:
-//! SCENARIOS L12.
+//! Epochs never decrease along a log (I1). See scenario L12 in `docs/TESTING.md` for epochs without
+//! records.
 
 use crate::format::EpochStart;
 use crate::id::{Epoch, Offset};
@@ -11,12 +12,13 @@ use crate::replica::LogPoint;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EpochHistory {
     starts: Vec<EpochStart>,
-    /// The last of them once more: every append asks for it, and among many partitions the list is in no cache.
+    /// A copy of the last entry. Every append reads it, and with many partitions the vector is not
+    /// in the CPU cache.
     last: Option<EpochStart>,
 }
 
 impl EpochHistory {
-    /// Takes over what was stored. Entries that break the order are left out, the first one kept.
+    /// Builds a history from stored entries. Skips any entry that is out of order.
     #[must_use]
     pub fn from_entries(entries: impl IntoIterator<Item = EpochStart>) -> EpochHistory {
         let mut history = EpochHistory::default();
@@ -41,10 +43,10 @@ impl EpochHistory {
         history
     }
 
-    /// Notes that `epoch` starts at `start`. The same epoch again changes nothing.
+    /// Records that `epoch` starts at `start`. Repeating the last epoch changes nothing.
     ///
-    /// An epoch that wrote no record is replaced by the next one at the same offset, except the first of the
-    /// log, which is kept: it is the floor of every comparison.
+    /// The new epoch replaces a previous one that has no records. The log's first epoch is always
+    /// kept, as the lower bound for log matching.
     ///
     /// # Panics
     ///
@@ -63,8 +65,8 @@ impl EpochHistory {
         self.push(epoch, start);
     }
 
-    /// Notes that `epoch` starts at `start`, and keeps the epochs before it that wrote no record: a marker says as much
-    /// about what is committed as a record does, so replicas count it as an entry.
+    /// Records that `epoch` starts at `start`, and keeps previous epochs that have no records.
+    /// Replicated logs use this, because a marker counts as an entry for commit and log matching.
     ///
     /// # Panics
     ///
@@ -78,28 +80,29 @@ impl EpochHistory {
         self.starts.extend(self.last);
     }
 
-    /// Forgets every marker behind `point`, which the log has.
+    /// Drops the epochs after `point`, which must be a point of this log.
     pub fn cut(&mut self, point: LogPoint) {
         self.keep_first(self.starts.partition_point(|entry| entry.epoch <= point.epoch));
     }
 
-    /// Forgets what a cut to `end` takes away: every epoch that starts above it, and those that start exactly
-    /// there, since no record of theirs is left. The first entry of the log is always kept.
+    /// Drops the epochs that have no records left after a truncation to `end`: those that start at
+    /// or above it. The first epoch is always kept.
     pub fn truncate(&mut self, end: Offset) {
         let kept = self.starts.partition_point(|entry| entry.start < end).max(1);
         self.keep_first(kept);
     }
 
-    /// Forgets epochs that start behind `end`, where the log was found to end: their records are lost.
+    /// Drops the epochs that start after `end`, where recovery found the log to end.
     pub fn end_at(&mut self, end: Offset) {
         self.keep_first(self.starts.partition_point(|entry| entry.start <= end));
     }
 
-    /// Forgets epochs that lie wholly below `start`. The one of the last entry before it stays: other logs may end there,
-    /// and ask for the markers that follow at `start`.
+    /// Drops the epochs entirely below `start`. The epoch of the last entry before `start` is kept,
+    /// because another log may end there and need the markers at `start`.
     pub fn trim(&mut self, start: Offset) {
         let covering = self.starts.partition_point(|entry| entry.start < start).max(1) - 1;
-        // Who began anew at offset 0 could not tell markers that were dropped from markers that differ: it is sent them all.
+        // Keep all epochs at offset 0. A replica that was reset to offset 0 could not tell trimmed
+        // markers from diverging ones, so it is sent all of them.
         if self.starts.get(covering).is_some_and(|entry| entry.start > Offset::ZERO) {
             self.starts.drain(..covering);
         }
@@ -112,14 +115,14 @@ impl EpochHistory {
         after.checked_sub(1).map(|place| self.starts[place].epoch)
     }
 
-    /// The epoch of the last record below `end`; none in front of the first.
+    /// The epoch of the last record below `end`, or [`Epoch::NONE`] if there is none.
     #[must_use]
     pub fn epoch_below(&self, end: Offset) -> Epoch {
         let before = end.0.checked_sub(1).and_then(|last| self.epoch_at(Offset(last)));
         before.unwrap_or(Epoch::NONE)
     }
 
-    /// The last epoch that began.
+    /// The newest epoch.
     #[must_use]
     pub fn last(&self) -> Option<EpochStart> {
         self.last
@@ -157,9 +160,9 @@ mod tests {
         history.entries().iter().map(|entry| (entry.epoch.term(), entry.start.0)).collect()
     }
 
-    // L12: two changes of epoch without data, then a cut at the log end.
+    // L12: two epoch changes without records, then a truncation at the log end.
     #[test]
-    fn conflicting_entries_go_and_the_cut_ends() {
+    fn truncation_drops_epochs_without_records() {
         let mut history = history(&[(1, 0), (2, 10), (3, 10)]);
         assert_eq!(pairs(&history), vec![(1, 0), (3, 10)]);
 
@@ -170,7 +173,7 @@ mod tests {
         assert_eq!(pairs(&history), vec![(1, 0)]);
     }
 
-    // L12: an epoch at the very first offset survives a cut of everything.
+    // L12: the epoch at the first offset survives a truncation of the whole log.
     #[test]
     fn first_entry_is_kept() {
         let mut history = history(&[(1, 0), (2, 0), (3, 5)]);
@@ -209,9 +212,9 @@ mod tests {
         assert_eq!(pairs(&history), vec![(4, 10), (9, 20)]);
     }
 
-    // A file was cut short below the start of its last epoch.
+    // A segment file was truncated below the start of the last epoch.
     #[test]
-    fn epoch_begins_where_a_log_was_found_to_end_below_the_last_one() {
+    fn new_epoch_can_start_below_a_lost_one() {
         let mut history = history(&[(1, 0), (4, 10), (9, 20)]);
 
         history.end_at(Offset(10));
@@ -230,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn stored_entries_out_of_order_are_left_out() {
+    fn out_of_order_stored_entries_are_skipped() {
         let entry = |term, start| EpochStart { epoch: epoch(term), start: Offset(start) };
 
         let history = EpochHistory::from_entries([entry(2, 5), entry(1, 9), entry(3, 7)]);
@@ -240,7 +243,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "after")]
-    fn epochs_never_fall_along_a_log() {
+    fn epochs_never_decrease_along_a_log() {
         history(&[(4, 0), (3, 10)]);
     }
 }

@@ -1,13 +1,14 @@
-//! Compares a log with what an owner sends: which points two logs have in common, and what an append means
-//! (`PROTOCOL.md` 12).
+//! Log matching, as in Raft: finds the points that two logs share, and classifies an owner's append
+//! against a follower's log (`PROTOCOL.md` 12).
 //!
-//! Pure. Two logs that have one point in common are the same up to there, so points are all that is compared.
+//! No I/O. Two logs that share a point are identical up to it, so only points are compared.
 
 use super::epoch_history::EpochHistory;
 use crate::id::{Epoch, Offset};
 use crate::replica::LogPoint;
 
-/// The points of one log: behind each of its batches and markers, as far as its epochs tell.
+/// A log viewed as its (epoch, offset) points, derived from its epoch history. There is a point
+/// after every batch and marker.
 #[derive(Clone, Copy, Debug)]
 pub struct Points<'a> {
     epochs: &'a EpochHistory,
@@ -15,43 +16,43 @@ pub struct Points<'a> {
     log_end: Offset,
 }
 
-/// What an append is to a log.
+/// The result of matching an append against a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judgement {
-    /// The log lacks the point before the entries. Nothing it has above `has` can be common.
+    /// The log lacks the point that precedes the entries. The logs share nothing above `has`.
     Missing {
-        /// The highest point of the log that is not above the one asked for.
+        /// The log's highest point that is not above the requested one.
         has: LogPoint,
     },
-    /// Every entry is there already: nothing changes, however old the append is.
+    /// The log already has every entry. Nothing changes, however old the append is.
     Present,
-    /// The entries from this one on are new, and go to the end of the log.
+    /// The remaining entries are new, and extend the log.
     New {
-        /// How many entries before are there already.
+        /// How many leading entries the log already has.
         present: usize,
     },
-    /// The log goes on differently behind this point: it must be cut to it first.
+    /// The log diverges after this point, and must be truncated to it first.
     Differs {
-        /// Behind the last common entry.
+        /// The point after the last common entry.
         at: LogPoint,
     },
 }
 
 impl<'a> Points<'a> {
-    /// The points of the log with these epochs that holds `log_start..log_end`.
+    /// Creates the view of a log that has these epochs and holds `log_start..log_end`.
     #[must_use]
     pub fn new(epochs: &'a EpochHistory, log_start: Offset, log_end: Offset) -> Points<'a> {
         Points { epochs, log_start, log_end }
     }
 
-    /// Behind the last entry.
+    /// The point after the last entry.
     #[must_use]
     pub fn last(&self) -> LogPoint {
         let epoch = self.epochs.last().map_or(Epoch::NONE, |last| last.epoch);
         LogPoint::new(epoch, self.log_end)
     }
 
-    /// In front of the first entry that is left, markers at the log start included.
+    /// The point before the first untrimmed entry, counting markers at the log start as untrimmed.
     #[must_use]
     pub fn first(&self) -> LogPoint {
         let entries = self.epochs.entries();
@@ -64,8 +65,8 @@ impl<'a> Points<'a> {
         }
     }
 
-    /// Tells whether the log has an entry of that epoch that ends there. What was trimmed had been committed, and so is
-    /// the same everywhere.
+    /// Returns whether the log contains `point`. A trimmed point always matches, because only
+    /// committed entries are trimmed.
     #[must_use]
     pub fn has(&self, point: LogPoint) -> bool {
         if point.end < self.log_start || point == LogPoint::START {
@@ -79,8 +80,8 @@ impl<'a> Points<'a> {
         entry.start <= point.end && point.end <= self.end_of(place)
     }
 
-    /// The highest point of the log of which neither epoch nor offset is above those of `point`. Two logs that ask each
-    /// other this in turn come to their last common point.
+    /// Returns the log's highest point whose epoch and offset are both at most those of `point`.
+    /// Two logs that apply this in turn converge on their last common point.
     #[must_use]
     pub fn floor(&self, point: LogPoint) -> LogPoint {
         let is_below = |entry: &crate::format::EpochStart| {
@@ -95,7 +96,7 @@ impl<'a> Points<'a> {
         }
     }
 
-    /// Judges entries that follow the point `before`; each is given by the point behind it.
+    /// Matches entries that follow the point `before`. Each entry is given as the point after it.
     #[must_use]
     pub fn judge(
         &self,
@@ -119,14 +120,15 @@ impl<'a> Points<'a> {
         Judgement::Present
     }
 
-    /// The marker that follows `point`, if one does before any record: its epoch begins at the offset of the point.
+    /// Returns the marker that directly follows `point`, if the next epoch starts at the same
+    /// offset.
     #[must_use]
     pub fn marker_after(&self, point: LogPoint) -> Option<LogPoint> {
         let next = self.next_epoch(point)?;
         (next.end == point.end).then_some(next)
     }
 
-    /// How far records of the point's own epoch reach behind it.
+    /// Returns the offset at which the records of `point`'s epoch end.
     #[must_use]
     pub fn records_end(&self, point: LogPoint) -> Offset {
         self.next_epoch(point).map_or(self.log_end, |next| next.end)
@@ -149,7 +151,7 @@ mod tests {
 
     use super::*;
 
-    /// A log as the list of its entries: the point behind each.
+    /// A log as the list of the points after its entries.
     #[derive(Clone, Debug, Default)]
     struct Log(Vec<LogPoint>);
 
@@ -188,16 +190,16 @@ mod tests {
     }
 
     proptest! {
-        /// Two logs that part somewhere: asking each other leads to exactly the last common entry, and an append from
-        /// there makes them the same.
+        /// Two diverging logs converge on exactly their last common entry, and an append from there
+        /// makes them equal.
         #[test]
-        fn logs_that_part_find_their_last_common_entry(
+        fn diverging_logs_find_their_last_common_entry(
             common in steps(), owner in steps(), follower in steps(),
         ) {
             let mut base = Log::default();
             base.grow(1, &common);
             let (mut owners, mut followers) = (base.clone(), base.clone());
-            // Odd terms here, even ones there: no epoch has two owners.
+            // The owner has odd terms and the follower even ones, so that no epoch has two owners.
             owners.grow(101, &owner);
             followers.grow(100, &follower);
             let (owner_epochs, follower_epochs) = (owners.history(), followers.history());
@@ -222,7 +224,8 @@ mod tests {
                 (false, false) => Judgement::New { present: 0 },
             };
             prop_assert_eq!(follower.judge(point, rest.iter().copied()), expected);
-            // From the very beginning, too: what is there is passed over.
+            // An append from the start of the log gives the same result, skipping the common
+            // entries.
             let all = follower.judge(LogPoint::START, owners.0.iter().copied());
             let expected = match expected {
                 Judgement::New { .. } => Judgement::New { present: base.0.len() },
@@ -231,7 +234,7 @@ mod tests {
             prop_assert_eq!(all, expected);
         }
 
-        /// Every entry of a log is one of its points, and nothing else of other epochs is.
+        /// A log contains every point of its entries, and no point outside its epochs' ranges.
         #[test]
         fn points_of_a_log_are_its_entries(entries in steps(), term in 1u32..12, end in 0u64..20) {
             let mut log = Log::default();
@@ -241,14 +244,15 @@ mod tests {
 
             prop_assert!(log.0.iter().all(|entry| points.has(*entry)));
             let point = LogPoint::new(Epoch::promise_of(term), Offset(end));
-            let lies_in = log.0.iter().any(|entry| entry.epoch == point.epoch && entry.end >= point.end)
+            let lies_in = log.0.iter()
+                .any(|entry| entry.epoch == point.epoch && entry.end >= point.end)
                 && log.0.iter().any(|entry| entry.epoch == point.epoch && entry.end <= point.end);
             prop_assert_eq!(points.has(point), lies_in);
         }
     }
 
     #[test]
-    fn old_append_whose_entries_are_all_there_changes_nothing() {
+    fn old_append_of_known_entries_changes_nothing() {
         let mut log = Log::default();
         log.grow(1, &[(true, 3), (true, 2)]);
         let history = log.history();
@@ -259,9 +263,10 @@ mod tests {
         assert_eq!(points.judge(log.0[1], [log.0[2]]), Judgement::Present);
     }
 
-    /// A quiet stream after a change of owner: everything but the marker has expired, and a copy may lack just that.
+    /// An idle stream after a change of owner: everything except the marker has expired, and a
+    /// replica may lack just the marker.
     #[test]
-    fn marker_at_the_log_start_can_be_asked_for() {
+    fn marker_at_the_log_start_can_be_fetched() {
         let mut history = EpochHistory::default();
         history.push(Epoch::promise_of(4), Offset(0));
         history.push(Epoch::promise_of(5), Offset(30));
@@ -276,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn trimmed_entries_are_the_same_everywhere() {
+    fn trimmed_points_always_match() {
         let mut history = EpochHistory::default();
         history.push(Epoch::promise_of(4), Offset(10));
         let points = Points::new(&history, Offset(20), Offset(30));

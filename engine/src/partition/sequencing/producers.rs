@@ -1,7 +1,8 @@
-//! Who appended what last: tells a repeated batch from a new one, across restarts and owners.
+//! The producer table: detects duplicate and out-of-order batches, across restarts and changes of
+//! owner.
 //!
-//! The table is a function of the log in order, so that every replica and every recovery comes to the same one.
-//! Pure: no I/O, no clock.
+//! The table is a deterministic function of the log, so every replica and every recovery computes
+//! the same one. No I/O and no clock.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,78 +10,80 @@ use crate::format::{BatchHeader, Producer, ProducerEntry};
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
 
-/// Batches remembered of one producer: as many as it may have sent without an answer.
+/// The number of batches remembered per producer, and so the most that a producer may have
+/// unacknowledged.
 ///
-/// Source: Kafka, `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`; its idempotent producer allows five requests in flight.
+/// Source: Kafka, `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`; its idempotent producer allows five
+/// requests in flight.
 pub const BATCHES_KEPT: usize = 5;
 
-/// What a batch is to the log.
+/// The result of a producer sequence check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Append it.
+    /// The batch is new; append it.
     New,
-    /// It was appended before; answer what the first try was answered.
+    /// The batch is a duplicate; acknowledge it with the original's result.
     Repeated(ProducerEntry),
-    /// Batches before it are missing.
+    /// Earlier batches of the producer are missing.
     Gap {
-        /// The sequence that is due.
+        /// The next sequence number that the log accepts.
         expected: u64,
     },
-    /// A later run of the producer has appended.
+    /// The producer has appended with a higher producer epoch.
     Fenced {
-        /// That run.
+        /// The higher producer epoch.
         epoch: u32,
     },
-    /// It was appended too long ago to know where.
+    /// The batch is a duplicate, but too old for its offset to be known.
     Forgotten {
-        /// The oldest sequence that is remembered.
+        /// The oldest sequence number that the log remembers for this producer.
         oldest: u64,
     },
 }
 
-/// The last batches of one producer, in the order of the log.
+/// The last batches of one producer, in log order.
 #[derive(Clone, Debug, Default)]
 struct Batches {
-    settled: VecDeque<ProducerEntry>,
-    unsettled: VecDeque<ProducerEntry>,
+    committed: VecDeque<ProducerEntry>,
+    uncommitted: VecDeque<ProducerEntry>,
 }
 
 impl Batches {
     /// The last [`BATCHES_KEPT`], newest first.
     fn newest_first(&self) -> impl Iterator<Item = &ProducerEntry> {
-        self.unsettled.iter().rev().chain(self.settled.iter().rev()).take(BATCHES_KEPT)
+        self.uncommitted.iter().rev().chain(self.committed.iter().rev()).take(BATCHES_KEPT)
     }
 
-    fn last_settled(&self) -> Option<Offset> {
-        self.settled.back().map(|last| last.base_offset)
+    fn last_committed(&self) -> Option<Offset> {
+        self.committed.back().map(|last| last.base_offset)
     }
 }
 
-/// The producers of one partition, each with its last batches in the order of the log.
+/// The producers of one partition, each with its last batches in log order.
 ///
-/// A batch that a crash or a cut may still take back is unsettled. It drives nothing out of the table before it is
-/// settled: without it the table must be what it would have been.
+/// A batch is *unsettled* until it is committed, because a crash or truncation may still remove it.
+/// An unsettled batch evicts nothing, so that removing it restores the previous table exactly.
 #[derive(Clone, Debug, Default)]
 pub struct Producers {
     by_id: BTreeMap<u64, Batches>,
-    unsettled: VecDeque<ProducerEntry>,
-    /// Producers that have settled batches.
-    settled_count: usize,
-    /// Batches below it have been noted.
+    uncommitted: VecDeque<ProducerEntry>,
+    /// The number of producers that have committed batches.
+    committed_count: usize,
+    /// All batches that start below this offset have been recorded.
     noted_end: Offset,
-    /// Every producer that was forgotten appended its last batch below it; 0 if none was.
-    forgotten_below: Offset,
+    /// The last batch of every evicted producer is below this offset. 0 if none was evicted.
+    evicted_below: Offset,
     producers_max: usize,
 }
 
 impl Producers {
-    /// Takes over what a checkpoint remembers, of at most `producers_max` producers.
+    /// Builds a table of at most `producers_max` producers from a checkpoint's entries.
     #[must_use]
     pub fn from_entries(entries: &[ProducerEntry], producers_max: usize) -> Producers {
         let mut producers = Producers { producers_max, ..Producers::default() };
         for entry in entries {
             match entry.producer.id {
-                0 => producers.forgotten_below = entry.base_offset,
+                0 => producers.evicted_below = entry.base_offset,
                 _ => producers.note(*entry),
             }
         }
@@ -88,8 +91,10 @@ impl Producers {
         producers
     }
 
-    /// Decides about a batch of `producer`. A run begins with sequence 0, that of a producer that is not known too:
-    /// who could begin anywhere would be told of batches that were lost that they had been appended.
+    /// Checks a batch's producer epoch and sequence.
+    ///
+    /// A new producer epoch or an unknown producer must start at sequence 0. If it could start
+    /// anywhere, a retry of a lost earlier batch would be reported as already appended.
     #[must_use]
     pub fn judge(&self, producer: Producer) -> Verdict {
         if producer.id == 0 || self.producers_max == 0 {
@@ -126,57 +131,58 @@ impl Producers {
         Verdict::Forgotten { oldest }
     }
 
-    /// Tells whether a batch that is [`New`](Verdict::New) may be of a producer that was forgotten, and below which offset those
-    /// appended. Only its sender knows then.
+    /// Returns whether a [`New`](Verdict::New) batch may come from an evicted producer, as the
+    /// offset below which such producers appended. Only the sender can then know whether it is a
+    /// retry.
     #[must_use]
     pub fn may_have_forgotten(&self, producer: Producer) -> Option<Offset> {
-        let is_any_forgotten = self.producers_max > 0 && self.forgotten_below > Offset::ZERO;
+        let is_any_forgotten = self.producers_max > 0 && self.evicted_below > Offset::ZERO;
         let is_unknown = || producer.id != 0 && !self.by_id.contains_key(&producer.id);
-        (is_any_forgotten && is_unknown()).then_some(self.forgotten_below)
+        (is_any_forgotten && is_unknown()).then_some(self.evicted_below)
     }
 
-    /// Notes a batch that has its place in the log, in the order of the log. One noted before changes nothing.
+    /// Records an uncommitted batch, in log order. Ignores a batch that is already recorded.
     pub fn note(&mut self, entry: ProducerEntry) {
         let is_known = entry.base_offset < self.noted_end;
         if entry.producer.id == 0 || self.producers_max == 0 || is_known {
             return;
         }
         self.noted_end = Offset(entry.base_offset.0.saturating_add(1));
-        self.unsettled.push_back(entry);
-        let batches = &mut self.by_id.entry(entry.producer.id).or_default().unsettled;
+        self.uncommitted.push_back(entry);
+        let batches = &mut self.by_id.entry(entry.producer.id).or_default().uncommitted;
         push_bounded(batches, entry);
     }
 
-    /// Notes that nothing takes back what lies below `end`. Beyond the limit the producers that have been silent
-    /// for longest are forgotten.
+    /// Marks the batches below `end` as committed. If the table is then over its limit, the
+    /// longest-idle producers are evicted.
     pub fn settle(&mut self, end: Offset) {
-        while let Some(entry) = self.unsettled.pop_front_if(|entry| entry.base_offset < end) {
+        while let Some(entry) = self.uncommitted.pop_front_if(|entry| entry.base_offset < end) {
             let batches = self.by_id.entry(entry.producer.id).or_default();
-            batches.unsettled.pop_front_if(|first| first.base_offset == entry.base_offset);
-            self.settled_count += usize::from(batches.settled.is_empty());
-            push_bounded(&mut batches.settled, entry);
-            if self.settled_count > self.producers_max {
-                self.forget_most_silent();
+            batches.uncommitted.pop_front_if(|first| first.base_offset == entry.base_offset);
+            self.committed_count += usize::from(batches.committed.is_empty());
+            push_bounded(&mut batches.committed, entry);
+            if self.committed_count > self.producers_max {
+                self.evict_longest_idle();
             }
         }
     }
 
-    fn forget_most_silent(&mut self) {
-        let settled = self.by_id.iter().filter_map(|(id, batches)| {
-            batches.last_settled().map(|last_offset| (last_offset, *id))
+    fn evict_longest_idle(&mut self) {
+        let committed = self.by_id.iter().filter_map(|(id, batches)| {
+            batches.last_committed().map(|last_offset| (last_offset, *id))
         });
-        let Some((last, id)) = settled.min() else { return };
-        self.forgotten_below = self.forgotten_below.max(Offset(last.0.saturating_add(1)));
-        self.settled_count -= 1;
+        let Some((last, id)) = committed.min() else { return };
+        self.evicted_below = self.evicted_below.max(Offset(last.0.saturating_add(1)));
+        self.committed_count -= 1;
         if let Some(batches) = self.by_id.get_mut(&id) {
-            batches.settled.clear();
-            if batches.unsettled.is_empty() {
+            batches.committed.clear();
+            if batches.uncommitted.is_empty() {
                 self.by_id.remove(&id);
             }
         }
     }
 
-    /// Notes a batch of the log that nothing takes back.
+    /// Records a batch and marks it as committed.
     pub fn note_settled(&mut self, header: &BatchHeader) {
         let stamp = &header.stamp;
         if header.records == 0 {
@@ -192,35 +198,36 @@ impl Producers {
         self.settle(self.noted_end);
     }
 
-    /// Forgets what lies at or above `end`. What settled batches above it drove out does not come back.
+    /// Drops the batches at or above `end`. Entries that committed batches have evicted are not
+    /// restored.
     pub fn truncate(&mut self, end: Offset) {
         self.noted_end = self.noted_end.min(end);
-        self.forgotten_below = self.forgotten_below.min(end);
-        self.unsettled.retain(|entry| entry.base_offset < end);
+        self.evicted_below = self.evicted_below.min(end);
+        self.uncommitted.retain(|entry| entry.base_offset < end);
         self.by_id.retain(|_, batches| {
-            batches.settled.retain(|entry| entry.base_offset < end);
-            batches.unsettled.clear();
-            !batches.settled.is_empty()
+            batches.committed.retain(|entry| entry.base_offset < end);
+            batches.uncommitted.clear();
+            !batches.committed.is_empty()
         });
-        self.settled_count = self.by_id.len();
-        for entry in &self.unsettled {
-            push_bounded(&mut self.by_id.entry(entry.producer.id).or_default().unsettled, *entry);
+        self.committed_count = self.by_id.len();
+        for entry in &self.uncommitted {
+            push_bounded(&mut self.by_id.entry(entry.producer.id).or_default().uncommitted, *entry);
         }
     }
 
-    /// What a checkpoint remembers of a log that ends at `end`, in the order of the log. An entry of nobody says that producers were
-    /// forgotten, and below which offset they appended.
+    /// Returns the checkpoint entries for a log that ends at `end`, in log order. An entry with
+    /// producer id 0 records that producers were evicted, and the offset below which they appended.
     #[must_use]
     pub fn entries_below(&self, end: Offset) -> Vec<ProducerEntry> {
         let mut table = self.clone();
         table.truncate(end);
         table.settle(end);
         let mut entries: Vec<_> =
-            table.by_id.into_values().flat_map(|batches| batches.settled).collect();
-        if table.forgotten_below > Offset::ZERO {
+            table.by_id.into_values().flat_map(|batches| batches.committed).collect();
+        if table.evicted_below > Offset::ZERO {
             entries.push(ProducerEntry {
                 producer: Producer::default(),
-                base_offset: table.forgotten_below,
+                base_offset: table.evicted_below,
                 records: 0,
                 append_time: WallTime::UNKNOWN,
                 epoch: Epoch::NONE,
@@ -261,12 +268,12 @@ mod tests {
         Producers::from_entries(&[], producers_max)
     }
 
-    /// The table of a log in which everything is settled.
+    /// The table of a fully committed log.
     fn table_of(log: &[ProducerEntry], producers_max: usize) -> Producers {
         Producers::from_entries(log, producers_max)
     }
 
-    /// One producer that has sent `sequences`, each a record, none of them settled.
+    /// A table with one producer that has sent `sequences`, one record each, all uncommitted.
     fn after(sequences: std::ops::Range<u64>) -> Producers {
         let mut producers = empty(10);
         sequences.for_each(|sequence| producers.note(entry(sent(7, 1, sequence), sequence)));
@@ -280,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_batch_gets_the_first_answer() {
+    fn duplicate_gets_the_original_result() {
         assert_eq!(after(0..3).judge(sent(7, 1, 1)), Verdict::Repeated(entry(sent(7, 1, 1), 1)));
     }
 
@@ -290,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn every_run_begins_with_sequence_zero() {
+    fn every_producer_epoch_starts_at_sequence_zero() {
         assert_eq!(after(0..3).judge(sent(8, 0, 0)), Verdict::New);
         assert_eq!(after(0..3).judge(sent(7, 2, 0)), Verdict::New);
         assert_eq!(after(0..3).judge(sent(8, 0, 99)), Verdict::Gap { expected: 0 });
@@ -298,13 +305,13 @@ mod tests {
     }
 
     #[test]
-    fn earlier_run_is_fenced() {
+    fn earlier_producer_epoch_is_fenced() {
         assert_eq!(after(0..3).judge(sent(7, 0, 3)), Verdict::Fenced { epoch: 1 });
         assert_eq!(after(0..3).judge(sent(7, 0, 0)), Verdict::Fenced { epoch: 1 });
     }
 
     #[test]
-    fn a_batch_of_the_run_before_is_no_repeated_one() {
+    fn sequence_of_an_earlier_producer_epoch_is_not_a_duplicate() {
         let mut producers = after(0..3);
         producers.note(entry(sent(7, 2, 0), 3));
         assert_eq!(producers.judge(sent(7, 2, 1)), Verdict::New);
@@ -312,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_never_repeated() {
+    fn batch_without_a_producer_is_never_a_duplicate() {
         let mut producers = empty(10);
         producers.note(entry(Producer::default(), 0));
         assert_eq!(producers.judge(Producer::default()), Verdict::New);
@@ -320,14 +327,14 @@ mod tests {
     }
 
     #[test]
-    fn a_table_without_room_refuses_nobody() {
+    fn table_of_size_zero_accepts_every_batch() {
         let mut producers = empty(0);
         producers.note(entry(sent(7, 1, 0), 0));
         assert_eq!(producers.judge(sent(7, 1, 9)), Verdict::New);
     }
 
     #[test]
-    fn silent_producer_is_forgotten_first() {
+    fn longest_idle_producer_is_evicted_first() {
         let mut producers = empty(2);
         for (offset, id) in [1, 2, 1, 3].into_iter().enumerate() {
             let sequence = offset as u64;
@@ -338,9 +345,9 @@ mod tests {
         assert_eq!(producers.by_id.keys().copied().collect::<Vec<_>>(), vec![1, 3]);
     }
 
-    /// It may send its first batch again, and nobody here could tell.
+    /// An evicted producer may retry its first batch, and the table could not detect that.
     #[test]
-    fn table_remembers_that_it_has_forgotten_somebody() {
+    fn table_records_that_it_evicted_a_producer() {
         let log = [1, 2, 3].map(|id| entry(sent(id, 0, 0), id));
         assert_eq!(table_of(&log[..2], 2).may_have_forgotten(sent(1, 0, 0)), None);
 
@@ -349,13 +356,17 @@ mod tests {
         let stored = table_of(&producers.entries_below(Offset(4)), 2);
         for producers in [producers, stored] {
             assert_eq!(producers.may_have_forgotten(sent(1, 0, 0)), Some(Offset(2)));
-            assert_eq!(producers.may_have_forgotten(sent(3, 1, 0)), None, "it is known");
+            assert_eq!(
+                producers.may_have_forgotten(sent(3, 1, 0)),
+                None,
+                "the producer is in the table"
+            );
             assert_eq!(producers.may_have_forgotten(Producer::default()), None);
         }
     }
 
     #[test]
-    fn what_may_be_taken_back_drives_nothing_out() {
+    fn uncommitted_batches_evict_nothing() {
         let mut producers = after(0..3);
         producers.settle(Offset(3));
         (3..9).for_each(|sequence| producers.note(entry(sent(7, 1, sequence), sequence)));
@@ -368,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_takes_what_it_cut_off() {
+    fn truncation_drops_the_truncated_batches() {
         let mut producers = after(0..4);
         producers.truncate(Offset(2));
         assert_eq!(producers.judge(sent(7, 1, 2)), Verdict::New);
@@ -376,7 +387,7 @@ mod tests {
         assert_eq!(producers.judge(sent(7, 1, 0)), Verdict::New);
     }
 
-    /// A log of batches of few producers, each batch the next of its run or the first of the next run.
+    /// A log from a few producers. Each batch continues its producer epoch or starts the next one.
     fn log_of(sent_by: Vec<(u64, bool)>) -> Vec<ProducerEntry> {
         let mut runs: BTreeMap<u64, Producer> = BTreeMap::new();
         let next = |(offset, (id, is_new_run)): (usize, (u64, bool))| {
@@ -394,8 +405,9 @@ mod tests {
     const PRODUCERS_MAX: usize = 3;
 
     proptest! {
-        /// Whatever was settled when, the owner's table of any durable part of its log is the one that this part
-        /// alone makes; and a recovery, from any checkpoint and a walk that begins anywhere below it, comes to it.
+        /// However commits are interleaved, the owner's table for any durable prefix equals the
+        /// table built from that prefix alone. Recovery reaches the same table from any checkpoint,
+        /// with a scan that starts anywhere below it.
         #[test]
         fn table_is_a_function_of_the_log(
             sent_by in prop::collection::vec((1u64..6, prop::bool::weighted(0.1)), 1..80),
@@ -406,14 +418,14 @@ mod tests {
         ) {
             let log = log_of(sent_by);
             let mut owner = empty(PRODUCERS_MAX);
-            let mut settled = 0;
+            let mut committed = 0;
             for (offset, entry) in log.iter().enumerate() {
                 owner.note(*entry);
                 let settle = settles.get(offset).map_or(0, |settle| settle.index(offset + 2));
-                settled = settled.max(settle);
-                owner.settle(Offset(settled as u64));
+                committed = committed.max(settle);
+                owner.settle(Offset(committed as u64));
             }
-            let end = settled + cut.index(log.len() - settled + 1);
+            let end = committed + cut.index(log.len() - committed + 1);
             let durable = Offset(end as u64);
             let expected = table_of(&log[..end], PRODUCERS_MAX).entries_below(durable);
 

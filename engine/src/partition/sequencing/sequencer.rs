@@ -92,7 +92,8 @@ impl Sequencer {
         self.epochs.last().is_some_and(|last| last.epoch > self.durable_epoch)
     }
 
-    /// Checks the producer and the expected offset of a batch. Returns the earlier attempt if the batch is a retry that the log already has.
+    /// Checks the producer and the expected offset of a batch. Returns the earlier attempt if the
+    /// batch is a retry that the log already has.
     pub(crate) fn check_batch(
         &self,
         records: u32,
@@ -129,7 +130,8 @@ impl Sequencer {
         Ok(None)
     }
 
-    /// Assigns offsets and an append time to a batch that passed [`check_batch`](Self::check_batch).
+    /// Assigns offsets and an append time to a batch that passed
+    /// [`check_batch`](Self::check_batch).
     pub(crate) fn assign(
         &mut self,
         epoch: Epoch,
@@ -152,7 +154,8 @@ impl Sequencer {
 
     /// Assigns a place to the marker that begins `epoch`.
     ///
-    /// A replicated log keeps epochs without records, because other replicas may hold their markers.
+    /// A replicated log keeps epochs without records, because other replicas may hold their
+    /// markers.
     pub(crate) fn assign_marker(
         &mut self,
         epoch: Epoch,
@@ -192,7 +195,8 @@ impl Sequencer {
         self.durable_epoch = self.durable_epoch.max(point.epoch);
     }
 
-    /// Advances the committed offset (the high watermark) to `point`. An earlier point changes nothing.
+    /// Advances the committed offset (the high watermark) to `point`. An earlier point changes
+    /// nothing.
     pub(crate) fn commit(&mut self, point: LogPoint) {
         assert!(point.epoch <= self.durable_epoch, "a committed entry is durable");
         self.watermarks.commit(point.end);
@@ -211,7 +215,8 @@ impl Sequencer {
         self.epochs.trim(start);
     }
 
-    /// Drops the epochs that a truncation to `to` removes. With `last`, that entry stays; without it, the markers at `to` go too.
+    /// Drops the epochs that a truncation to `to` removes. With `last`, that entry stays; without
+    /// it, the markers at `to` go too.
     pub(crate) fn truncate_epochs(&mut self, to: Offset, last: Option<LogPoint>) {
         assert!(self.watermarks.durable == self.watermarks.log_end, "the log must be drained");
         if let Some(last) = last {
@@ -234,7 +239,8 @@ impl Sequencer {
 
     /// Drops the records from `to` on; `last` is as in [`truncate_epochs`](Self::truncate_epochs).
     ///
-    /// Committed batches may have evicted others from the producer table, so a truncation below the committed offset replaces the table with `rebuilt()`.
+    /// Committed batches may have evicted others from the producer table, so a truncation below the
+    /// committed offset replaces the table with `rebuilt()`.
     pub(crate) fn truncate(
         &mut self,
         to: Offset,

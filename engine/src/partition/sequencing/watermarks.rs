@@ -1,28 +1,32 @@
-//! The four watermarks of a partition, their order, and the atomics through which handles see them.
+//! The four watermarks of a partition, and the atomics that publish them to other threads.
 //!
-//! Every change is asserted: a watermark that crosses its neighbour is a bug that must not be served.
+//! Every change asserts their order, because records must never be served from inconsistent
+//! watermarks.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::id::Offset;
 
-/// The four watermarks of a partition; all but `log_start` are exclusive ends.
+/// The four watermarks of a partition.
 ///
-/// `log_start <= committed <= durable <= log_end`, always.
+/// `log_start <= committed <= durable <= log_end` always holds. Readers see the offsets
+/// `log_start..committed`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Watermarks {
-    /// The first offset that has not been trimmed.
+    /// The first offset that has not been trimmed (Kafka's log start offset).
     pub log_start: Offset,
-    /// Everything below is durable on this machine.
+    /// Every record below this offset is fsynced on this node.
     pub durable: Offset,
-    /// Everything below is durable on the ack quorum and may be read.
+    /// The high watermark: every record below this offset is fsynced on an ack quorum and can be
+    /// read.
     pub committed: Offset,
-    /// The offset the next record gets.
+    /// The offset that the next record will get (Kafka's log end offset).
     pub log_end: Offset,
 }
 
 impl Watermarks {
-    /// The watermarks of a log that holds `start..end`, all of it durable and committed up to `committed`.
+    /// Returns the watermarks of a durable log that holds `start..end` and is committed up to
+    /// `committed`.
     ///
     /// # Panics
     ///
@@ -32,17 +36,17 @@ impl Watermarks {
         Watermarks { log_start: start, durable: end, committed, log_end: end }.checked()
     }
 
-    /// Moves the log end over `records` admitted records.
+    /// Advances the log end by `records`.
     ///
     /// # Panics
     ///
-    /// Past 2^64 - 1 offsets.
+    /// If the offset overflows.
     pub fn admit(&mut self, records: u64) {
         self.log_end = self.log_end.checked_add(records).expect("an offset past 2^64");
         *self = self.checked();
     }
 
-    /// Moves `durable` forward to `end`; an older report changes nothing.
+    /// Advances `durable` to `end`. A lower value changes nothing.
     ///
     /// # Panics
     ///
@@ -52,7 +56,7 @@ impl Watermarks {
         *self = self.checked();
     }
 
-    /// Moves `committed` forward to `end`; an older point changes nothing.
+    /// Advances `committed` to `end`. A lower value changes nothing.
     ///
     /// # Panics
     ///
@@ -62,31 +66,31 @@ impl Watermarks {
         *self = self.checked();
     }
 
-    /// Drops the prefix below `start`; a lower one changes nothing.
+    /// Advances `log_start` to `start`. A lower value changes nothing.
     ///
     /// # Panics
     ///
-    /// If `start` is above `committed`: retention and trims are bounded by their callers.
+    /// If `start` is above `committed`.
     pub fn trim(&mut self, start: Offset) {
         self.log_start = self.log_start.max(start);
         *self = self.checked();
     }
 
-    /// Drops the suffix from `end` on, once nothing is in flight.
+    /// Lowers the watermarks to `end`.
     ///
     /// # Panics
     ///
-    /// If the cut lies below `log_start`, above the log end, or something is in flight.
+    /// If `end` is below `log_start` or above the log end, or if appends are in flight.
     pub fn truncate(&mut self, end: Offset) {
-        assert!(self.durable == self.log_end, "a cut with appends in flight");
-        assert!(end <= self.log_end, "a cut to {end} above the log end {}", self.log_end);
+        assert!(self.durable == self.log_end, "a truncation with appends in flight");
+        assert!(end <= self.log_end, "a truncation to {end} above the log end {}", self.log_end);
         self.log_end = end;
         self.durable = end;
         self.committed = self.committed.min(end);
         *self = self.checked();
     }
 
-    /// Gives up what was admitted and never became durable: the log has stopped.
+    /// Lowers the log end to `durable`, discarding the appends in flight when the log stops.
     pub fn stop_at_durable(&mut self) {
         self.log_end = self.durable;
         *self = self.checked();
@@ -100,7 +104,7 @@ impl Watermarks {
     }
 }
 
-/// The watermarks as other threads see them: written by the shard, read without a hop.
+/// The watermarks as atomics, which the shard writes and any thread reads directly.
 #[derive(Debug, Default)]
 pub struct SharedWatermarks {
     log_start: AtomicU64,
@@ -110,7 +114,8 @@ pub struct SharedWatermarks {
 }
 
 impl SharedWatermarks {
-    /// Publishes new values. Highest first, so that a reader, who goes the other way, sees them in order.
+    /// Publishes new values, highest first. Readers load them lowest first, and so see them in
+    /// order.
     pub fn publish(&self, watermarks: Watermarks) {
         self.log_end.store(watermarks.log_end.0, Ordering::Release);
         self.durable.store(watermarks.durable.0, Ordering::Release);
@@ -118,7 +123,8 @@ impl SharedWatermarks {
         self.log_start.store(watermarks.log_start.0, Ordering::Release);
     }
 
-    /// Reads all four. Each value was true at some instant during the call; their order always holds.
+    /// Reads all four watermarks. Each value was current at some instant during the call, and they
+    /// are always in order.
     pub fn load(&self) -> Watermarks {
         let log_start = self.log_start.load(Ordering::Acquire);
         let committed = self.committed.load(Ordering::Acquire).max(log_start);
@@ -180,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_takes_the_suffix_from_every_watermark() {
+    fn truncation_lowers_the_watermarks() {
         let mut watermarks = Watermarks::recovered(Offset(2), Offset(8), Offset(9));
 
         watermarks.truncate(Offset(4));

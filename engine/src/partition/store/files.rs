@@ -24,7 +24,7 @@ pub(crate) struct StoreFiles<D: Disk> {
     /// The checkpoint on disk is marked clean, so the next open reads no segment.
     is_clean: Cell<bool>,
     /// The highest promise that is durable in a shared file and not yet in the checkpoint.
-    shared_promise: Cell<Option<Epoch>>,
+    batched_promise: Cell<Option<Epoch>>,
     /// The bytes with which the partition waits for the next journal frame, if it does.
     frame_wait_bytes: Cell<Option<usize>>,
     permit: RefCell<Option<FilePermit>>,
@@ -44,7 +44,7 @@ impl<D: Disk> StoreFiles<D> {
             recycled: RecycledFiles::default(),
             repairs: Repairs::default(),
             is_clean: Cell::new(is_clean),
-            shared_promise: Cell::new(None),
+            batched_promise: Cell::new(None),
             frame_wait_bytes: Cell::new(None),
             permit: RefCell::default(),
             shortage: RefCell::default(),
@@ -56,9 +56,10 @@ impl<D: Disk> StoreFiles<D> {
         self.checkpoints.try_lock().is_err()
     }
 
-    /// Tells whether the state on disk is complete and marked clean, so that a close has nothing to write.
+    /// Tells whether the state on disk is complete and marked clean, so that a close has nothing to
+    /// write.
     pub(crate) fn is_clean(&self) -> bool {
-        self.is_clean.get() && !self.has_shared_promise()
+        self.is_clean.get() && !self.has_batched_promise()
     }
 
     /// Closes the files that are open for reading, and drops the read-ahead.
@@ -75,29 +76,30 @@ impl<D: Disk> StoreFiles<D> {
         self.shortage.replace(Some(error));
     }
 
-    /// Records that a checkpoint write starts. Until it completes, the next open may find either checkpoint.
+    /// Records that a checkpoint write starts. Until it completes, the next open may find either
+    /// checkpoint.
     pub(super) fn begin_checkpoint(&self) {
         self.is_clean.set(false);
     }
 
     pub(super) fn end_checkpoint(&self, written: &Checkpoint) {
         self.is_clean.set(written.clean);
-        self.shared_promise
-            .set(self.shared_promise.get().filter(|shared| *shared > written.promise));
+        self.batched_promise
+            .set(self.batched_promise.get().filter(|shared| *shared > written.promise));
     }
 
     /// Records that a reopened log has taken over the files, so this one has nothing left to write.
     pub(super) fn abandon(&self) {
         self.is_clean.set(true);
-        self.shared_promise.set(None);
+        self.batched_promise.set(None);
     }
 
-    pub(super) fn has_shared_promise(&self) -> bool {
-        self.shared_promise.get().is_some()
+    pub(super) fn has_batched_promise(&self) -> bool {
+        self.batched_promise.get().is_some()
     }
 
-    pub(super) fn note_shared_promise(&self, epoch: Epoch) {
-        self.shared_promise.set(Some(epoch));
+    pub(super) fn note_batched_promise(&self, epoch: Epoch) {
+        self.batched_promise.set(Some(epoch));
     }
 
     pub(super) fn frame_wait_bytes(&self) -> Option<usize> {
@@ -109,7 +111,8 @@ impl<D: Disk> StoreFiles<D> {
         self.frame_wait_bytes.replace(bytes)
     }
 
-    /// Takes a permit to keep a segment open, unless the partition has one. Returns `false` if none is left.
+    /// Takes a permit to keep a segment open, unless the partition has one. Returns `false` if none
+    /// is left.
     pub(super) fn acquire_permit(&self, budget: FileBudget) -> bool {
         let mut permit = self.permit.borrow_mut();
         *permit = permit.take().or_else(|| budget.take_permit());

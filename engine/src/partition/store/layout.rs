@@ -1,31 +1,31 @@
-//! The directories under `streams/`: which of them are partitions, and how they are made and
-//! removed. The engine and the offline tools both list them here, so they agree. Symbolic links are
-//! followed, and never skipped in silence.
+//! The directory layout under `streams/`: lists, creates and deletes partition directories.
+//!
+//! The engine and the offline tools both use this listing, so they agree. Symbolic links are
+//! followed, and a broken one is always reported.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::id::{PartitionId, PartitionIndex, StreamId};
 use crate::io::disk::{Disk, DiskError, DiskOperation};
-use crate::shard::{CopyListError, listed_copies};
+use crate::shard::{ReplicaListError, listed_replicas};
 
-/// The directory of all streams in the data directory.
+/// The subdirectory of the data directory that holds all streams.
 pub(crate) const STREAMS: &str = "streams";
 
-/// What the name of a partition's directory ends in once the partition is deleted. The emptied
-/// directory is a tombstone: it stays while the stream has other partitions, so that no later run
-/// uses the id again.
+/// The suffix of a deleted partition's directory. The emptied directory is a tombstone: it stays
+/// while the stream has other partitions, so that the id is never reused.
 const DELETED: &str = ".deleted";
 
-/// How often a stream's directory is made if other shards keep removing it.
-const MAKING_ATTEMPTS_MAX: usize = 8;
+/// How often to retry creating a stream's directory while other shards keep removing it.
+const CREATE_ATTEMPTS_MAX: usize = 8;
 
-/// What lies under `streams/`.
+/// The contents of `streams/`.
 #[derive(Debug, Default)]
 pub(crate) struct Layout {
     pub(crate) streams: Vec<StreamDirectory>,
-    /// Symbolic links in the place of a stream that lead to no partition, for example to a disk
-    /// that is not mounted.
+    /// Stream entries that are symbolic links and lead to no partition, for example to an unmounted
+    /// disk.
     pub(crate) broken_links: Vec<DiskError>,
 }
 
@@ -44,13 +44,13 @@ pub(crate) struct StreamDirectory {
 pub(crate) struct PartitionDirectory {
     pub(crate) id: PartitionId,
     pub(crate) path: PathBuf,
-    /// Whether the name is not a directory itself: a symbolic link, or a file that will fail to be
-    /// listed.
+    /// Whether the entry is not itself a directory: a symbolic link, or a plain file whose listing
+    /// will fail.
     pub(crate) is_link: bool,
 }
 
-/// Lists the streams of a data directory; `None` if it never had one. Names that are not ours are
-/// ignored.
+/// Lists the streams of a data directory, ignoring unrelated names. Returns `None` if it has never
+/// had a stream.
 pub(crate) async fn list_streams<D: Disk>(
     disk: &D,
     data_directory: &Path,
@@ -78,7 +78,7 @@ pub(crate) async fn list_streams<D: Disk>(
             Err(error) if is_link && !error.is_out_of_files() => {
                 layout.broken_links.push(broken_link(&path, &error.source));
             }
-            // Another shard has removed it because it held no partition.
+            // Another shard removed the directory because it had no partitions.
             Err(error) if error.is_missing() => {}
             Err(error) => return Err(error),
         }
@@ -110,16 +110,16 @@ fn stream_of(name: &str) -> Option<StreamId> {
     (name.len() == 32).then(|| u128::from_str_radix(name, 16).ok().map(StreamId)).flatten()
 }
 
-/// The error for a symbolic link to a directory that has none of our files: most likely a bare
-/// mount point.
+/// The error for a symbolic link to a directory without partition files, most likely an empty mount
+/// point.
 pub(crate) fn empty_link(path: &Path) -> DiskError {
     broken_link(path, &"its target holds no partition")
 }
 
 fn broken_link(path: &Path, cause: &dyn std::fmt::Display) -> DiskError {
     let text = format!(
-        "this symbolic link is broken: {cause}; mount or restore its target, or remove the link to go on without \
-         its records"
+        "this symbolic link is broken: {cause}; mount or restore its target, or remove the link to \
+         continue without its records"
     );
     DiskError::new(DiskOperation::List, path, None, io::Error::other(text))
 }
@@ -128,13 +128,13 @@ fn stream_directory(data_directory: &Path, stream: StreamId) -> PathBuf {
     data_directory.join(STREAMS).join(stream.to_string())
 }
 
-/// Where the files of a partition lie.
+/// Returns the directory of a partition.
 pub(crate) fn partition_directory(data_directory: &Path, id: &PartitionId) -> PathBuf {
     stream_directory(data_directory, id.stream).join(id.index.to_string())
 }
 
-/// Makes the directory of a partition and those above it. None of them is durable yet.
-pub(crate) async fn make_partition_directory<D: Disk>(
+/// Creates a partition's directory and its parents, without fsyncing them.
+pub(crate) async fn create_partition_directory<D: Disk>(
     disk: &D,
     data_directory: &Path,
     id: &PartitionId,
@@ -145,14 +145,14 @@ pub(crate) async fn make_partition_directory<D: Disk>(
         disk.create_directory(&stream_directory(data_directory, id.stream)).await?;
         match disk.create_directory(&partition_directory(data_directory, id)).await {
             // Another shard has just deleted the last partition of the stream.
-            Err(error) if error.is_missing() && attempts < MAKING_ATTEMPTS_MAX => attempts += 1,
+            Err(error) if error.is_missing() && attempts < CREATE_ATTEMPTS_MAX => attempts += 1,
             made => return made,
         }
     }
 }
 
-/// Turns the directory of a partition into its tombstone. The partition is gone once the new name
-/// is durable. This needs no room on the disk, and may be called again after an error.
+/// Renames a partition's directory to its tombstone and empties it. The partition is deleted once
+/// the rename is durable. Needs no free disk space, and can be retried after an error.
 pub(crate) async fn delete_partition_directory<D: Disk>(
     disk: &D,
     directory: &Path,
@@ -160,7 +160,7 @@ pub(crate) async fn delete_partition_directory<D: Disk>(
     let mut tombstone = directory.as_os_str().to_owned();
     tombstone.push(DELETED);
     let tombstone = PathBuf::from(tombstone);
-    // Left by an earlier partition of this id, or by an earlier attempt.
+    // An earlier partition with this id, or an earlier attempt, may have left a tombstone.
     empty_tombstone(disk, &tombstone).await?;
     unless_missing(disk.remove_directory(&tombstone).await)?;
     match disk.rename(directory, &tombstone).await {
@@ -173,8 +173,8 @@ pub(crate) async fn delete_partition_directory<D: Disk>(
     empty_tombstone(disk, &tombstone).await
 }
 
-/// Removes the files that a deleted partition has left. A symbolic link is replaced by a directory:
-/// its target may be used for something else later.
+/// Deletes the files in a tombstone. A tombstone that is a symbolic link is replaced by a
+/// directory, because its target may be reused.
 pub(crate) async fn empty_tombstone<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
     let entries = match disk.list(path).await {
         Err(error) if error.is_missing() => Vec::new(),
@@ -184,7 +184,7 @@ pub(crate) async fn empty_tombstone<D: Disk>(disk: &D, path: &Path) -> Result<()
         unless_missing(disk.remove(&path.join(&entry.name)).await)?;
     }
     if !entries.is_empty() {
-        // A file system gives room back once the names are durably gone.
+        // The file system frees the space only once the unlinks are durable.
         unless_missing(disk.sync_directory(path).await)?;
     }
     match disk.remove(path).await {
@@ -197,8 +197,8 @@ pub(crate) async fn empty_tombstone<D: Disk>(disk: &D, path: &Path) -> Result<()
     }
 }
 
-/// Removes the directory of a stream id with its tombstones, unless it holds or misses a partition.
-/// The caller makes sure that the engine never chooses this stream id again.
+/// Removes a stream's directory and its tombstones, unless it has a partition or one is missing.
+/// The caller ensures that the engine never reuses this stream id.
 pub(crate) async fn remove_stream<D: Disk>(
     disk: &D,
     data_directory: &Path,
@@ -209,10 +209,11 @@ pub(crate) async fn remove_stream<D: Disk>(
         Err(error) if error.is_missing() => return Ok(()),
         found => found?,
     };
-    // Without a tombstone it was emptied by an earlier release's deletion, or its partitions were
-    // lost.
+    // A directory without tombstones was either emptied by an earlier release's deletion, or has
+    // lost its partitions.
     if !found.partitions.is_empty()
-        || found.tombstones.is_empty() && may_miss_copy(disk, data_directory, stream).await?
+        || found.tombstones.is_empty()
+            && may_have_missing_replica(disk, data_directory, stream).await?
     {
         return Ok(());
     }
@@ -220,8 +221,8 @@ pub(crate) async fn remove_stream<D: Disk>(
         empty_tombstone(disk, &tombstone.path).await?;
     }
     match disk.remove_directory(&path).await {
-        // Only the link goes. Were its target emptied first, a crash would leave a link that looks
-        // broken.
+        // Remove only the link. If its target were emptied first, a crash would leave a link that
+        // looks broken.
         Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => {
             return unless_missing(disk.remove(&path).await);
         }
@@ -232,31 +233,32 @@ pub(crate) async fn remove_stream<D: Disk>(
         unless_missing(disk.remove_directory(&tombstone.path).await)?;
     }
     match disk.remove_directory(&path).await {
-        // It holds files that are not ours, or a partition that has just been created.
+        // The directory holds unrelated files, or a partition that was just created.
         Err(error) if error.source.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
         removed => unless_missing(removed),
     }
 }
 
-/// Tells whether a node's lists of copies may name a partition of `stream`. An operator brings a
-/// missing copy back into the directory of its stream, so that directory stays.
-async fn may_miss_copy<D: Disk>(
+/// Returns whether the node's replica lists may name a partition of `stream`. The stream's
+/// directory then stays, so that an operator can restore the missing replica into it.
+async fn may_have_missing_replica<D: Disk>(
     disk: &D,
     data_directory: &Path,
     stream: StreamId,
 ) -> Result<bool, DiskError> {
-    match listed_copies(disk, data_directory).await {
+    match listed_replicas(disk, data_directory).await {
         Ok(copies) => Ok(copies.keys().any(|id| id.stream == stream)),
-        Err(CopyListError::Unreadable { .. }) => Ok(true),
-        Err(CopyListError::Disk(error)) => Err(error),
+        Err(ReplicaListError::Unreadable { .. }) => Ok(true),
+        Err(ReplicaListError::Disk(error)) => Err(error),
     }
 }
 
-/// Accepts that a name is gone already: shards share the directory of a stream.
+/// Ignores a "not found" error. Shards share a stream's directory, so another shard may have
+/// removed it.
 pub(crate) fn unless_missing(outcome: Result<(), DiskError>) -> Result<(), DiskError> {
     outcome.or_else(|error| if error.is_missing() { Ok(()) } else { Err(error) })
 }
 
 fn parent_of(directory: &Path) -> &Path {
-    directory.parent().expect("a partition lies in the directory of its stream")
+    directory.parent().expect("a partition is in its stream's directory")
 }

@@ -1,4 +1,5 @@
-//! The in-memory side of the store for one partition. Its `pub(crate)` methods are the synchronous half of the boundary between the log and its storage.
+//! The in-memory side of the store for one partition. Its `pub(crate)` methods are the synchronous
+//! half of the boundary between the log and its storage.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -10,40 +11,40 @@ use crate::io::arena::Extent;
 use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
 use crate::partition::lifecycle::retention::SegmentSpan;
-use crate::partition::store::journal::backlog::Journaled;
-use crate::partition::store::segments::drop_plan::Shortening;
-use crate::partition::store::segments::open_segment::WrittenSegment;
+use crate::partition::store::journal::backlog::JournalBacklog;
+use crate::partition::store::segments::drop_plan::DropPlan;
+use crate::partition::store::segments::open_segment::WritableSegment;
 use crate::partition::store::segments::segment_set::SegmentSet;
-use crate::partition::store::write::buffer::Gather;
+use crate::partition::store::write::buffer::WriteBuffer;
 use crate::partition::store::write::group::GroupEnd;
 use crate::partition::store::write::in_flight::InFlight;
 use crate::partition::write::batch::{AppendBatch, ReservedBatch};
 use crate::replica::LogPoint;
 use crate::segment::{ReservedWrite, SegmentWriter};
 
-/// What a segment is made for.
+/// Why a segment is being created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// What is appended, or will be.
+    /// For current or future appends.
     Appends,
-    /// The marker of an epoch that is about to be taken up: the reserve is for that, too.
+    /// For the marker of an epoch that is being activated, which may use the disk reserve.
     Marker,
 }
 
-/// A segment without groups that is too short for the first one.
+/// An empty segment that is too small for its first group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ShortSegment {
     pub(crate) segment: SegmentId,
-    pub(crate) room_end: Position,
+    pub(crate) allocated_end: Position,
     pub(crate) needed_end: Position,
 }
 
 /// Where the entries of one partition are: buffered, in flight, in the journal or in segments.
 #[derive(Debug)]
 pub(crate) struct LogStore<D: Disk> {
-    pub(super) gather: Gather,
+    pub(super) buffer: WriteBuffer,
     pub(super) in_flight: InFlight<GroupEnd>,
-    pub(super) journaled: Journaled,
+    pub(super) journaled: JournalBacklog,
     pub(super) tail: TailCache,
     pub(super) segments: SegmentSet<D>,
     /// Everything below this offset is durable in segments.
@@ -52,21 +53,21 @@ pub(crate) struct LogStore<D: Disk> {
 
 /// The smallest buffer that holds a batch of `batch_bytes`.
 pub(crate) fn buffer_bytes_min(batch_bytes: usize) -> usize {
-    Gather::room_least(batch_bytes)
+    WriteBuffer::extent_bytes_min(batch_bytes)
 }
 
 /// The longest batch that a buffer of `buffer_bytes` holds.
 pub(crate) fn batch_bytes_fitting(buffer_bytes: usize) -> usize {
-    Gather::longest_in(buffer_bytes)
+    WriteBuffer::largest_batch_in(buffer_bytes)
 }
 
 impl<D: Disk> LogStore<D> {
     /// The store of a log that ends at `end`, all of it in `segments`.
     pub(super) fn new(segments: SegmentSet<D>, end: LogPoint) -> LogStore<D> {
         LogStore {
-            gather: Gather::default(),
+            buffer: WriteBuffer::default(),
             in_flight: InFlight::default(),
-            journaled: Journaled::default(),
+            journaled: JournalBacklog::default(),
             tail: TailCache::starting_at(end),
             segments,
             stored: end.end,
@@ -75,65 +76,67 @@ impl<D: Disk> LogStore<D> {
 
     /// The bytes that have offsets and have not been submitted to the disk.
     pub(crate) fn buffered_bytes(&self) -> usize {
-        self.gather.bytes()
+        self.buffer.bytes()
     }
 
-    /// The size of the buffer to open before a batch of `batch_bytes`; `None` if it fits into the open one.
+    /// The size of the buffer to open before a batch of `batch_bytes`; `None` if it fits into the
+    /// open one.
     pub(crate) fn buffer_needed(&self, batch_bytes: usize) -> Option<usize> {
-        self.gather.room_needed(batch_bytes)
+        self.buffer.extent_bytes_needed(batch_bytes)
     }
 
     /// Opens a buffer for the entries from `base_offset` on.
     pub(crate) fn open_buffer(&mut self, extent: Extent, base_offset: Offset) {
-        self.gather.open(extent, base_offset);
+        self.buffer.open(extent, base_offset);
     }
 
     /// Copies a batch into the open buffer.
     pub(crate) fn push(&mut self, batch: &AppendBatch, stamp: &BatchStamp) {
-        self.gather.push(batch, stamp);
+        self.buffer.push(batch, stamp);
     }
 
     /// Adds a batch without a copy: its memory becomes the open buffer.
     pub(crate) fn push_in_place(&mut self, batch: ReservedBatch, stamp: &BatchStamp) {
-        self.gather.take_in(batch, stamp);
+        self.buffer.push_in_place(batch, stamp);
     }
 
     /// Copies an entry of another replica into the open buffer.
     pub(crate) fn push_entry(&mut self, entry: &[u8], header: &BatchHeader) {
-        self.gather.push_stored(entry, header);
+        self.buffer.push_replicated(entry, header);
     }
 
     /// Writes the marker of an epoch into the open buffer.
     pub(crate) fn push_marker(&mut self, descriptor: &[u8], stamp: &BatchStamp) {
-        self.gather.push_marker(descriptor, stamp);
+        self.buffer.push_marker(descriptor, stamp);
     }
 
-    /// Tells whether disk space is allocated for everything buffered and one more batch. An append therefore meets a full disk before it gets an offset, never after.
+    /// Tells whether disk space is allocated for everything buffered and one more batch. An append
+    /// therefore meets a full disk before it gets an offset, never after.
     pub(crate) fn has_room(&self, batch_bytes: usize) -> bool {
         let Some(active) = self.segments.active() else { return false };
         let journaled = self.journaled.padded_bytes();
-        let needed = (self.gather.padded_bytes_with(batch_bytes) + journaled) as u64;
+        let needed = (self.buffer.padded_bytes_with(batch_bytes) + journaled) as u64;
         let point = active.writer.point();
         let left = active.writer.file_bytes().saturating_sub(point.position.0);
-        // Alone in front of a segment a batch may be longer than that was made.
+        // A batch that is alone in a segment's first group may exceed the segment's planned size.
         let end = self.is_next_first().then(|| first_end(batch_bytes));
-        let fits_first = |room_end: Position| end.is_some_and(|end| end <= room_end);
-        if needed <= left || (point.group == 0 && fits_first(active.room_end)) {
+        let fits_first = |allocated_end: Position| end.is_some_and(|end| end <= allocated_end);
+        if needed <= left || (point.group == 0 && fits_first(active.allocated_end)) {
             return true;
         }
         self.segments.next().is_some_and(|next| {
             let room = next.made.file_bytes.saturating_sub(FIRST_GROUP_POSITION.0);
-            next.is_checkpointed && (needed <= room || fits_first(next.room_end))
+            next.is_checkpointed && (needed <= room || fits_first(next.allocated_end))
         })
     }
 
     /// Asks the store to allocate space for a batch that waits.
-    pub(crate) fn want_room(&mut self, batch_bytes: usize) {
-        self.segments.want_room(batch_bytes);
+    pub(crate) fn want_space(&mut self, batch_bytes: usize) {
+        self.segments.want_space(batch_bytes);
     }
 
-    pub(crate) fn forget_wanted_room(&mut self) {
-        self.segments.forget_wanted_room();
+    pub(crate) fn forget_wanted_space(&mut self) {
+        self.segments.forget_wanted_space();
     }
 
     /// Returns how far completed writes make the log durable beyond `durable`.
@@ -143,7 +146,7 @@ impl<D: Disk> LogStore<D> {
 
     /// Tells whether every entry is durable in its final place and no file is changing.
     pub(crate) fn is_drained(&self) -> bool {
-        self.gather.is_empty()
+        self.buffer.is_empty()
             && self.in_flight.is_empty()
             && self.journaled.is_empty()
             && !self.segments.is_rolling()
@@ -199,7 +202,8 @@ impl<D: Disk> LogStore<D> {
 
     /// Gives a group its place in the active segment.
     pub(super) fn frame(&mut self, extent: &mut Extent, filled_bytes: usize) -> ReservedWrite {
-        // What is durable by the journal alone does not count: the walk finds it elsewhere.
+        // The mark excludes groups that are durable only in the journal: the recovery scan does not
+        // find them in a segment.
         self.segments.frame(extent, filled_bytes, self.stored)
     }
 
@@ -213,16 +217,17 @@ impl<D: Disk> LogStore<D> {
         Some(end)
     }
 
-    /// Applies a durable truncation or reset to a drained log that then ends at `end`. Returns the dropped segments.
-    pub(super) fn drop_suffix(&mut self, plan: &Shortening, end: Offset) -> Vec<ClosedSegment> {
+    /// Applies a durable truncation or reset to a drained log that then ends at `end`. Returns the
+    /// dropped segments.
+    pub(super) fn drop_suffix(&mut self, plan: &DropPlan, end: Offset) -> Vec<ClosedSegment> {
         assert!(self.in_flight.is_empty(), "the log must be drained");
         self.stored = end;
         self.segments.shorten(plan, self.segments.closed().len())
     }
 
     /// The bytes that the active segment holds or is about to hold.
-    pub(super) fn filled_bytes(&self, active: &WrittenSegment<D>) -> u64 {
-        let coming = self.gather.bytes() + self.journaled.unstored_bytes();
+    pub(super) fn filled_bytes(&self, active: &WritableSegment<D>) -> u64 {
+        let coming = self.buffer.bytes() + self.journaled.journal_only_bytes();
         active.writer.point().position.0 + coming as u64
     }
 
@@ -233,22 +238,24 @@ impl<D: Disk> LogStore<D> {
             return None;
         }
         let active = self.segments.active()?;
-        let (segment, room_end) = match self.segments.next() {
-            _ if active.writer.point().group == 0 => (active.writer.segment(), active.room_end),
-            Some(next) if next.is_checkpointed => (next.made.segment, next.room_end),
+        let (segment, allocated_end) = match self.segments.next() {
+            _ if active.writer.point().group == 0 => {
+                (active.writer.segment(), active.allocated_end)
+            }
+            Some(next) if next.is_checkpointed => (next.made.segment, next.allocated_end),
             _ => return None,
         };
         let needed_end = first_end(wanted_bytes);
-        (room_end < needed_end).then_some(ShortSegment { segment, room_end, needed_end })
+        (allocated_end < needed_end).then_some(ShortSegment { segment, allocated_end, needed_end })
     }
 
     /// Tells whether the next batch would be the next thing written to a segment.
     fn is_next_first(&self) -> bool {
-        self.gather.is_empty() && !self.journaled.has_unstored()
+        self.buffer.is_empty() && !self.journaled.has_journal_only()
     }
 }
 
 /// Where the first group of a segment ends if it holds one batch.
 fn first_end(batch_bytes: usize) -> Position {
-    FIRST_GROUP_POSITION.plus(Gather::room_least(batch_bytes) as u64)
+    FIRST_GROUP_POSITION.plus(WriteBuffer::extent_bytes_min(batch_bytes) as u64)
 }

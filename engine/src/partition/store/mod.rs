@@ -1,18 +1,21 @@
 //! The storage of a log: the journal, segments and checkpoints, with their recovery and repair.
 //!
-//! Code outside this folder does not know where the bytes of an entry are. The submodules are private, and a method is `pub(crate)` only if it is part of the boundary:
+//! Code outside this folder does not know where the bytes of an entry are. The submodules are
+//! private, and a method is `pub(crate)` only if it is part of the boundary:
 //!
 //! | the log asks to | by |
 //! |---|---|
-//! | reserve space | `LogStore::{has_room, want_room}`, `allocate_if_due` |
+//! | reserve space | `LogStore::{has_room, want_space}`, `allocate_if_due` |
 //! | buffer an entry | `LogStore::{open_buffer, push, push_entry, push_marker}` |
 //! | write what is buffered | `submit` |
-//! | read | `LogStore::cache`, `read_cold`, `read_for_replica`, `offset_at`, `map_source` |
+//! | read | `LogStore::cache`, `read_from_disk`, `read_for_replica`, `offset_at`, `map_source` |
 //! | make its state durable | `persist_state`, `persist_promise`, `persist_start`, `persist_close` |
 //! | drop records | `roll_locked`, `persist_{trim, truncation, reset}`, then `free` |
 //! | start and end | `create`, `open`, `open_store`, `stop_store`, `close_files`, `delete_files` |
 //!
-//! The store calls back with `note_durable` and `answer` when entries are durable, `note_promise` when a promise is, `resume` when it has space again, `refuse_for_room` when the disk is full, and `stop` after a disk error.
+//! The store calls back with `note_durable` and `commit_and_acknowledge` when entries are durable,
+//! `apply_promise` when a promise is, `resume` when it has space again, `reject_for_disk_full` when
+//! the disk is full, and `stop` after a disk error.
 
 mod checkpoint;
 pub(super) mod files;
@@ -29,7 +32,7 @@ mod write;
 
 // The shard and the offline tools open, list and remove partitions with these.
 pub(crate) use checkpoint::file::{CHECKPOINT, OpenLogError, replace_file};
-pub(crate) use checkpoint::promise_batch::SHARED_PROMISES_MIN;
+pub(crate) use checkpoint::promise_batch::BATCHED_PROMISES_MIN;
 pub(crate) use layout::{STREAMS, list_streams, partition_directory, remove_stream};
 pub(crate) use read::disk_read::segment_read_error;
 pub(crate) use read::map::MapSource;

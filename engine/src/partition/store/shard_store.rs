@@ -11,21 +11,21 @@ use crate::id::JournalId;
 use crate::io::disk::Disk;
 use crate::io::runtime::Runtime;
 use crate::journal::{Journal, Replay};
-use crate::partition::store::checkpoint::promise_queue::Ledgers;
-use crate::partition::store::journal::write_back_queue::Storing;
+use crate::partition::store::checkpoint::promise_queue::PromiseBatches;
+use crate::partition::store::journal::write_back_queue::WriteBack;
 use crate::partition::store::segments::allocator::SegmentAllocator;
-use crate::partition::store::write::work::Work;
+use crate::partition::store::write::work::WriteWork;
 use crate::resources::{FileCleaner, Gauge, GaugeGuard, JournalWriter, SharedSyncs, TaskPool};
 
-/// The share of the arena that frames of the journal may take: one in this many.
+/// The fraction (1/n) of the arena that journal frames may use.
 const JOURNAL_MEMORY_SHARE: usize = 4;
 
 /// The shard-wide state of the store. `L` is the type of a partition's log.
 pub(crate) struct ShardStore<D: Disk, L> {
     pub(super) journal: JournalWriter<D, L>,
-    pub(super) storing: Storing<D, L>,
-    pub(super) tasks: TaskPool<Work<D, L>>,
-    pub(super) ledgers: Ledgers<L>,
+    pub(super) write_back: WriteBack<D, L>,
+    pub(super) tasks: TaskPool<WriteWork<D, L>>,
+    pub(super) promise_batches: PromiseBatches<L>,
     pub(super) syncs: SharedSyncs<D>,
     pub(super) cleaner: Rc<FileCleaner<D>>,
     pub(super) allocator: SegmentAllocator,
@@ -53,9 +53,9 @@ impl<D: Disk, L> ShardStore<D, L> {
         let memory_bytes = disk.arena().capacity_bytes() / JOURNAL_MEMORY_SHARE;
         ShardStore {
             journal: JournalWriter::new(Journal::new(journal, journal_bytes, memory_bytes)),
-            storing: Storing::default(),
+            write_back: WriteBack::default(),
             tasks: TaskPool::default(),
-            ledgers: Ledgers::default(),
+            promise_batches: PromiseBatches::default(),
             syncs: SharedSyncs::new(disk.clone()),
             cleaner: FileCleaner::new(disk.clone(), runtime),
             allocator: SegmentAllocator::default(),
@@ -73,9 +73,10 @@ impl<D: Disk, L> ShardStore<D, L> {
         &self.cleaner
     }
 
-    /// Counts a partition that activates an epoch. Many such partitions share one write for their promises.
+    /// Counts a partition that activates an epoch. Many such partitions share one write for their
+    /// promises.
     pub(crate) fn count_activation(&self) -> GaugeGuard<'_> {
-        self.ledgers.activating().enter()
+        self.promise_batches.activating().enter()
     }
 
     /// Tells whether a write is in flight that is short enough to poll for.

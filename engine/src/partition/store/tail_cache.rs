@@ -1,7 +1,8 @@
-//! The groups of a partition that are still in memory: what tail readers are served from, without a copy.
+//! The tail cache: a partition's newest groups, from which tail readers and followers are served
+//! without a copy.
 //!
-//! Holds one contiguous run of groups that ends at the log end. A group leaves only when it is durable, so
-//! every offset is in here or on disk at every instant (SCENARIOS L11).
+//! It holds a contiguous range of submitted groups. A group is evicted only when it is durable in a
+//! segment, so every offset is always here or on disk (scenario L11 in `docs/TESTING.md`).
 
 use std::cell::OnceCell;
 use std::collections::VecDeque;
@@ -12,21 +13,22 @@ use crate::format::{BatchHeader, BatchKind, StoredBatch};
 use crate::id::{Epoch, Offset};
 use crate::io::arena::SharedExtent;
 use crate::io::clock::WallTime;
-use crate::partition::replication::entries::{Piece, position_behind};
+use crate::partition::replication::entries::{EntryChunk, position_after};
 use crate::replica::LogPoint;
 use crate::replica::message::Entries;
 use crate::segment::Sharing;
 
-/// The batches of one group, of a segment or of the journal.
+/// The batches of one group that was submitted to a segment or to the journal.
 #[derive(Clone, Debug)]
 struct CachedGroup {
     base_offset: Offset,
     next_offset: Offset,
-    /// Of the last entry.
+    /// The epoch of the last entry.
     epoch: Epoch,
     /// Whole batches, back to back.
     batches: SharedExtent,
-    /// The same, once somebody has read them: that costs an allocation, an append none.
+    /// The same batches as `Bytes`, created on the first read so that appends do not pay for the
+    /// allocation.
     bytes: OnceCell<Bytes>,
 }
 
@@ -45,15 +47,15 @@ impl CachedGroup {
     }
 }
 
-/// The run of groups in memory.
+/// One partition's cached groups, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct TailCache {
-    /// In front of the first group.
+    /// The point before the first group.
     start: LogPoint,
     groups: VecDeque<CachedGroup>,
 }
 
-/// What a look into the cache found.
+/// The result of a tail cache read.
 #[derive(Debug, Default)]
 pub(crate) struct CachedRead {
     pub(crate) batches: Vec<StoredBatch>,
@@ -61,29 +63,30 @@ pub(crate) struct CachedRead {
 }
 
 impl TailCache {
-    /// An empty one of a log that ends at `point`.
+    /// Creates an empty cache for a log that ends at `point`.
     pub(crate) fn starting_at(point: LogPoint) -> TailCache {
         TailCache { start: point, groups: VecDeque::new() }
     }
 
-    /// Tells whether everything behind `point` is in memory.
+    /// Returns whether the cache has every submitted entry after `point`.
     pub(crate) fn reaches(&self, point: LogPoint) -> bool {
         self.start <= point
     }
 
-    /// The entries behind `point`, for another replica: whole groups, at least one, but none behind `until`. `None`
-    /// when memory does not reach back that far. They begin with the batch that holds the point, if one does.
+    /// Returns the entries after `point` for another replica: whole groups up to `bytes_max`, at
+    /// least one, and nothing after `until`. If `point` is inside a batch, they start with that
+    /// batch. Returns `None` if the cache does not reach back to `point`.
     pub(crate) fn after(
         &self,
         point: LogPoint,
         until: Option<LogPoint>,
         bytes_max: usize,
-    ) -> Option<Piece> {
+    ) -> Option<EntryChunk> {
         if !self.reaches(point) {
             return None;
         }
-        let mut piece =
-            Piece { entries: Entries { before: point, parts: Vec::new() }, after: point };
+        let mut chunk =
+            EntryChunk { entries: Entries { before: point, parts: Vec::new() }, after: point };
         let first = self.groups.partition_point(|group| group.after() <= point);
         let mut before = match first.checked_sub(1) {
             Some(last) => self.groups[last].after(),
@@ -91,46 +94,48 @@ impl TailCache {
         };
         let mut taken_bytes = 0;
         for group in self.groups.range(first..) {
-            let is_over = until.is_some_and(|until| piece.after >= until);
+            let is_over = until.is_some_and(|until| chunk.after >= until);
             if is_over || (taken_bytes > 0 && taken_bytes + group.batches.len() > bytes_max) {
                 break;
             }
             let bytes = group.bytes();
-            let start = if before < point { position_behind(bytes, point) } else { 0 };
+            let start = if before < point { position_after(bytes, point) } else { 0 };
             if before < point {
-                let first = BatchHeader::decode(&bytes[start..]).expect("we wrote this group");
-                let before = &mut piece.entries.before;
+                let first =
+                    BatchHeader::decode(&bytes[start..]).expect("this process wrote this group");
+                let before = &mut chunk.entries.before;
                 before.end = before.end.min(first.stamp.base_offset);
             }
             let (end, after) = match until.filter(|until| *until < group.after()) {
-                Some(until) => (position_behind(bytes, until), until),
+                Some(until) => (position_after(bytes, until), until),
                 None => (bytes.len(), group.after()),
             };
             taken_bytes += end - start;
-            piece.entries.parts.push(bytes.slice(start..end));
-            piece.after = after;
+            chunk.entries.parts.push(bytes.slice(start..end));
+            chunk.after = after;
             before = group.after();
         }
-        Some(piece)
+        Some(chunk)
     }
 
     /// Adds the batches of a group that was just framed.
     ///
     /// # Panics
     ///
-    /// If it does not go on from the last one.
+    /// If the group does not directly follow the last one.
     pub(crate) fn push(&mut self, base_offset: Offset, after: LogPoint, batches: SharedExtent) {
         if let Some(last) = self.groups.back() {
-            assert!(last.next_offset == base_offset, "groups in memory follow each other");
+            assert!(last.next_offset == base_offset, "cached groups are contiguous");
         }
         self.groups.push_back(CachedGroup::new(base_offset, after, batches));
     }
 
-    /// Puts one group in the place of those that hold the same batches from `base_offset` to `after`.
+    /// Replaces the cached groups from `base_offset` to `after` with one group that holds the same
+    /// batches.
     ///
     /// # Panics
     ///
-    /// If there are none.
+    /// If those groups are not in the cache.
     pub(crate) fn replace(&mut self, base_offset: Offset, after: LogPoint, batches: SharedExtent) {
         let first = self.groups.partition_point(|group| group.next_offset <= base_offset);
         let end = self.groups.partition_point(|group| group.next_offset <= after.end);
@@ -139,13 +144,14 @@ impl TailCache {
         self.groups[first] = CachedGroup::new(base_offset, after, batches);
     }
 
-    /// Takes away what lies at or above `end`, where a group starts or the last one ends.
+    /// Drops the groups at or above `end`, which must be a group boundary.
     pub(crate) fn truncate(&mut self, end: Offset) {
         let kept = self.groups.partition_point(|group| group.next_offset <= end);
         self.groups.truncate(kept);
     }
 
-    /// Lets go of the oldest groups up to `point`, as far as segments hold them: up to `stored`.
+    /// Evicts the oldest groups up to `point`, but not beyond `stored`, the end of what is durable
+    /// in segments.
     pub(crate) fn forget_until(&mut self, point: LogPoint, stored: Offset) {
         let goes = |group: &mut CachedGroup| group.after() <= point && group.next_offset <= stored;
         while let Some(group) = self.groups.pop_front_if(goes) {
@@ -153,24 +159,25 @@ impl TailCache {
         }
     }
 
-    /// Lets go of everything, of a log that ends at `point` now.
+    /// Empties the cache of a log that now ends at `point`.
     pub(crate) fn restart(&mut self, point: LogPoint) {
         self.groups.clear();
         self.start = point;
     }
 
-    /// The first offset in memory; `None` when nothing is.
+    /// The first cached offset, or `None` if the cache is empty.
     pub(crate) fn start(&self) -> Option<Offset> {
         self.groups.front().map(|group| group.base_offset)
     }
 
-    /// The first batch of records that ends behind `from` and was appended at or after `time`.
+    /// Returns the base offset of the first record batch that ends after `from` and was appended at
+    /// or after `time`.
     pub(crate) fn find_time(&self, from: Offset, time: WallTime) -> Option<Offset> {
         let first = self.groups.partition_point(|group| group.next_offset <= from);
         for group in self.groups.range(first..) {
             let mut bytes = group.batches.as_slice();
             while !bytes.is_empty() {
-                let header = BatchHeader::decode(bytes).expect("we wrote this group");
+                let header = BatchHeader::decode(bytes).expect("this process wrote this group");
                 let is_wanted = header.kind == BatchKind::Records
                     && header.next_offset() > from
                     && header.stamp.append_time >= time;
@@ -183,8 +190,8 @@ impl TailCache {
         None
     }
 
-    /// Collects batches of records from the one that holds `from` up to `end`, at most `bytes_max` but at
-    /// least one. `from` must be at or above [`start`](Self::start).
+    /// Collects the record batches from the one that contains `from` up to `end`, limited to
+    /// `bytes_max` but at least one. `from` must be at or above [`start`](Self::start).
     pub(crate) fn read(
         &self,
         from: Offset,
@@ -206,7 +213,8 @@ impl TailCache {
             let mut at = 0;
             while at < bytes.len() {
                 let rest = bytes.slice(at..);
-                let batch = StoredBatch::decode_trusted(&rest).expect("we wrote this group");
+                let batch =
+                    StoredBatch::decode_trusted(&rest).expect("this process wrote this group");
                 at += batch.bytes().len();
                 if batch.is_marker() || batch.next_offset() <= from {
                     continue;

@@ -1,6 +1,8 @@
 //! Turns durable writes and follower reports into watermarks and acknowledgements.
 //!
-//! An append is acknowledged here and nowhere else, except an `Accepted` one under no backpressure. The gate is checked again first, with a fresh clock: the epoch or the lease may have ended while the write was in flight.
+//! An append is acknowledged here and nowhere else, except an `Accepted` one under no backpressure.
+//! The gate is checked again first, with a fresh clock: the epoch or the lease may have ended while
+//! the write was in flight.
 
 use std::cell::RefMut;
 use std::rc::Rc;
@@ -16,8 +18,9 @@ use crate::replica::LogPoint;
 use crate::replica::rules::Rule;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Moves the watermarks over what the journal has made durable too, and answers whom that concerns.
-    pub(crate) fn answer(
+    /// Advances the durable end over durable journal frames, advances the high watermark according
+    /// to the replica's role, acknowledges appends and wakes tail readers.
+    pub(crate) fn commit_and_acknowledge(
         self: &Rc<Self>,
         mut state: RefMut<'_, LogState<D>>,
         committed_before: Offset,
@@ -29,10 +32,10 @@ impl<D: Disk> PartitionLog<D> {
         if state.role.is_leader() {
             self.commit_by_quorum(&mut state);
         } else if state.role.follower().is_some() {
-            self.settle_following(&mut state);
+            self.commit_and_report(&mut state);
         }
 
-        // Before the answers: who has one finds it in the watermarks.
+        // Publish first, so that a caller with an acknowledgement sees its batch in the watermarks.
         self.status.watermarks.publish(state.sequencer.watermarks());
         self.acknowledge(&mut state);
         let has_moved = state.sequencer.watermarks().committed > committed_before;
@@ -43,10 +46,12 @@ impl<D: Disk> PartitionLog<D> {
         self.context.memory.keep_tail_budget();
     }
 
-    /// Records that the store has made the log durable up to `point`. A sole replica commits it at once.
+    /// Records that the store has made the log durable up to `point`. A sole replica commits it at
+    /// once.
     pub(crate) fn note_durable(&self, state: &mut LogState<D>, point: LogPoint) {
         state.sequencer.mark_durable(point);
-        // A group of an epoch that has ended is committed by the marker of the next one, not by itself.
+        // A sole replica commits what is durable, but only in its current epoch. A group from an
+        // ended epoch is committed by the next epoch's marker.
         let is_current = state.fence.promised() <= point.epoch && state.role.owns(point.epoch);
         if is_current && is_sole(&self.context, state.fence.descriptor()) {
             state.sequencer.commit(state.sequencer.durable_point());
@@ -54,34 +59,41 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Answers the appends that are durable now, if the gate, asked with a fresh clock, still lets us.
+    /// Acknowledges every append that has reached its requested durability.
+    ///
+    /// The gate is checked again with a fresh clock reading. If this node has been fenced or its
+    /// lease has expired, the append fails with [`AppendError::Unknown`] instead.
     fn acknowledge(&self, state: &mut LogState<D>) {
         let Watermarks { durable, committed, .. } = state.sequencer.watermarks();
         let promised = state.fence.promised();
-        let mut judge = self.judge_once(state);
+        let mut check_gate = self.cached_gate_check(state);
         while let Some(ack) = state.pipeline.pop_ack(AckAt::Durable, durable) {
-            self.settle(ack, &mut judge, promised);
+            self.send_ack(ack, &mut check_gate, promised);
         }
         while let Some(ack) = state.pipeline.pop_ack(AckAt::Quorum, committed) {
-            self.settle(ack, &mut judge, promised);
+            self.send_ack(ack, &mut check_gate, promised);
         }
     }
 
-    /// Answers the accepted appends that waited for less to be gathered, if the gate still lets us.
+    /// Acknowledges the `Accepted` appends that backpressure delayed, once the write buffer has
+    /// shrunk. The gate is checked again.
     pub(crate) fn acknowledge_accepted(&self) {
         let mut state = self.state.borrow_mut();
-        if state.pipeline.acks(AckAt::Accepted) == 0 || self.is_ahead(&state) {
+        if state.pipeline.acks(AckAt::Accepted) == 0 || self.is_backpressured(&state) {
             return;
         }
-        let mut judge = self.judge_once(&state);
+        let mut check_gate = self.cached_gate_check(&state);
         let promised = state.fence.promised();
         while let Some(ack) = state.pipeline.pop_ack(AckAt::Accepted, Offset(u64::MAX)) {
-            self.settle(ack, &mut judge, promised);
+            self.send_ack(ack, &mut check_gate, promised);
         }
     }
 
-    /// The gate's answer for each epoch, asked once.
-    fn judge_once(&self, state: &LogState<D>) -> impl FnMut(Epoch) -> Result<(), Shut> + use<D> {
+    /// Returns a gate check for acknowledgements that caches its result per epoch.
+    fn cached_gate_check(
+        &self,
+        state: &LogState<D>,
+    ) -> impl FnMut(Epoch) -> Result<(), Shut> + use<D> {
         let standing = self.standing(state);
         let context = self.context.clone();
         let mut judged: Option<(Epoch, Result<(), Shut>)> = None;
@@ -99,14 +111,14 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    fn settle(
+    fn send_ack(
         &self,
         ack: PendingAck,
-        judge: &mut impl FnMut(Epoch) -> Result<(), Shut>,
+        check_gate: &mut impl FnMut(Epoch) -> Result<(), Shut>,
         promised: Epoch,
     ) {
-        self.uncount_appends(1);
-        let answer = match judge(ack.appended.epoch) {
+        self.sub_appends_in_flight(1);
+        let answer = match check_gate(ack.appended.epoch) {
             Ok(()) => {
                 self.context.counters.acknowledged.add(1);
                 Ok(ack.appended)
@@ -119,11 +131,12 @@ impl<D: Disk> PartitionLog<D> {
         ack.reply.send(answer);
     }
 
-    /// Answers the appends in these queues with an unknown outcome: they have offsets and may survive.
+    /// Answers the appends in these queues with an unknown outcome: they have offsets and may
+    /// survive.
     pub(crate) fn fail_acks(&self, queues: &[AckAt], reason: &UnknownReason) {
         for at in queues {
             let acks = self.state.borrow_mut().pipeline.take_acks(*at);
-            self.uncount_appends(acks.len());
+            self.sub_appends_in_flight(acks.len());
             for ack in acks {
                 let error = unknown(&ack, reason.clone());
                 ack.reply.send(Err(error));

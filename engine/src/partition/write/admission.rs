@@ -1,10 +1,13 @@
-//! Whether an append is admitted, waits or is refused: the gate, the limits and its producer, all before it gets an offset.
+//! Admission control: decides whether an append is admitted, queued or rejected.
+//!
+//! All checks run before the batch gets an offset: the gate (which rejects a stale owner), the
+//! backpressure limits, producer idempotence and the expected offset.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use super::batch::AppendBatch;
-use super::pipeline::{AckAt, AppendReply, PendingAck, WaitingAppend};
+use super::pipeline::{AckAt, AppendReply, PendingAck, QueuedAppend};
 use crate::format::{BATCH_BYTES_MAX, GROUP_HEADER_BYTES, ProducerEntry};
 use crate::id::Epoch;
 use crate::io::disk::Disk;
@@ -13,28 +16,31 @@ use crate::partition::fencing::authority::Shut;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::resources::LIMIT_RETRY_AFTER;
 
-/// How long a caller that met an epoch about to begin should wait: a few writes and messages.
+/// The retry delay while an epoch is starting: the time of a few writes and round trips.
 const READY_RETRY_AFTER: Duration = Duration::from_millis(5);
 
-/// Bytes gathered and not submitted from which an append that needs not be durable is answered later, when less waits:
-/// whoever keeps some appends in flight is then slowed to what the device takes, and not refused at the limit.
+/// The write buffer size above which [`Durability::Accepted`] appends are acknowledged late, once
+/// the buffer has shrunk. This backpressure slows a caller with a bounded window to the speed of
+/// the device, instead of rejecting it at the limit.
 ///
-/// Enough to keep the device busy while an answer finds its caller. Source: docs/BENCHMARKS.md, "not synced".
-const ACCEPTED_AHEAD_BYTES: usize = 2 << 20;
+/// The value keeps the device busy while an acknowledgement travels to its caller. Source:
+/// `docs/design/journal.md`.
+const ACCEPTED_BACKPRESSURE_BYTES: usize = 2 << 20;
 
-/// The share of a shard's memory that may be gathered so, where that is less.
+/// Caps that threshold at this fraction (1/n) of the shard's arena.
 const ACCEPTED_ARENA_SHARE: usize = 16;
 
-/// When a batch that may be appended gets its offset.
+/// When an acceptable batch gets its offset.
 pub(crate) enum Admission {
     Now,
-    /// Once the log has started, a change is done, or there is a segment for it.
-    Waits,
+    /// The batch is queued until the log has started, a pause has ended, or a segment has space for
+    /// it.
+    Queued,
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Checks everything that can refuse a batch before it gets an offset.
-    pub(crate) fn judge(&self, batch: &AppendBatch) -> Result<Admission, AppendError> {
+    /// Checks the log's state, the batch size, the gate and the backpressure limits.
+    pub(crate) fn check_admission(&self, batch: &AppendBatch) -> Result<Admission, AppendError> {
         let state = self.state.borrow();
         let limits = &self.context.limits;
         state.lifecycle.check_open()?;
@@ -45,7 +51,8 @@ impl<D: Disk> PartitionLog<D> {
         if batch.bytes() > bytes_max {
             return Err(AppendError::BatchTooLarge { bytes: batch.bytes(), bytes_max });
         }
-        // A standalone log takes up its epoch by its start, so before that there is none to ask about.
+        // A standalone log activates its epoch when it starts, so there may be no epoch to check
+        // yet.
         if !self.context.is_standalone() {
             self.check_gate(&state)?;
         }
@@ -57,11 +64,11 @@ impl<D: Disk> PartitionLog<D> {
         {
             return Ok(Admission::Now);
         }
-        if let Some(no_room) = state.lifecycle.no_room() {
+        if let Some(no_space) = state.lifecycle.no_space() {
             return Err(AppendError::DiskFull {
-                path: no_room.path.clone(),
-                available_bytes: no_room.available_bytes,
-                needed_bytes: no_room.needed_bytes,
+                path: no_space.path.clone(),
+                available_bytes: no_space.available_bytes,
+                needed_bytes: no_space.needed_bytes,
             });
         }
         let gathered = state.store.buffered_bytes() + state.pipeline.waiting_bytes();
@@ -70,16 +77,21 @@ impl<D: Disk> PartitionLog<D> {
         {
             return Err(AppendError::Busy { retry_after: LIMIT_RETRY_AFTER });
         }
-        Ok(Admission::Waits)
+        Ok(Admission::Queued)
     }
 
-    /// The longest batch this partition can take: it must fit into memory beside what serves readers.
+    /// The largest batch that this partition accepts: at most a quarter of the arena, which also
+    /// has to hold the read caches.
     pub(crate) fn batch_bytes_max(&self) -> usize {
         let arena = self.context.disk.arena().capacity_bytes() / 4;
         BATCH_BYTES_MAX.min(arena.saturating_sub(GROUP_HEADER_BYTES))
     }
 
-    /// Asks the gate; a partition without an epoch of this run may still become one by its start.
+    /// Checks that this node owns the partition, and returns the epoch to append in.
+    ///
+    /// This is where a stale owner's appends are rejected: when a higher epoch has been promised,
+    /// or the lease has expired under `fail-closed`. The gate is checked again before the
+    /// acknowledgement.
     pub(crate) fn check_gate(&self, state: &LogState<D>) -> Result<Epoch, AppendError> {
         let lease = || self.context.gate.lease.state_at(self.context.admission_clock.now());
         let admitted = self.standing(state).admit(lease).map_err(|shut| match shut {
@@ -87,7 +99,7 @@ impl<D: Disk> PartitionLog<D> {
             Shut::Fenced { promised } => AppendError::Fenced { promised },
             Shut::LeaseExpired { epoch } => AppendError::LeaseExpired { epoch },
         });
-        // Elected is not ready (`PROTOCOL.md` 10).
+        // An elected owner serves only once its marker is committed (`PROTOCOL.md` 10).
         match state.role.reconciliation().is_some()
             || (admitted.is_ok() && state.role.awaits_quorum())
         {
@@ -96,16 +108,17 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Tells whether so much has been gathered that answers to accepted appends wait for the device.
-    pub(crate) fn is_ahead(&self, state: &LogState<D>) -> bool {
+    /// Returns whether the write buffer is so full that `Accepted` acknowledgements are delayed.
+    pub(crate) fn is_backpressured(&self, state: &LogState<D>) -> bool {
         let arena = self.context.disk.arena().capacity_bytes();
         let limit = self.context.limits.gathered_bytes_max / 4;
         state.store.buffered_bytes()
-            > ACCEPTED_AHEAD_BYTES.min(limit).min(arena / ACCEPTED_ARENA_SHARE)
+            > ACCEPTED_BACKPRESSURE_BYTES.min(limit).min(arena / ACCEPTED_ARENA_SHARE)
     }
 
-    /// Answers a repeated append what its first try was answered, or will be: never earlier.
-    pub(crate) fn answer_repeated(
+    /// Acknowledges a duplicate append with the result of the original, once the original has the
+    /// requested durability.
+    pub(crate) fn acknowledge_duplicate(
         &self,
         state: &mut LogState<D>,
         first: &ProducerEntry,
@@ -114,7 +127,9 @@ impl<D: Disk> PartitionLog<D> {
     ) {
         let ProducerEntry { base_offset, records, epoch, append_time, .. } = *first;
         let appended = Appended { base_offset, records, epoch, append_time };
-        let end = base_offset.checked_add(u64::from(records)).expect("it was admitted");
+        let end = base_offset
+            .checked_add(u64::from(records))
+            .expect("the offset range was checked at admission");
         self.context.counters.repeated.add(1);
         let is_answered = match durability {
             Durability::Accepted => true,
@@ -127,11 +142,11 @@ impl<D: Disk> PartitionLog<D> {
         }
         let at = AckAt::of(durability, state.role.is_leader());
         state.pipeline.insert_ack(at, PendingAck { appended, end, reply });
-        self.count_append(1);
+        self.add_appends_in_flight(1);
     }
 
-    /// Admits what waited, in order, as far as there is room.
-    pub(crate) fn admit_waiting(self: &Rc<Self>) {
+    /// Admits queued appends in order, as long as the write buffer and the segments have space.
+    pub(crate) fn admit_queued(self: &Rc<Self>) {
         loop {
             let append = {
                 let mut state = self.state.borrow_mut();
@@ -142,35 +157,35 @@ impl<D: Disk> PartitionLog<D> {
                     return;
                 }
                 if !state.store.has_room(bytes) {
-                    state.store.want_room(bytes);
+                    state.store.want_space(bytes);
                     return;
                 }
                 state.pipeline.pop_waiting().expect("an append is waiting")
             };
-            self.uncount_appends(1);
-            let WaitingAppend { batch, options, reply } = append;
+            self.sub_appends_in_flight(1);
+            let QueuedAppend { batch, options, reply } = append;
             if let Err((error, reply)) = self.admit(batch, options, reply) {
                 reply.send(Err(error));
             }
         }
     }
 
-    /// Refuses what waited.
-    pub(crate) fn refuse_waiting(&self, error: &AppendError) {
+    /// Fails all queued appends with `error`.
+    pub(crate) fn reject_queued(&self, error: &AppendError) {
         let waiting = self.state.borrow_mut().pipeline.take_waiting();
-        self.uncount_appends(waiting.len());
+        self.sub_appends_in_flight(waiting.len());
         for append in waiting {
             append.reply.send(Err(error.clone()));
         }
     }
 
-    pub(crate) fn count_append(&self, count: usize) {
+    pub(crate) fn add_appends_in_flight(&self, count: usize) {
         let appends = &self.context.load.appends;
         appends.add(count);
         self.context.counters.appends_in_flight.set(appends.get() as u64);
     }
 
-    pub(crate) fn uncount_appends(&self, count: usize) {
+    pub(crate) fn sub_appends_in_flight(&self, count: usize) {
         let appends = &self.context.load.appends;
         appends.subtract(count);
         self.context.counters.appends_in_flight.set(appends.get() as u64);

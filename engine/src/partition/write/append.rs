@@ -1,12 +1,14 @@
-//! The path of an append through its partition: it gets its offset, is copied once into the store's buffer, and waits for its acknowledgement.
+//! The path of an append through its partition: it gets its offset, is copied once into the store's
+//! buffer, and waits for its acknowledgement.
 //!
-//! Nothing here locks or, in steady state, allocates. `admission` decides what is refused, and `acknowledge` sends the answer.
+//! Nothing here locks or, in steady state, allocates. `admission` decides what is refused, and
+//! `acknowledge` sends the answer.
 
 use std::rc::Rc;
 
 use super::admission::Admission;
 use super::batch::AppendBatch;
-use super::pipeline::{AckAt, AppendReply, PendingAck, WaitingAppend};
+use super::pipeline::{AckAt, AppendReply, PendingAck, QueuedAppend};
 use crate::format::BatchStamp;
 use crate::io::arena::Extent;
 use crate::io::disk::Disk;
@@ -15,25 +17,26 @@ use crate::partition::log::PartitionLog;
 use crate::partition::store::log_store::buffer_bytes_min;
 use crate::resources::LIMIT_RETRY_AFTER;
 
-/// Where a batch is gathered.
-enum Room {
-    /// In the group that gathers.
-    Gathering,
-    /// In a new group.
-    Lent(Extent),
-    /// Where it lies: that becomes a group.
-    Own,
+/// The buffer that a batch goes into.
+enum BatchBuffer {
+    /// The open group, which has space left.
+    OpenGroup,
+    /// A new group in this extent.
+    NewGroup(Extent),
+    /// The batch's own reservation, which becomes a group without a copy.
+    InPlace,
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Takes an append. Its answer comes now or when it is as durable as asked.
+    /// Handles an append. A rejection is sent at once; the acknowledgement is sent when the batch
+    /// has the requested durability.
     pub(crate) fn append(
         self: &Rc<Self>,
         batch: AppendBatch,
         options: AppendOptions,
         reply: AppendReply,
     ) {
-        let refused = match self.admit_or_wait(batch, options, reply) {
+        let refused = match self.admit_or_queue(batch, options, reply) {
             Ok(()) => return,
             Err(refused) => refused,
         };
@@ -46,58 +49,59 @@ impl<D: Disk> PartitionLog<D> {
         reply.send(Err(error));
     }
 
-    fn admit_or_wait(
+    fn admit_or_queue(
         self: &Rc<Self>,
         batch: AppendBatch,
         options: AppendOptions,
         reply: AppendReply,
     ) -> Result<(), (AppendError, AppendReply)> {
-        match self.judge(&batch) {
+        match self.check_admission(&batch) {
             Err(error) => Err((error, reply)),
             Ok(Admission::Now) => self.admit(batch, options, reply),
-            Ok(Admission::Waits) => {
+            Ok(Admission::Queued) => {
                 let mut state = self.state.borrow_mut();
-                state.store.want_room(batch.bytes());
-                state.pipeline.push_waiting(WaitingAppend { batch, options, reply });
+                state.store.want_space(batch.bytes());
+                state.pipeline.push_waiting(QueuedAppend { batch, options, reply });
                 drop(state);
-                self.count_append(1);
+                self.add_appends_in_flight(1);
                 self.start_if_idle();
                 // The store may have to write buffered data before it has room.
-                self.mark_dirty();
+                self.schedule_submit();
                 self.allocate_if_due();
                 Ok(())
             }
         }
     }
 
-    /// Finds where a batch is gathered; `None` if there is no memory now.
-    fn find_room(&self, batch: &AppendBatch) -> Option<Room> {
+    /// Finds buffer space for a batch. Returns `None` if the arena has no free memory.
+    fn find_buffer(&self, batch: &AppendBatch) -> Option<BatchBuffer> {
         if batch.is_in_place() {
-            return Some(Room::Own);
+            return Some(BatchBuffer::InPlace);
         }
         let Some(bytes) = self.state.borrow().store.buffer_needed(batch.bytes()) else {
-            return Some(Room::Gathering);
+            return Some(BatchBuffer::OpenGroup);
         };
-        // Where memory lies in pieces, a small one will do.
+        // If the arena is fragmented, fall back to the smallest extent that fits.
         let context = &self.context;
-        let least = buffer_bytes_min(batch.bytes());
-        let lent = context.memory.allocate_for_append(bytes);
-        let lent = lent.or_else(|| context.memory.allocate_for_append(least));
-        match (lent, batch) {
-            (Some(extent), _) => Some(Room::Lent(extent)),
-            (None, AppendBatch::Reserved(_)) => Some(Room::Own),
-            (None, AppendBatch::Callers(_)) => None,
+        let bytes_min = buffer_bytes_min(batch.bytes());
+        let buffer = context.memory.allocate_for_append(bytes);
+        let buffer = buffer.or_else(|| context.memory.allocate_for_append(bytes_min));
+        match (buffer, batch) {
+            (Some(extent), _) => Some(BatchBuffer::NewGroup(extent)),
+            (None, AppendBatch::Reserved(_)) => Some(BatchBuffer::InPlace),
+            (None, AppendBatch::CallerOwned(_)) => None,
         }
     }
 
-    /// Gives the batch its offset and copies it into the group that gathers, or makes it one where it lies.
+    /// Assigns the batch its offset and adds it to the write buffer. An `Accepted` append is
+    /// acknowledged here, unless backpressure delays it; all others are queued for acknowledgement.
     pub(crate) fn admit(
         self: &Rc<Self>,
         batch: AppendBatch,
         options: AppendOptions,
         reply: AppendReply,
     ) -> Result<(), (AppendError, AppendReply)> {
-        let Some(room) = self.find_room(&batch) else {
+        let Some(target) = self.find_buffer(&batch) else {
             return Err((AppendError::Busy { retry_after: LIMIT_RETRY_AFTER }, reply));
         };
         let mut state = self.state.borrow_mut();
@@ -108,7 +112,7 @@ impl<D: Disk> PartitionLog<D> {
         let epoch = match checked {
             Ok((epoch, None)) => epoch,
             Ok((_, Some(first))) => {
-                self.answer_repeated(&mut state, &first, options.durability, reply);
+                self.acknowledge_duplicate(&mut state, &first, options.durability, reply);
                 return Ok(());
             }
             Err(error) => return Err((error, reply)),
@@ -116,9 +120,11 @@ impl<D: Disk> PartitionLog<D> {
 
         let stamp = state.sequencer.assign(epoch, records, &options, self.context.clock.wall());
         let BatchStamp { base_offset, append_time, .. } = stamp;
-        match (room, batch) {
-            (Room::Own, AppendBatch::Reserved(batch)) => state.store.push_in_place(batch, &stamp),
-            (Room::Lent(extent), batch) => {
+        match (target, batch) {
+            (BatchBuffer::InPlace, AppendBatch::Reserved(batch)) => {
+                state.store.push_in_place(batch, &stamp)
+            }
+            (BatchBuffer::NewGroup(extent), batch) => {
                 state.store.open_buffer(extent, base_offset);
                 state.store.push(&batch, &stamp);
             }
@@ -132,16 +138,16 @@ impl<D: Disk> PartitionLog<D> {
         counters.records.add(u64::from(records));
         counters.append_bytes.add(bytes as u64);
         let is_accepted = options.durability == Durability::Accepted;
-        if is_accepted && !self.is_ahead(&state) {
+        if is_accepted && !self.is_backpressured(&state) {
             counters.acknowledged.add(1);
             reply.send(Ok(appended));
         } else {
             let at = AckAt::of(options.durability, state.role.is_leader());
             state.pipeline.push_ack(at, PendingAck { appended, end, reply });
-            self.count_append(1);
+            self.add_appends_in_flight(1);
         }
         drop(state);
-        self.mark_dirty();
+        self.schedule_submit();
         Ok(())
     }
 }

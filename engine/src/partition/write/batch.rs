@@ -1,4 +1,5 @@
-//! A batch on its way into the log: in the memory of its caller, or in memory reserved from the shard.
+//! A batch on its way into the log: in the memory of its caller, or in memory reserved from the
+//! shard.
 
 use crate::format::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchKind, BatchStamp, GROUP_HEADER_BYTES,
@@ -8,13 +9,14 @@ use crate::io::arena::Extent;
 use crate::partition::store::route::DIRECT_BYTES_MIN;
 use crate::resources::Claim;
 
-/// Where the payload lies in a reservation: behind room for the headers of its group and of its batch.
+/// The payload's position in a reservation, after the space for the group header and the batch
+/// header.
 const PAYLOAD_AT: usize = GROUP_HEADER_BYTES + BATCH_HEADER_BYTES;
 
-/// The bytes from which a batch stays where it lies: it would be a group of its own anyway.
+/// The size from which a reserved batch is not copied. It would be written as its own group anyway.
 pub(crate) const IN_PLACE_BYTES_MIN: usize = DIRECT_BYTES_MIN;
 
-/// Memory lent for one batch. Dropped, it goes back.
+/// The memory reserved for one batch. Dropping it returns the memory to the arena.
 #[derive(Debug)]
 pub(crate) struct Reserved {
     extent: Extent,
@@ -39,12 +41,12 @@ impl Reserved {
         &mut self.extent.as_mut_slice()[PAYLOAD_AT..][..self.payload_bytes]
     }
 
-    /// Keeps the first `payload_bytes`. More than there are changes nothing.
+    /// Shortens the payload to `payload_bytes`. A larger value changes nothing.
     pub(crate) fn truncate(&mut self, payload_bytes: usize) {
         self.payload_bytes = self.payload_bytes.min(payload_bytes);
     }
 
-    /// Checks what was filled in.
+    /// Validates the payload and turns the reservation into a batch.
     pub(crate) fn into_batch(
         self,
         records: u32,
@@ -55,7 +57,7 @@ impl Reserved {
     }
 }
 
-/// A reservation whose records have been checked.
+/// A reservation whose payload has been validated.
 #[derive(Debug)]
 pub(crate) struct ReservedBatch {
     reserved: Reserved,
@@ -63,19 +65,19 @@ pub(crate) struct ReservedBatch {
     payload_crc: u32,
 }
 
-/// A batch to append, wherever it lies.
+/// A batch to append, in the caller's memory or in a reservation.
 #[derive(Debug)]
 pub(crate) enum AppendBatch {
-    /// In the caller's memory.
-    Callers(RecordBatch),
-    /// In the shard's.
+    /// A batch in the caller's memory.
+    CallerOwned(RecordBatch),
+    /// A batch in the shard's arena.
     Reserved(ReservedBatch),
 }
 
 impl AppendBatch {
     pub(crate) fn records(&self) -> u32 {
         match self {
-            AppendBatch::Callers(batch) => batch.records(),
+            AppendBatch::CallerOwned(batch) => batch.records(),
             AppendBatch::Reserved(batch) => batch.records,
         }
     }
@@ -84,26 +86,26 @@ impl AppendBatch {
         self.records() == 0
     }
 
-    /// How many bytes it takes in the log, header included.
+    /// The batch's size in the log, including its header.
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            AppendBatch::Callers(batch) => batch.bytes(),
+            AppendBatch::CallerOwned(batch) => batch.bytes(),
             AppendBatch::Reserved(batch) => BATCH_HEADER_BYTES + batch.reserved.payload_bytes,
         }
     }
 
-    /// Tells whether it becomes a group where it lies.
+    /// Returns whether the batch becomes a group without being copied.
     pub(crate) fn is_in_place(&self) -> bool {
         match self {
-            AppendBatch::Callers(_) => false,
+            AppendBatch::CallerOwned(_) => false,
             AppendBatch::Reserved(_) => self.bytes() >= IN_PLACE_BYTES_MIN,
         }
     }
 
-    /// Writes the whole batch to the head of `target`, and returns how many bytes it took.
+    /// Writes the batch to the start of `target`, and returns its size.
     pub(crate) fn write_into(&self, target: &mut [u8], stamp: &BatchStamp) -> usize {
         match self {
-            AppendBatch::Callers(batch) => batch.write_into(target, stamp),
+            AppendBatch::CallerOwned(batch) => batch.write_into(target, stamp),
             AppendBatch::Reserved(batch) => {
                 let payload = batch.reserved.payload();
                 write_batch(target, payload, batch.records, batch.payload_crc, stamp)
@@ -117,8 +119,8 @@ impl ReservedBatch {
         self.records
     }
 
-    /// The memory, with the batch's header written in front of its payload and room for a group's header before that,
-    /// and how much of it is filled.
+    /// Writes the batch header before the payload. Returns the extent, which has space for the
+    /// group header at its start, and the number of bytes used.
     pub(crate) fn into_group(self, stamp: &BatchStamp) -> (Extent, usize) {
         let ReservedBatch { reserved, records, payload_crc } = self;
         let Reserved { mut extent, payload_bytes, _claim } = reserved;

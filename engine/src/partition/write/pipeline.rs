@@ -1,4 +1,5 @@
-//! The appends of one partition whose callers still wait: for admission, or for their acknowledgement.
+//! The appends of one partition whose callers still wait: for admission, or for their
+//! acknowledgement.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,14 +8,14 @@ use super::batch::AppendBatch;
 use crate::id::Offset;
 use crate::partition::api::append::{AppendError, AppendOptions, Appended, Durability};
 use crate::partition::api::reply::Reply;
-use crate::resources::Callers;
+use crate::resources::Linger;
 
-/// Where the answer to an append goes.
+/// The reply channel of an append.
 pub(crate) type AppendReply = Reply<Result<Appended, AppendError>>;
 
-/// An append that waits for the start.
+/// A queued append that has no offset yet.
 #[derive(Debug)]
-pub(crate) struct WaitingAppend {
+pub(crate) struct QueuedAppend {
     pub(crate) batch: AppendBatch,
     pub(crate) options: AppendOptions,
     pub(crate) reply: AppendReply,
@@ -53,16 +54,16 @@ impl AckAt {
 /// The unanswered appends of one partition. Each queue of acknowledgements is ordered by offset.
 #[derive(Debug, Default)]
 pub(crate) struct WritePipeline {
-    waiting: VecDeque<WaitingAppend>,
+    waiting: VecDeque<QueuedAppend>,
     waiting_bytes: usize,
     /// One queue for each [`AckAt`].
     acks: [VecDeque<PendingAck>; 3],
-    linger: Callers,
+    linger: Linger,
 }
 
 impl WritePipeline {
     /// Queues an append that cannot get its offset yet.
-    pub(crate) fn push_waiting(&mut self, append: WaitingAppend) {
+    pub(crate) fn push_waiting(&mut self, append: QueuedAppend) {
         self.waiting_bytes += append.batch.bytes();
         self.waiting.push_back(append);
     }
@@ -72,14 +73,14 @@ impl WritePipeline {
         self.waiting.front().map(|append| append.batch.bytes())
     }
 
-    pub(crate) fn pop_waiting(&mut self) -> Option<WaitingAppend> {
+    pub(crate) fn pop_waiting(&mut self) -> Option<QueuedAppend> {
         let append = self.waiting.pop_front()?;
         self.waiting_bytes -= append.batch.bytes();
         assert!(!self.waiting.is_empty() || self.waiting_bytes == 0, "every batch is counted once");
         Some(append)
     }
 
-    pub(crate) fn take_waiting(&mut self) -> VecDeque<WaitingAppend> {
+    pub(crate) fn take_waiting(&mut self) -> VecDeque<QueuedAppend> {
         self.waiting_bytes = 0;
         std::mem::take(&mut self.waiting)
     }
@@ -130,7 +131,7 @@ impl WritePipeline {
 
     /// Records that a write which took `took` acknowledged `count` appends at `now`.
     pub(crate) fn note_acknowledged(&mut self, count: usize, now: Duration, took: Duration) {
-        self.linger.note_answered(count, now, took);
+        self.linger.record_acknowledged(count, now, took);
     }
 }
 
@@ -140,7 +141,7 @@ mod tests {
     use crate::format::RecordBatch;
     use crate::id::Epoch;
     use crate::io::clock::WallTime;
-    use crate::partition::Answers;
+    use crate::partition::ReplyPool;
 
     fn ack(end: u64) -> PendingAck {
         let appended = Appended {
@@ -149,7 +150,7 @@ mod tests {
             epoch: Epoch::NONE,
             append_time: WallTime::UNKNOWN,
         };
-        PendingAck { appended, end: Offset(end), reply: Answers::new().pair().0 }
+        PendingAck { appended, end: Offset(end), reply: ReplyPool::new().pair().0 }
     }
 
     #[test]
@@ -179,10 +180,10 @@ mod tests {
         let mut pipeline = WritePipeline::default();
         let mut builder = RecordBatch::builder();
         builder.push(b"record").unwrap();
-        let batch = AppendBatch::Callers(builder.finish());
-        let (bytes, reply) = (batch.bytes(), Answers::new().pair().0);
+        let batch = AppendBatch::CallerOwned(builder.finish());
+        let (bytes, reply) = (batch.bytes(), ReplyPool::new().pair().0);
 
-        pipeline.push_waiting(WaitingAppend { batch, options: AppendOptions::default(), reply });
+        pipeline.push_waiting(QueuedAppend { batch, options: AppendOptions::default(), reply });
 
         assert_eq!((pipeline.waiting_bytes(), pipeline.next_waiting_bytes()), (bytes, Some(bytes)));
         assert!(pipeline.pop_waiting().is_some());

@@ -1,7 +1,8 @@
-//! Lends memory to callers who fill it themselves, from a socket for example, and takes it back as a batch.
+//! Reservations: arena memory that a caller fills itself, for example from a socket, and then
+//! appends as a batch.
 //!
-//! A large batch then stays where it lies: its memory becomes the group the device reads from. A small one is copied
-//! into the group that gathers, like any other, so that many of them share a write.
+//! A large batch is not copied: its memory becomes the group that the device reads. A small batch
+//! is copied into the write buffer like any other, so that many share a write.
 
 use std::rc::Rc;
 
@@ -14,11 +15,11 @@ use crate::partition::log::PartitionLog;
 use crate::partition::store::log_store::{batch_bytes_fitting, buffer_bytes_min};
 use crate::resources::LIMIT_RETRY_AFTER;
 
-/// Where a reservation goes.
+/// The reply channel of a reservation request.
 pub(crate) type ReserveReply = Reply<Result<Reserved, AppendError>>;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Lends memory for a batch with `payload_bytes`.
+    /// Reserves memory for a batch with `payload_bytes`.
     pub(crate) fn reserve(self: &Rc<Self>, payload_bytes: usize, reply: ReserveReply) {
         let reserved = self.try_reserve(payload_bytes);
         if let Err(AppendError::Busy { .. }) = &reserved {
@@ -31,7 +32,7 @@ impl<D: Disk> PartitionLog<D> {
         self.state.borrow().lifecycle.check_open()?;
         let reserved_max = self.context.memory.reserved_bytes_max();
         let bytes = BATCH_HEADER_BYTES.saturating_add(payload_bytes);
-        // What is too long for all that may be reserved will be so in a moment, too.
+        // A request above the whole reservation budget can never succeed, so it is not `Busy`.
         let bytes_max = self.batch_bytes_max().min(batch_bytes_fitting(reserved_max));
         if bytes > bytes_max {
             return Err(AppendError::BatchTooLarge { bytes, bytes_max });

@@ -1,35 +1,36 @@
-//! Writes the committed offsets of replicated partitions to their checkpoints in the background.
+//! Periodically writes the high watermarks of replicated partitions to their checkpoints.
 //!
-//! A replica halts when it is asked to cut below `committed` (`PROTOCOL.md` 15), but after a kill
-//! it knows only the offset in its checkpoint. Appends never wait for these writes, which are
-//! bounded for each shard: with more partitions to save than the bound allows, each waits longer.
+//! A replica halts when it is asked to truncate committed records (`PROTOCOL.md` 15), but after a
+//! kill it knows only the high watermark in its checkpoint. Appends never wait for these writes.
+//! They are rate-limited per shard, so with many partitions each is saved less often.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use super::snapshot::Intent;
+use super::snapshot::CheckpointIntent;
 use crate::id::{Offset, PartitionId};
 use crate::io::disk::Disk;
 use crate::partition::log::{LogContext, PartitionLog};
 
 /// The time between two rounds. An idle partition is saved in the second round that sees it.
 const ROUND_PAUSE: Duration = Duration::from_millis(750);
-/// After how many rounds a partition is saved although it keeps committing.
+/// The number of rounds after which a partition is saved even though it keeps committing.
 const BUSY_ROUNDS: u32 = 12;
 /// The most checkpoints that a shard writes in one round, one after the other.
 const SAVED_PER_ROUND_MAX: usize = 16;
 
-/// Decides which partitions to save. Pure.
+/// Decides which partitions to save. No I/O.
 #[derive(Debug, Default)]
 struct Schedule {
-    /// The committed offset in the last round, and for how many rounds it has been unsaved.
+    /// Each partition's committed offset in the last round, and the number of rounds it has been
+    /// unsaved.
     unsaved: BTreeMap<PartitionId, (Offset, u32)>,
 }
 
 impl Schedule {
-    /// Takes in the committed offsets that are unsaved now. Returns the partitions to save.
+    /// Takes the committed offsets that are currently unsaved, and returns the partitions to save.
     fn round(&mut self, unsaved: impl Iterator<Item = (PartitionId, Offset)>) -> Vec<PartitionId> {
         let before = std::mem::take(&mut self.unsaved);
         let mut due = Vec::new();
@@ -78,24 +79,25 @@ impl<D: Disk> LogContext<D> {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// The committed offset, if the checkpoint has a lower one. A lone replica needs none: it takes
-    /// its whole log for committed.
+    /// The committed offset, if the checkpoint has a lower one. A sole replica never needs saving,
+    /// because it treats its whole log as committed.
     fn unsaved_committed(&self) -> Option<Offset> {
         let state = self.state.borrow();
         let is_replicated = state.fence.descriptor().is_some_and(|it| it.set.members.len() > 1);
         let is_open = !state.lifecycle.has_ended();
         let committed =
             state.sequencer.watermarks().committed.min(state.sequencer.watermarks().durable);
-        // A checkpoint that is being written holds the offset of a moment ago.
+        // Skip the partition while a checkpoint is being written, which already has a recent
+        // offset.
         let saved = self.files.checkpoints.try_lock().ok()?.committed();
         (is_replicated && is_open && committed > saved).then_some(committed)
     }
 
     async fn save_committed(&self) {
-        // Other partitions must not wait for a long change of this one. It is due again later.
+        // Do not make other partitions wait for a long change to this one. A later round retries.
         let Ok(_changing) = self.changing.try_lock() else { return };
         if self.unsaved_committed().is_some()
-            && let Err(error) = self.checkpoint_change(Intent::default()).await
+            && let Err(error) = self.checkpoint_change(CheckpointIntent::default()).await
         {
             tracing::warn!(partition = %self.id, %error, "the committed offset was not saved");
         }
@@ -112,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_keeps_committing_is_saved_seldom() {
+    fn busy_partition_is_saved_rarely() {
         let mut schedule = Schedule::default();
 
         let is_saved =

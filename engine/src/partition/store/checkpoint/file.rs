@@ -1,4 +1,5 @@
-//! The file of a partition's checkpoints: two slots that carry the same state, replaced by a larger file when full.
+//! A partition's checkpoint file: two slots that hold the same state. When the state outgrows a
+//! slot, a larger file replaces it.
 
 use std::path::{Path, PathBuf};
 
@@ -12,32 +13,33 @@ use crate::partition::api::open_report::{SetAside, SetAsideReason};
 use crate::partition::context::ShardContext;
 use crate::resources::ShardMember;
 
-/// The name of the checkpoint's file.
+/// The name of the checkpoint file.
 pub(crate) const CHECKPOINT: &str = "checkpoint";
 
-/// What one read or write of a checkpoint file moves.
-const PIECE_BYTES: usize = 64 << 10;
+/// The size of one write when a file is replaced.
+const CHUNK_BYTES: usize = 64 << 10;
 
-/// Why a partition was not opened.
+/// Why a partition could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum OpenLogError {
-    /// It is left as it is, and the rest of the engine opens.
-    #[error("{}: set aside", .0.path.display())]
+    /// The partition stays offline and its files are left untouched. The rest of the engine opens.
+    #[error("{}: the partition is offline", .0.path.display())]
     SetAside(SetAside),
-    /// A newer release wrote it: the engine does not open.
+    /// A newer release wrote the checkpoint. The engine does not open.
     #[error("{}: {source}", path.display())]
     Newer { path: PathBuf, source: FormatError },
-    /// A newer release wrote into its segments: the engine does not open.
+    /// A newer release wrote to the segments or the journal. The engine does not open.
     #[error("{}: {source}", path.display())]
     NewerData { path: PathBuf, source: FormatError },
-    /// What partitions have promised is unknown: the engine does not open.
+    /// A promise batch is unreadable, so promises may be lost. The engine does not open.
     #[error("{}: {source}", path.display())]
     Promises { path: PathBuf, source: FormatError },
-    /// Which copies this storage had is unknown: the engine does not open.
+    /// A replica list is unreadable, so a missing replica could go unnoticed. The engine does not
+    /// open.
     #[error("{}: {source}", path.display())]
-    Copies { path: PathBuf, source: FormatError },
-    /// The disk failed on something all partitions share.
+    ReplicaList { path: PathBuf, source: FormatError },
+    /// An I/O error that affects all partitions. The engine does not open.
     #[error(transparent)]
     Disk(#[from] DiskError),
 }
@@ -56,7 +58,7 @@ impl OpenLogError {
         OpenLogError::SetAside(SetAside { path: path.to_owned(), partition: None, reason })
     }
 
-    /// The same, now that the partition's name is known.
+    /// Adds the partition's name to the error.
     pub(crate) fn of(self, name: PartitionName) -> OpenLogError {
         match self {
             OpenLogError::SetAside(set_aside) => {
@@ -67,11 +69,11 @@ impl OpenLogError {
     }
 }
 
-/// Where the next checkpoint goes.
+/// Writes one partition's checkpoints and tracks their sequence number.
 #[derive(Debug)]
 pub(crate) struct CheckpointStore {
     directory: PathBuf,
-    /// Of the last checkpoint that was written whole.
+    /// The sequence number of the last checkpoint written.
     sequence: u64,
     /// The committed offset in that checkpoint.
     committed: Offset,
@@ -79,7 +81,7 @@ pub(crate) struct CheckpointStore {
 }
 
 impl CheckpointStore {
-    /// The store of a partition that has no checkpoint yet.
+    /// Creates the store of a partition that has no checkpoint yet.
     pub(crate) fn new(directory: &Path) -> CheckpointStore {
         CheckpointStore {
             directory: directory.to_owned(),
@@ -89,17 +91,18 @@ impl CheckpointStore {
         }
     }
 
-    /// Reads the checkpoint to be believed. It may not be durable: sync its file before anything is done about it.
+    /// Reads the newest valid checkpoint. It may not be durable: fsync the file before acting on
+    /// it.
     pub(crate) async fn load<D: Disk, L: ShardMember>(
         context: &ShardContext<D, L>,
         directory: &Path,
     ) -> Result<(CheckpointStore, Checkpoint), OpenLogError> {
         let content = context.disk.read_file(&directory.join(CHECKPOINT)).await;
-        CheckpointStore::believe(directory, content)
+        CheckpointStore::decode_newest(directory, content)
     }
 
-    /// The same from what has been read of the file.
-    pub(crate) fn believe(
+    /// Decodes the newest valid checkpoint from the file's content.
+    pub(crate) fn decode_newest(
         directory: &Path,
         content: Result<Vec<u8>, DiskError>,
     ) -> Result<(CheckpointStore, Checkpoint), OpenLogError> {
@@ -109,14 +112,15 @@ impl CheckpointStore {
             Ok(believed) => {
                 if let Some(damaged) = believed.damaged {
                     tracing::warn!(path = %path.display(), %damaged,
-                        "one slot of the checkpoint is torn or damaged; the other one is believed");
+                        "one slot of the checkpoint is torn or damaged; using the other one");
                 }
                 let store = CheckpointStore {
                     directory: directory.to_owned(),
                     sequence: believed.checkpoint.sequence,
                     committed: believed.checkpoint.committed,
-                    // The first checkpoint of a run goes into a new file: a write of a killed process may
-                    // still be on its way into this one, and its name may not be durable.
+                    // An incarnation's first checkpoint goes to a new file. A killed process may
+                    // still have a write in flight to this file, and the file's name may not be
+                    // durable.
                     file_bytes: 0,
                 };
                 Ok((store, believed.checkpoint))
@@ -128,23 +132,23 @@ impl CheckpointStore {
         }
     }
 
-    /// The number the next checkpoint must carry.
+    /// The sequence number of the next checkpoint.
     pub(crate) fn next_sequence(&self) -> u64 {
         self.sequence + 1
     }
 
-    /// The committed offset that the next run would start with.
+    /// The committed offset that a restart would start with.
     pub(crate) fn committed(&self) -> Offset {
         self.committed
     }
 
-    /// Has the next checkpoint go to a new file, whatever room the present one has.
+    /// Makes the next checkpoint go to a new file, even if it fits in the current one.
     pub(crate) fn start_new_file(&mut self) {
         self.file_bytes = 0;
     }
 
-    /// Makes a checkpoint durable, in both slots: one that is damaged later must leave the same state in the
-    /// other, never an older one. After an error the one before it may still stand.
+    /// Durably writes a checkpoint to both slots, so that later damage to one slot cannot expose an
+    /// older state. After an error, either the old or the new checkpoint may be on disk.
     pub(crate) async fn write<D: Disk, L: ShardMember>(
         &mut self,
         context: &ShardContext<D, L>,
@@ -164,7 +168,8 @@ impl CheckpointStore {
                 }
             }
             SlotWrite::NewFile { bytes } => {
-                // It may take the name and fail all the same: the next one has to outrank it.
+                // The rename may take effect even if the write reports an error, so the next
+                // checkpoint needs a higher sequence number.
                 self.sequence += 2;
                 self.start_new_file();
                 replace_file(context, &path, &bytes).await?;
@@ -177,22 +182,23 @@ impl CheckpointStore {
     }
 }
 
-async fn write_pieces<D: Disk, L: ShardMember>(
+async fn write_chunks<D: Disk, L: ShardMember>(
     context: &ShardContext<D, L>,
     file: &D::File,
     bytes: &[u8],
 ) -> Result<(), DiskError> {
     let mut position = Position::ZERO;
-    for piece in bytes.chunks(PIECE_BYTES) {
-        let mut extent = context.memory.allocate_waiting(piece.len()).await;
-        extent.as_mut_slice().copy_from_slice(piece);
+    for chunk in bytes.chunks(CHUNK_BYTES) {
+        let mut extent = context.memory.allocate_waiting(chunk.len()).await;
+        extent.as_mut_slice().copy_from_slice(chunk);
         file.write(extent.freeze(), position, WriteMode::Written).await?;
-        position = position.plus(piece.len() as u64);
+        position = position.plus(chunk.len() as u64);
     }
     Ok(())
 }
 
-/// Makes a file durable under its name, whole or not at all. Until then its name ends in `.new`.
+/// Atomically and durably replaces a file: writes a `.new` file, fsyncs it, renames it and fsyncs
+/// the directory.
 pub(crate) async fn replace_file<D: Disk, L: ShardMember>(
     context: &ShardContext<D, L>,
     path: &Path,
@@ -208,22 +214,24 @@ pub(crate) async fn replace_file<D: Disk, L: ShardMember>(
     let file = context.with_descriptor(open).await?;
     let failed_syncs = || disk.failed_syncs().count();
     let before = failed_syncs();
-    write_pieces(context, &file, bytes).await?;
+    write_chunks(context, &file, bytes).await?;
     context.store.syncs.sync_file(&file).await?;
     if failed_syncs() != before {
-        // That sync may have found nothing to do.
-        write_pieces(context, &file, bytes).await?;
+        // Another fsync failed meanwhile and may have dropped the dirty pages, so the successful
+        // one proves nothing. Write them again.
+        write_chunks(context, &file, bytes).await?;
         file.sync().await?;
     }
-    // The sync of the directory may need its descriptor.
+    // Frees a descriptor for the directory fsync.
     drop(file);
     disk.rename(&aside, path).await?;
-    let directory = path.parent().expect("a file lies in a directory");
+    let directory = path.parent().expect("a file has a parent directory");
     let sync = async || disk.sync_directory(directory).await;
     context.store.syncs.sync_new(path, async || context.with_descriptor(sync).await).await
 }
 
-/// The device failed on one partition: the others open all the same. Without file descriptors none does.
+/// Converts an I/O error on one partition: that partition goes offline and the others open. A lack
+/// of file descriptors fails the whole open.
 pub(crate) fn failed(directory: &Path, error: DiskError) -> OpenLogError {
     if error.is_out_of_files() {
         return OpenLogError::Disk(error);

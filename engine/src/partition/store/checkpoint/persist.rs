@@ -4,7 +4,7 @@
 
 use std::rc::Rc;
 
-use super::snapshot::Intent;
+use super::snapshot::CheckpointIntent;
 use crate::format::Descriptor;
 use crate::id::Epoch;
 use crate::io::disk::{Disk, DiskError};
@@ -13,39 +13,47 @@ use crate::partition::log::PartitionLog;
 use crate::partition::store::layout::delete_partition_directory;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Makes the current state durable. An error other than a lack of space or descriptors stops the log.
+    /// Makes the current state durable. An error other than a lack of space or descriptors stops
+    /// the log.
     pub(crate) async fn persist_state(&self) -> Result<(), ChangeError> {
-        self.checkpoint_change(Intent::default()).await
+        self.checkpoint_change(CheckpointIntent::default()).await
     }
 
-    /// Makes a promise durable and records it. With `is_shared`, many partitions promise at once and may share one write.
+    /// Makes a promise durable and records it. With `is_shared`, many partitions promise at once
+    /// and may share one write.
     pub(crate) async fn persist_promise(
         self: &Rc<Self>,
         epoch: Epoch,
         descriptor: Descriptor,
         is_shared: bool,
     ) -> Result<(), ChangeError> {
-        if is_shared && self.share_promise(epoch, &descriptor).await {
-            self.files.note_shared_promise(epoch);
-            self.note_promise(epoch, descriptor);
+        if is_shared && self.batch_promise(epoch, &descriptor).await {
+            self.files.note_batched_promise(epoch);
+            self.apply_promise(epoch, descriptor);
             return Ok(());
         }
-        let intent = Intent { promise: Some((epoch, descriptor)), ..Intent::default() };
-        // Boxed, or each of thousands of promises would carry the room for it.
+        let intent =
+            CheckpointIntent { promise: Some((epoch, descriptor)), ..CheckpointIntent::default() };
+        // Boxed, or the future of each of thousands of promises would include this one's size.
         Box::pin(self.checkpoint_change(intent)).await
     }
 
-    /// Makes a promise durable by itself and records it. The caller decides whether an error stops the log.
+    /// Makes a promise durable by itself and records it. The caller decides whether an error stops
+    /// the log.
     pub(crate) async fn write_promise(
         &self,
         epoch: Epoch,
         descriptor: Descriptor,
     ) -> Result<(), DiskError> {
-        self.write_checkpoint(Intent { promise: Some((epoch, descriptor)), ..Intent::default() })
-            .await
+        self.write_checkpoint(CheckpointIntent {
+            promise: Some((epoch, descriptor)),
+            ..CheckpointIntent::default()
+        })
+        .await
     }
 
-    /// Makes durable what precedes the first write of a start or an epoch: the promise, and that a starting log is no longer clean.
+    /// Makes durable what precedes the first write of a start or an epoch: the promise, and that a
+    /// starting log is no longer clean.
     pub(crate) async fn persist_start(
         self: &Rc<Self>,
         promise: Option<(Epoch, Descriptor)>,
@@ -53,17 +61,19 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<(), DiskError> {
         let is_written = match &promise {
             Some((epoch, descriptor)) if !is_starting => {
-                self.take_up_with_others(*epoch, descriptor).await
+                self.batch_activation_promise(*epoch, descriptor).await
             }
             _ => false,
         };
         if !is_written && (is_starting || promise.is_some()) {
-            let written =
-                Box::pin(self.write_checkpoint(Intent { promise, ..Intent::default() })).await;
+            let written = Box::pin(
+                self.write_checkpoint(CheckpointIntent { promise, ..CheckpointIntent::default() }),
+            )
+            .await;
             if let Err(error) = written {
                 if is_starting && self.state.borrow().store.segments.next().is_none() {
-                    let left_over = self.state.borrow_mut().store.segments.put_back_unused();
-                    assert!(left_over.is_none(), "the place of the next segment was free");
+                    let left_over = self.state.borrow_mut().store.segments.demote_empty_active();
+                    assert!(left_over.is_none(), "there was no next segment");
                 }
                 return Err(error);
             }
@@ -73,13 +83,21 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Makes durable that the replica has caught up on the tail that it had lost.
     pub(crate) async fn persist_cleared_tail(&self) -> Result<(), ChangeError> {
-        self.checkpoint_change(Intent { is_healed: true, ..Intent::default() }).await
+        self.checkpoint_change(CheckpointIntent {
+            clears_lost_tail: true,
+            ..CheckpointIntent::default()
+        })
+        .await
     }
 
     /// Marks a drained and closed log clean, so that the next open needs no recovery.
     pub(crate) async fn persist_close(&self) -> Result<(), ChangeError> {
         if !self.files.is_clean() {
-            self.checkpoint_change(Intent { is_closing: true, ..Intent::default() }).await?;
+            self.checkpoint_change(CheckpointIntent {
+                is_closing: true,
+                ..CheckpointIntent::default()
+            })
+            .await?;
         }
         self.state.borrow_mut().store.segments.set_next(None);
         Ok(())
@@ -87,7 +105,8 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Removes the data of a closed log, once no background task changes its files.
     pub(crate) async fn delete_files(&self) -> Result<(), ChangeError> {
-        // Whoever makes a file notices that the log is closed, and removes it.
+        // Wakes any task that is creating a file. It sees that the log is closed and removes the
+        // file.
         self.progress.notify_waiters();
         let _files = self.files.repairs.lock_files().await;
         let _changing = self.changing.lock().await;

@@ -11,54 +11,54 @@ use crate::format::{Checkpoint, LedgerEntry};
 use crate::id::PartitionId;
 use crate::resources::Gauge;
 
-/// A promise on its way to the disk.
+/// A promise that is waiting for the next batch.
 pub(crate) struct Waiting<L> {
     pub(crate) entry: LedgerEntry,
     pub(crate) log: Weak<L>,
-    /// Told whether it is durable.
+    /// Receives whether the promise is durable.
     pub(crate) written: oneshot::Sender<bool>,
 }
 
-/// A file of promises, and whose.
-pub(crate) struct Ledger<L> {
+/// A written promise batch, and the partitions in it.
+pub(crate) struct PromiseBatch<L> {
     pub(crate) path: PathBuf,
     pub(crate) logs: Vec<Weak<L>>,
 }
 
-/// The promises that partitions of a shard share.
-pub(crate) struct Ledgers<L> {
+/// A shard's promise batches.
+pub(crate) struct PromiseBatches<L> {
     waiting: RefCell<Vec<Waiting<L>>>,
     is_writing: Cell<bool>,
-    written: RefCell<Vec<Ledger<L>>>,
-    is_settling: Cell<bool>,
-    /// Partitions whose node is taking up an epoch now.
-    taking_up: Gauge,
-    /// What earlier runs left, while partitions are being opened.
+    written: RefCell<Vec<PromiseBatch<L>>>,
+    is_folding: Cell<bool>,
+    /// The number of partitions that are activating an epoch.
+    activating: Gauge,
+    /// The batched promises of earlier incarnations, used while partitions are being opened.
     found: RefCell<BTreeMap<PartitionId, LedgerEntry>>,
 }
 
-impl<L> Default for Ledgers<L> {
-    fn default() -> Ledgers<L> {
-        Ledgers {
+impl<L> Default for PromiseBatches<L> {
+    fn default() -> PromiseBatches<L> {
+        PromiseBatches {
             waiting: RefCell::default(),
             is_writing: Cell::new(false),
             written: RefCell::default(),
-            is_settling: Cell::new(false),
-            taking_up: Gauge::default(),
+            is_folding: Cell::new(false),
+            activating: Gauge::default(),
             found: RefCell::default(),
         }
     }
 }
 
-impl<L> Ledgers<L> {
+impl<L> PromiseBatches<L> {
     /// Tells whether epochs are being promised or activated.
     pub(crate) fn is_busy(&self) -> bool {
-        self.is_writing.get() || self.taking_up.get() > 0
+        self.is_writing.get() || self.activating.get() > 0
     }
 
     /// Counts the partitions that are activating an epoch.
     pub(crate) fn activating(&self) -> &Gauge {
-        &self.taking_up
+        &self.activating
     }
 
     /// Queues a promise. Returns `true` if the caller must start the task that writes the queue.
@@ -79,17 +79,18 @@ impl<L> Ledgers<L> {
         waiting.drain(..count).collect()
     }
 
-    /// Records a written file. Returns `true` if the caller must start the task that folds files into checkpoints.
-    pub(crate) fn push_written(&self, file: Ledger<L>) -> bool {
+    /// Records a written file. Returns `true` if the caller must start the task that folds files
+    /// into checkpoints.
+    pub(crate) fn push_written(&self, file: PromiseBatch<L>) -> bool {
         self.written.borrow_mut().push(file);
-        !self.is_settling.replace(true)
+        !self.is_folding.replace(true)
     }
 
     /// Takes the written files. The folding task must end if there are none.
-    pub(crate) fn take_written(&self) -> Vec<Ledger<L>> {
+    pub(crate) fn take_written(&self) -> Vec<PromiseBatch<L>> {
         let written = self.written.take();
         if written.is_empty() {
-            self.is_settling.set(false);
+            self.is_folding.set(false);
         }
         written
     }
@@ -102,8 +103,8 @@ impl<L> Ledgers<L> {
         }
     }
 
-    /// Gives a checkpoint the promise that its partition gave with others after it was written. Returns whether there was
-    /// one.
+    /// Raises a checkpoint's promise to a higher one from a promise batch. Returns whether there
+    /// was one.
     pub(crate) fn raise_promise(&self, checkpoint: &mut Checkpoint) -> bool {
         let found = self.found.borrow();
         let entry = found.get(&checkpoint.partition);

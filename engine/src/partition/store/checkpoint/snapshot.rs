@@ -1,61 +1,64 @@
-//! Writes what is true of a partition now as its next checkpoint.
+//! Builds a checkpoint from a partition's current state and writes it.
 
 use crate::format::{Checkpoint, Descriptor};
 use crate::id::Epoch;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 use crate::partition::api::change::ChangeError;
-use crate::partition::lifecycle::state::NoRoom;
+use crate::partition::lifecycle::state::NoSpace;
 use crate::partition::log::{LogState, PartitionLog};
-use crate::partition::store::segments::drop_plan::{Replacement, Shortening};
+use crate::partition::store::segments::drop_plan::{DropPlan, Replacement};
 
-/// What a checkpoint says beyond what is true already.
+/// Changes that a checkpoint records before they are applied in memory.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Intent {
-    /// A promise that counts once the checkpoint is durable.
+pub(crate) struct CheckpointIntent {
+    /// A promise that takes effect once the checkpoint is durable.
     pub(crate) promise: Option<(Epoch, Descriptor)>,
-    /// The log is closed in order.
+    /// Marks the log as closed cleanly.
     pub(crate) is_closing: bool,
-    /// The lost end of the log is there again.
-    pub(crate) is_healed: bool,
-    /// A part of the log that is dropped once the checkpoint is durable.
-    pub(crate) shortening: Option<Shortening>,
-    /// A segment that is whole in the place of a damaged one.
+    /// Clears the lost-tail flag: the replica has its lost records again.
+    pub(crate) clears_lost_tail: bool,
+    /// A trim, truncation or reset that is applied once the checkpoint is durable.
+    pub(crate) shortening: Option<DropPlan>,
+    /// A rebuilt segment that replaces a damaged one.
     pub(crate) replacement: Option<Replacement>,
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Makes the present state durable. Checkpoints are written one at a time, each of what is true when
-    /// its turn comes, so everything that was true at the call is in it.
+    /// Writes a durable checkpoint. Checkpoints are written one at a time, and each takes its
+    /// snapshot after it gets the lock, so it includes every change made before the call.
     pub(in crate::partition::store) async fn write_checkpoint(
         &self,
-        intent: Intent,
+        intent: CheckpointIntent,
     ) -> Result<(), DiskError> {
         let mut store = self.files.checkpoints.lock().await;
         let (promise, is_closing) = (intent.promise.clone(), intent.is_closing);
         let checkpoint = self.snapshot(&self.state.borrow(), store.next_sequence(), intent);
         if checkpoint.clean && !is_closing {
-            // After a kill the next run believes the one before and writes none itself, while the device may still write this one:
-            // in its place that would come true later, a cut of records that were shown, say (ADR-0027).
+            // If the process is killed now, the next incarnation trusts the previous clean
+            // checkpoint and writes none of its own. An in-place write could still land afterwards
+            // and, for example, truncate records that were already served. Source:
+            // `docs/design/crash-recovery.md`.
             store.start_new_file();
         }
 
         self.files.begin_checkpoint();
         store.write(&self.context, &checkpoint).await?;
         self.files.end_checkpoint(&checkpoint);
-        // Before the next checkpoint is made, which would say less otherwise.
+        // Apply the promise before releasing the lock, or the next checkpoint would record a lower
+        // one.
         if let Some((epoch, descriptor)) = promise {
-            self.note_promise(epoch, descriptor);
+            self.apply_promise(epoch, descriptor);
         }
-        self.state.borrow_mut().store.segments.note_next_named(checkpoint.next);
+        self.state.borrow_mut().store.segments.mark_next_checkpointed(checkpoint.next);
         self.publish_segments(&self.state.borrow());
         Ok(())
     }
 
-    /// Writes a checkpoint for a change that a caller asked for; an error other than a lack of room
-    /// or descriptors stops the log.
+    /// Writes a checkpoint for a requested change. Any error except a lack of disk space or file
+    /// descriptors stops the log.
     pub(in crate::partition::store) async fn checkpoint_change(
         &self,
-        intent: Intent,
+        intent: CheckpointIntent,
     ) -> Result<(), ChangeError> {
         match self.write_checkpoint(intent).await {
             Ok(()) => Ok(()),
@@ -63,30 +66,31 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// What a failed disk operation means for whoever asked for a change.
+    /// Converts an I/O error into a [`ChangeError`]. Stops the log unless the error is a lack of
+    /// disk space or file descriptors.
     pub(in crate::partition::store) async fn failed(&self, error: DiskError) -> ChangeError {
-        // A new name that could not be synced may count or not, so the log must not go on as if
-        // nothing had changed.
+        // After a failed directory fsync the rename may or may not be durable, so the log must
+        // stop.
         if error.is_out_of_files() && error.operation != DiskOperation::SyncDirectory {
             return ChangeError::TooFewFiles { error: std::sync::Arc::new(error) };
         }
         if error.is_full() {
-            let no_room = self.measure_room(crate::id::BLOCK_BYTES as u64).await;
-            let NoRoom { path, available_bytes, needed_bytes } = no_room;
+            let no_space = self.measure_space(crate::id::BLOCK_BYTES as u64).await;
+            let NoSpace { path, available_bytes, needed_bytes } = no_space;
             return ChangeError::DiskFull { path, available_bytes, needed_bytes };
         }
         self.stop(std::sync::Arc::new(error));
         let stopped = self.state.borrow().lifecycle.stopped().cloned();
-        ChangeError::Stopped { error: stopped.expect("it was just stopped") }
+        ChangeError::Stopped { error: stopped.expect("the log has stopped") }
     }
 
-    pub(in crate::partition::store) async fn measure_room(&self, needed_bytes: u64) -> NoRoom {
+    pub(in crate::partition::store) async fn measure_space(&self, needed_bytes: u64) -> NoSpace {
         let space = self.context.disk.space(&self.directory).await;
         let available_bytes = space.map_or(0, |space| space.available_bytes);
-        NoRoom { path: self.directory.as_path().into(), available_bytes, needed_bytes }
+        NoSpace { path: self.directory.as_path().into(), available_bytes, needed_bytes }
     }
 
-    /// Shows how many segments there are.
+    /// Publishes the number and total size of the segments.
     pub(in crate::partition::store) fn publish_segments(&self, state: &LogState<D>) {
         let closed: u64 =
             state.store.segments.closed().iter().map(|closed| closed.end_position.0).sum();
@@ -96,19 +100,19 @@ impl<D: Disk> PartitionLog<D> {
         self.publish_damage(state);
     }
 
-    fn snapshot(&self, state: &LogState<D>, sequence: u64, intent: Intent) -> Checkpoint {
+    fn snapshot(&self, state: &LogState<D>, sequence: u64, intent: CheckpointIntent) -> Checkpoint {
         let next_offset = state.sequencer.watermarks().durable;
         let (promise, descriptor) = match intent.promise {
             Some((promise, descriptor)) => {
-                assert!(promise >= state.fence.promised(), "a promise never falls");
+                assert!(promise >= state.fence.promised(), "a promise never decreases");
                 (promise, Some(descriptor))
             }
             None => (state.fence.promised(), state.fence.descriptor().cloned()),
         };
         let promised_generation = descriptor.as_ref().map_or(0, |known| known.loss_generation);
         let loss_generation = state.fence.loss_generation().max(promised_generation);
-        let mut doubt = state.fence.doubt_in(loss_generation);
-        doubt.lost_end.take_if(|_| intent.is_healed);
+        let mut doubt = state.fence.suspect_flags_in(loss_generation);
+        doubt.lost_end.take_if(|_| intent.clears_lost_tail);
         let (active, next) = state.store.segments.for_checkpoint();
         let epochs = state.sequencer.epochs().entries().iter();
         let clean = intent.is_closing || state.lifecycle.is_idle();

@@ -6,30 +6,31 @@ use std::time::Duration;
 use crate::format::JournalHeader;
 use crate::id::JournalId;
 use crate::io::disk::Disk;
-use crate::journal::{make_journal, note_failure, remove_journal, set_journal_aside};
+use crate::journal::{create_journal, note_failure, remove_journal, set_journal_aside};
 use crate::partition::log::LogContext;
 use crate::partition::store::segments::orphans::SET_ASIDE;
-use crate::partition::store::write::buffer::GATHER_BYTES_MAX;
+use crate::partition::store::write::buffer::GROUP_BUFFER_BYTES_MAX;
 
 /// How long a shard does without a journal after it found no disk space for one.
-const ROOM_RETRY_AFTER: Duration = Duration::from_secs(10);
+const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(10);
 
-/// The free room a disk must have, in journals, before one is made.
+/// The journal is created only if the disk has this many times its size free.
 const FREE_JOURNALS_MIN: u64 = 4;
 
 impl<D: Disk> LogContext<D> {
-    /// Notes that one more partition takes appends. From the second one on there is a journal: made only when their
-    /// groups want it, it would be made while all of them write and sync files of their own, which takes seconds.
+    /// Records that one more partition has started, and creates the journal when the second one
+    /// does. Creating it on first use would compete with the partitions' own file creation and
+    /// fsyncs, and take seconds.
     pub(crate) fn note_started(self: &Rc<Self>) {
         self.store.started.add(1);
         if self.store.started.get() > 1 {
-            self.make_journal_if_wanted();
+            self.create_journal_if_wanted();
         }
     }
 
-    /// Makes the journal in the background, once several partitions have small groups.
-    pub(in crate::partition::store) fn make_journal_if_wanted(self: &Rc<Self>) {
-        let is_due = self.store.journal.borrow_mut().begin_making();
+    /// Creates the journal in the background, unless it exists or is being created.
+    pub(in crate::partition::store) fn create_journal_if_wanted(self: &Rc<Self>) {
+        let is_due = self.store.journal.borrow_mut().begin_create();
         if !is_due {
             return;
         }
@@ -46,33 +47,37 @@ impl<D: Disk> LogContext<D> {
                     let created = context.clock.wall();
                     let header = JournalHeader { journal, file_bytes, created };
                     let (disk, directory) = (&context.disk, &context.directory);
-                    match make_journal(disk, context.runtime.as_ref(), directory, &header).await {
+                    match create_journal(disk, context.runtime.as_ref(), directory, &header).await {
                         Ok(file) => Some(file),
                         Err(error) => {
-                            tracing::warn!(%error, "no journal: small groups go to segments one by one");
+                            tracing::warn!(%error,
+                                "cannot create the journal; writing small groups directly to \
+                                 their segments");
                             None
                         }
                     }
                 }
             };
-            context.memory.keep_spare(GATHER_BYTES_MAX);
+            context.memory.keep_spare(GROUP_BUFFER_BYTES_MAX);
             if made.is_none() {
                 context.counters.journal_file_bytes.set(0);
-                context.runtime.sleep(ROOM_RETRY_AFTER).await;
+                context.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
             }
-            context.store.journal.borrow_mut().end_making(made);
+            context.store.journal.borrow_mut().finish_create(made);
         }));
     }
 
-    /// Tells the next open that a device error may have left a write half done, as far as the device lets it.
+    /// Records, if the device still allows it, that an I/O error may have left a torn write. The
+    /// next open then does not report that write as damage.
     pub(crate) async fn note_failure(&self) {
         let journal = self.store.journal.borrow().id();
         if let Err(error) = note_failure(&self.disk, &self.directory, journal).await {
-            tracing::warn!(%error, "the next open may take a write that failed for damage");
+            tracing::warn!(%error,
+                "cannot record the I/O error; the next open may report the failed write as damage");
         }
     }
 
-    /// Removes the journal's file: every partition is clean, so nothing in it counts.
+    /// Deletes the journal file. All partitions are clean, so no recovery needs it.
     pub(crate) async fn remove_journal(&self) {
         let (journal, is_made) = {
             let journal = self.store.journal.borrow();
@@ -84,24 +89,28 @@ impl<D: Disk> LogContext<D> {
         match remove_journal(&self.disk, &self.directory, journal).await {
             Ok(()) => self.counters.journal_file_bytes.set(0),
             Err(error) => {
-                tracing::warn!(%error, "a journal that is not needed any more is left to the next open");
+                tracing::warn!(%error,
+                    "cannot delete the unused journal; the next open will retry");
             }
         }
     }
 
-    /// Removes the journals of earlier runs, and keeps the damaged ones aside for somebody to look at.
-    pub(crate) async fn retire_journals(&self, damaged: &[JournalId], whole: &[JournalId]) {
+    /// Deletes the intact journals of earlier incarnations, and moves damaged ones to `set-aside/`
+    /// for inspection.
+    pub(crate) async fn remove_old_journals(&self, damaged: &[JournalId], whole: &[JournalId]) {
         let (disk, directory) = (&self.disk, &self.directory);
         for journal in whole {
             if let Err(error) = remove_journal(disk, directory, *journal).await {
-                tracing::warn!(%error, "a journal of an earlier run is left to the next open");
+                tracing::warn!(%error, "cannot delete an old journal; the next open will retry");
             }
         }
         for journal in damaged {
             match set_journal_aside(disk, directory, *journal, SET_ASIDE).await {
-                Ok(path) => tracing::error!(path = %path.display(), "a journal was set aside"),
+                Ok(path) => tracing::error!(path = %path.display(),
+                    "a damaged journal was set aside"),
                 Err(error) => {
-                    tracing::warn!(%error, "a damaged journal is left to the next open");
+                    tracing::warn!(%error,
+                        "cannot set aside a damaged journal; the next open will retry");
                 }
             }
         }

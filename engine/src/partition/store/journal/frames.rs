@@ -1,5 +1,6 @@
-//! Takes the small groups of a shard's partitions into the journal's next frame, and out of the journal to their
-//! segments. What goes where is decided in `way.rs`.
+//! The journal writer: packs the small groups of a shard's partitions into journal frames, so that
+//! they share one synchronous write, and triggers their write-back. The write route decides which
+//! groups come here.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,15 +11,15 @@ use crate::format::{FrameSequence, GROUP_HEADER_BYTES, JournalMark};
 use crate::io::arena::{Extent, SharedExtent};
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{
-    FRAME_ROOM_LARGE, FrameBuilder, FrameHold, FrameNumber, FramePiece, shorter_frame,
+    FRAME_BYTES_LARGE, FrameBuilder, FrameChunk, FrameHold, FrameNumber, shorter_frame,
 };
 use crate::partition::log::{LogContext, LogState, PartitionLog};
-use crate::partition::store::segments::open_segment::WrittenSegment;
+use crate::partition::store::segments::open_segment::WritableSegment;
 use crate::partition::store::write::group_commit::{
     GROUP_BYTES_TARGET, GatheredBytes, GroupsInFlight,
 };
 use crate::partition::store::write::route::{DIRECT_BYTES_MIN, Situation, Way, choose};
-use crate::partition::store::write::work::{FrameWrite, Work};
+use crate::partition::store::write::work::{FrameWrite, WriteWork};
 use crate::partition::write::pipeline::AckAt;
 use crate::replica::LogPoint;
 use crate::resources::{FrameContent, FrameEntry};
@@ -26,21 +27,21 @@ use crate::resources::{FrameContent, FrameEntry};
 /// How long a frame waits for memory before it tries again.
 const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
 
-/// What became of a partition's turn to fill the frame.
-enum Taken {
-    /// The frame has no room for all of it.
+/// The result of copying one partition's groups into a frame.
+enum FillOutcome {
+    /// The frame has no space for the partition's next group.
     FrameFull,
-    /// It has nothing more for the journal; what it has gathered goes another way.
+    /// The partition has nothing more for the journal. Any remaining groups take another route.
     Done,
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Which way what was gathered goes now.
+    /// Returns the route that the write buffer takes now.
     fn way(&self, state: &LogState<D>) -> Way {
-        choose(self.situation(state))
+        choose(self.route_inputs(state))
     }
 
-    pub(in crate::partition::store) fn situation(&self, state: &LogState<D>) -> Situation {
+    pub(in crate::partition::store) fn route_inputs(&self, state: &LogState<D>) -> Situation {
         let context = &self.context;
         let journal = context.store.journal.borrow();
         let own_small = state.store.in_flight.iter().filter(|end| end.is_small).count();
@@ -49,69 +50,79 @@ impl<D: Disk> PartitionLog<D> {
             None => journal.waiting() > 0,
         };
         Situation {
-            gathered: GatheredBytes(state.store.gather.bytes()),
+            gathered: GatheredBytes(state.store.buffer.bytes()),
             in_flight: GroupsInFlight(state.store.in_flight.writing()),
-            has_journaled: state.store.journaled.has_unstored(),
+            has_journaled: state.store.journaled.has_journal_only(),
             must_be_direct: state.lifecycle.is_paused() || state.sequencer.is_beginning_epoch(),
             is_crowded: others_wait
                 || context.run_queue.has_other_than(self)
                 || context.store.small_writes.get() > own_small
                 || journal.frames_in_flight() > 0,
-            // Not looked up where it decides nothing: with many partitions that is a miss of the cache.
-            is_allocated: !state.store.journaled.has_unstored()
-                && state.store.segments.active().is_some_and(WrittenSegment::is_allocated),
+            // Skip the lookup when it cannot change the route: with many partitions it is a CPU
+            // cache miss.
+            is_allocated: !state.store.journaled.has_journal_only()
+                && state.store.segments.active().is_some_and(WritableSegment::is_allocated),
             has_journal: journal.is_made(),
             is_expecting: state.pipeline.wants_linger(|| context.clock.now().boottime),
         }
     }
 
-    /// Has the journal's next frame take what was gathered.
+    /// Queues the partition, with `bytes` buffered, for the journal's next frame.
     pub(in crate::partition::store) fn wait_for_frame(self: &Rc<Self>, bytes: usize) {
         let mut journal = self.context.store.journal.borrow_mut();
         match self.files.set_frame_wait(Some(bytes)) {
-            // Nothing new to look at: who asks again and again would keep the shard awake.
+            // Nothing has changed. Marking the journal dirty again would keep the shard from
+            // parking.
             Some(before) if before == bytes => return,
-            Some(before) => journal.wait_on(before, bytes),
+            Some(before) => journal.resize_waiting(before, bytes),
             None => journal.wait(Rc::downgrade(self), bytes),
         }
         drop(journal);
         self.context.run_queue.push_journal();
     }
 
-    /// From which frame on the journal may hold what the segments do not.
+    /// The first journal frame that may hold groups missing from the segments.
     pub(in crate::partition::store) fn journal_mark(&self, state: &LogState<D>) -> JournalMark {
         let journal = self.context.store.journal.borrow();
         let from = state.store.journaled.first().unwrap_or(journal.next_sequence());
         JournalMark { journal: journal.id(), from }
     }
 
-    /// Copies what was gathered into a frame, group by group.
-    fn fill(self: &Rc<Self>, frame: &mut FrameBuilder<FrameContent<PartitionLog<D>>>) -> Taken {
+    /// Copies the buffered groups into a frame, as long as they are routed to the journal.
+    fn fill(
+        self: &Rc<Self>,
+        frame: &mut FrameBuilder<FrameContent<PartitionLog<D>>>,
+    ) -> FillOutcome {
         let mut state = self.state.borrow_mut();
         if !state.lifecycle.is_running() {
-            return Taken::Done;
+            return FillOutcome::Done;
         }
         while self.way(&state) == Way::Journal {
-            let Some(bytes) = state.store.gather.oldest_bytes() else { return Taken::Done };
+            let Some(bytes) = state.store.buffer.oldest_bytes() else { return FillOutcome::Done };
             if !frame.fits(bytes - GROUP_HEADER_BYTES) {
-                return Taken::FrameFull;
+                return FillOutcome::FrameFull;
             }
-            let group = state.store.gather.take_oldest().expect("it has bytes");
+            let group = state.store.buffer.take_oldest().expect("the write buffer is not empty");
             let batches = &group.extent.as_slice()[GROUP_HEADER_BYTES..group.filled_bytes];
             let base_offset = group.base_offset;
-            let piece =
+            let chunk =
                 FrameEntry { base_offset, next_offset: group.next_offset, epoch: group.epoch };
-            frame.push(self.id, base_offset, batches, (Rc::downgrade(self), piece));
+            frame.push(self.id, base_offset, batches, (Rc::downgrade(self), chunk));
         }
-        Taken::Done
+        FillOutcome::Done
     }
 
-    fn note_journaled(self: &Rc<Self>, piece: FrameEntry, batches: SharedExtent, frame: FrameHold) {
-        let FrameEntry { base_offset, next_offset, epoch } = piece;
+    fn record_journaled(
+        self: &Rc<Self>,
+        chunk: FrameEntry,
+        batches: SharedExtent,
+        frame: FrameHold,
+    ) {
+        let FrameEntry { base_offset, next_offset, epoch } = chunk;
         let mut state = self.state.borrow_mut();
         state.store.tail.push(base_offset, LogPoint::new(epoch, next_offset), batches.clone());
         if state.role.is_leader() {
-            self.context.note_news(self);
+            self.context.schedule_send(self);
         }
         state.store.journaled.push(JournaledGroup {
             base_offset,
@@ -122,46 +133,49 @@ impl<D: Disk> PartitionLog<D> {
         });
     }
 
-    /// Tells whether a frame up to `sequence` has something of this log that is in no segment and not on its way there.
-    pub(super) fn has_unstored_up_to(&self, sequence: FrameSequence) -> bool {
+    /// Returns whether this log has a journal-only group in a frame up to `sequence`.
+    pub(super) fn has_journal_only_up_to(&self, sequence: FrameSequence) -> bool {
         let state = self.state.borrow();
-        state.store.journaled.first_unstored().is_some_and(|first| first <= sequence)
+        state.store.journaled.first_journal_only().is_some_and(|first| first <= sequence)
     }
 
-    /// Has the groups in the journal written to segments. Returns whether all of them are on their way.
-    pub(in crate::partition::store) fn store(self: &Rc<Self>) -> bool {
+    /// Starts write-back of this log's journaled groups. Returns whether it has started for all of
+    /// them.
+    pub(in crate::partition::store) fn start_write_back(self: &Rc<Self>) -> bool {
         self.state.borrow_mut().store.journaled.want_write_back();
         self.submit();
         let state = self.state.borrow();
-        state.lifecycle.is_stopped() || !state.store.journaled.has_unstored()
+        state.lifecycle.is_stopped() || !state.store.journaled.has_journal_only()
     }
 }
 
 impl<D: Disk> LogState<D> {
-    /// Tells whether all that the log was given is in the journal and may stay there: then it has nothing to submit.
-    pub(in crate::partition::store) fn is_at_rest(&self) -> bool {
-        self.store.gather.is_empty()
+    /// Returns whether the log has nothing to submit: all its pending groups are in the journal,
+    /// and no write-back is due.
+    pub(in crate::partition::store) fn has_nothing_to_submit(&self) -> bool {
+        self.store.buffer.is_empty()
             && self.store.in_flight.is_empty()
             && self.pipeline.acks(AckAt::Accepted) == 0
-            && !self.wants_store()
+            && !self.wants_write_back()
     }
 
-    /// Tells whether its groups in the journal are to go to a segment now.
-    pub(in crate::partition::store) fn wants_store(&self) -> bool {
+    /// Returns whether the journaled groups should be written back now.
+    pub(in crate::partition::store) fn wants_write_back(&self) -> bool {
         self.store.journaled.is_write_back_due() || self.lifecycle.is_paused() || self.has_waiting()
     }
 }
 
 impl<D: Disk> LogContext<D> {
-    /// Submits the frames that may go now, and has old ones written to segments. Called at the end of a turn.
+    /// Starts any write-back that is due and submits the frames that are ready. Called at the end
+    /// of a loop iteration.
     pub(crate) fn pump_journal(self: &Rc<Self>) {
         if !self.run_queue.pop_journal() {
             return;
         }
         self.store.journal.borrow_mut().reclaim();
-        self.store_if_due();
-        if self.sync_stored_if_due() {
-            self.store_if_due();
+        self.write_back_if_due();
+        if self.sync_write_back_if_due() {
+            self.write_back_if_due();
         }
         while self.submit_frame() {}
         let memory = self.store.journal.borrow().memory_bytes();
@@ -171,28 +185,30 @@ impl<D: Disk> LogContext<D> {
     /// Schedules the journal if partitions wait for a frame or it needs write-back.
     pub(crate) fn resume_store(&self) {
         let journal = self.store.journal.borrow();
-        if journal.waiting() > 0 || journal.wants_room() {
+        if journal.waiting() > 0 || journal.needs_write_back() {
             self.run_queue.push_journal();
         }
     }
 
-    /// Fills and submits one frame if it may go.
+    /// Fills and submits one frame, if one is due. Returns whether it did.
     fn submit_frame(self: &Rc<Self>) -> bool {
         let is_frozen = {
             let journal = self.store.journal.borrow();
             journal.waiting() > 0 && !journal.is_made()
         };
         if is_frozen {
-            self.send_waiting_elsewhere();
+            self.reroute_waiting();
             return false;
         }
-        let Some(room) = self.store.journal.borrow().frame_room_due() else { return false };
+        let Some(buffer_bytes) = self.store.journal.borrow().next_frame_bytes() else {
+            return false;
+        };
         if self.store.journal.lingers(GROUP_BYTES_TARGET, || self.clock.now().boottime) {
             self.run_queue.linger_journal();
             return false;
         }
-        let Some(extent) = self.allocate_for_frame(room) else {
-            self.pump_later();
+        let Some(extent) = self.allocate_for_frame(buffer_bytes) else {
+            self.retry_journal_later();
             return false;
         };
         let (mut frame, mut elsewhere) = self.store.journal.begin_frame(extent);
@@ -204,15 +220,16 @@ impl<D: Disk> LogContext<D> {
             let Some(log) = owner.upgrade() else { continue };
             log.files.set_frame_wait(None);
             match log.fill(&mut frame) {
-                Taken::FrameFull => {
-                    let bytes = log.state.borrow().store.gather.bytes();
+                FillOutcome::FrameFull => {
+                    let bytes = log.state.borrow().store.buffer.bytes();
                     log.files.set_frame_wait(Some(bytes));
                     self.store.journal.borrow_mut().put_back(owner, bytes);
-                    // It has more than it was noted with; the next frame has room for that.
+                    // The partition has buffered more since it was queued. The next frame is sized
+                    // for that.
                     self.run_queue.push_journal();
                     break;
                 }
-                Taken::Done => elsewhere.push(log),
+                FillOutcome::Done => elsewhere.push(log),
             }
         }
         let is_filled = !frame.is_empty();
@@ -220,8 +237,8 @@ impl<D: Disk> LogContext<D> {
             self.write_frame(frame);
         }
         for log in elsewhere.drain(..) {
-            // Something may have come that goes another way, or a change may wait for the log to be empty.
-            let has_more = !log.state.borrow().store.gather.is_empty();
+            // New groups may need another route, or a change may be waiting for the log to drain.
+            let has_more = !log.state.borrow().store.buffer.is_empty();
             if has_more {
                 log.submit();
             }
@@ -230,47 +247,49 @@ impl<D: Disk> LogContext<D> {
         is_filled
     }
 
-    /// Lends memory for a frame. Where it lies in pieces, a shorter frame will do: the rest waits for the next one.
-    fn allocate_for_frame(&self, mut room: usize) -> Option<Extent> {
+    /// Allocates a frame buffer. If the arena is fragmented, falls back to a smaller frame and
+    /// leaves the rest for the next one.
+    fn allocate_for_frame(&self, mut buffer_bytes: usize) -> Option<Extent> {
         loop {
-            let lent = self.memory.allocate(room);
-            if lent.is_some() || room <= FRAME_ROOM_LARGE {
-                return lent;
+            let buffer = self.memory.allocate(buffer_bytes);
+            if buffer.is_some() || buffer_bytes <= FRAME_BYTES_LARGE {
+                return buffer;
             }
-            room = shorter_frame(room);
+            buffer_bytes = shorter_frame(buffer_bytes);
         }
     }
 
     fn write_frame(self: &Rc<Self>, frame: FrameBuilder<FrameContent<PartitionLog<D>>>) {
         let now = self.clock.now().boottime;
         let sealed = self.store.journal.borrow_mut().seal(frame, now);
-        self.cold_lane.note_append(now, sealed.bytes.len());
+        self.read_queue.note_append(now, sealed.bytes.len());
         if sealed.bytes.len() < DIRECT_BYTES_MIN {
             self.note_short_write();
         }
         let counters = &self.counters;
         counters.journal_frames.add(1);
-        counters.journal_groups.add(sealed.pieces.len() as u64);
+        counters.journal_groups.add(sealed.chunks.len() as u64);
         counters.journal_bytes.add(sealed.bytes.len() as u64);
-        let mut pieces = sealed.pieces;
-        for FramePiece { owner: (owner, piece), range, .. } in pieces.drain(..) {
+        let mut chunks = sealed.chunks;
+        for FrameChunk { owner: (owner, chunk), range, .. } in chunks.drain(..) {
             let log = owner.upgrade().expect("the shard keeps its partitions");
-            log.note_journaled(piece, sealed.bytes.slice(range), sealed.hold.clone());
+            log.record_journaled(chunk, sealed.bytes.slice(range), sealed.hold.clone());
         }
-        self.store.journal.reuse_pieces(pieces);
+        self.store.journal.reuse_pieces(chunks);
         let (file, bytes, position) = (sealed.file, sealed.bytes, sealed.position);
         let write = FrameWrite { file, bytes, position, number: sealed.number };
-        self.carry_out(Work::Frame(write));
+        self.run_write(WriteWork::Frame(write));
     }
 
-    /// Takes the completion of a frame.
+    /// Handles the completion of a frame's write: commits and acknowledges in each partition that
+    /// has a group in it.
     pub(in crate::partition::store) fn complete_frame(
         self: &Rc<Self>,
         number: FrameNumber,
         written: Result<(), DiskError>,
     ) {
         if let Err(error) = written {
-            // What is in the journal concerns every partition of the shard.
+            // The journal is shared, so its failure stops every partition of the shard.
             let error = Arc::new(error);
             tracing::error!(%error, "the journal has failed: all partitions of its shard stop");
             self.store.journal.borrow_mut().fail();
@@ -282,13 +301,14 @@ impl<D: Disk> LogContext<D> {
         self.store.journal.complete(
             number,
             self.clock.now().boottime,
-            PartitionLog::advance_by_journal,
+            PartitionLog::complete_journal_frame,
         );
         self.run_queue.push_journal();
     }
 
-    /// Has those who wait for a frame write to their segments: there is no journal any more.
-    fn send_waiting_elsewhere(&self) {
+    /// Sends the partitions that are queued for a frame to their own segments, because the journal
+    /// is no longer usable.
+    fn reroute_waiting(&self) {
         loop {
             let waiting = self.store.journal.borrow_mut().take_waiting(|owner| {
                 owner.upgrade().and_then(|log| log.files.frame_wait_bytes()).unwrap_or(0)
@@ -301,8 +321,8 @@ impl<D: Disk> LogContext<D> {
         }
     }
 
-    /// Looks after the journal again when memory may have come back.
-    fn pump_later(self: &Rc<Self>) {
+    /// Schedules a retry after a failed frame allocation.
+    fn retry_journal_later(self: &Rc<Self>) {
         let context = self.clone();
         self.runtime.spawn(Box::pin(async move {
             context.runtime.sleep(MEMORY_RETRY_AFTER).await;

@@ -1,26 +1,27 @@
-//! Takes groups out of the journal to their segments: a few are written at a time, and many share the sync that makes them
-//! durable there.
+//! Write-back: copies journaled groups to their segments, a few at a time, with one fsync for many.
 //!
-//! Nobody waits for them but the journal's room: they are durable in it. Were each write durable by itself, the device would
-//! empty its cache for every few of them, and the journal's frames would wait behind that (ADR-0033). The markers of a large
-//! election share syncs the same way (ADR-0039).
+//! The groups are already durable in the journal, so write-back only frees journal space.
+//! Synchronous writes would flush the device's cache constantly and delay the journal's frames
+//! (`docs/design/journal.md`). The markers of a large failover share fsyncs in the same way
+//! (`docs/design/many-partitions.md`).
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::backlog::STORE_BYTES;
-use super::write_back_queue::Batch;
+use super::backlog::WRITE_BACK_BYTES;
+use super::write_back_queue::SyncBatch;
 use crate::format::GROUP_HEADER_BYTES;
 use crate::id::{BLOCK_BYTES, Epoch};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, WriteMode};
 use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::partition::store::write::group::{GroupKind, GroupWrite};
 use crate::partition::store::write::in_flight::GroupNumber;
-use crate::partition::store::write::work::Work;
+use crate::partition::store::write::work::WriteWork;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Frames the oldest groups in the journal as one group of a segment. With `is_awaited` something goes on when that is durable.
-    pub(in crate::partition::store) fn frame_journaled(
+    /// Merges the oldest journal-only groups into one group, and frames it for the active segment.
+    /// If `is_awaited`, something is blocked on it, so it is written synchronously.
+    pub(in crate::partition::store) fn frame_write_back(
         self: &Rc<Self>,
         state: &mut LogState<D>,
         is_awaited: bool,
@@ -28,38 +29,39 @@ impl<D: Disk> PartitionLog<D> {
         let active = state.store.segments.active()?;
         let left = active.writer.file_bytes().saturating_sub(active.writer.point().position.0);
         let left = usize::try_from(left).unwrap_or(usize::MAX).saturating_sub(GROUP_HEADER_BYTES);
-        let first_bytes = state.store.journaled.next_to_store(0).next()?.batches.len();
+        let first_bytes = state.store.journaled.next_write_back(0).next()?.batches.len();
         if !active.writer.fits(GROUP_HEADER_BYTES + first_bytes) && !self.roll_now(state) {
             return None;
         }
-        let mut bytes_max = if left < first_bytes { STORE_BYTES } else { left.min(STORE_BYTES) };
+        let mut bytes_max =
+            if left < first_bytes { WRITE_BACK_BYTES } else { left.min(WRITE_BACK_BYTES) };
         let (mut extent, count, bytes) = loop {
             let (mut count, mut bytes) = (0, GROUP_HEADER_BYTES);
-            for group in state.store.journaled.next_to_store(bytes_max) {
+            for group in state.store.journaled.next_write_back(bytes_max) {
                 count += 1;
                 bytes += group.batches.len();
             }
-            let room = bytes.next_multiple_of(BLOCK_BYTES);
-            if let Some(extent) = self.context.memory.allocate_to_store(room) {
+            let buffer_bytes = bytes.next_multiple_of(BLOCK_BYTES);
+            if let Some(extent) = self.context.memory.allocate_for_write_back(buffer_bytes) {
                 break (extent, count, bytes);
             }
             if count == 1 {
-                self.resume_later();
+                self.retry_after_memory();
                 return None;
             }
-            // Where memory lies in pieces, a shorter group will do.
+            // If the arena is fragmented, try a smaller group.
             bytes_max /= 4;
         };
         let mut at = GROUP_HEADER_BYTES;
         let mut epoch = Epoch::NONE;
-        for group in state.store.journaled.next_to_store(bytes_max) {
+        for group in state.store.journaled.next_write_back(bytes_max) {
             epoch = group.epoch;
             let batches = group.batches.as_slice();
             extent.as_mut_slice()[at..][..batches.len()].copy_from_slice(batches);
             at += batches.len();
         }
-        state.store.journaled.begin_storing(count);
-        self.context.store.journal.borrow_mut().note_stored(bytes - GROUP_HEADER_BYTES);
+        state.store.journaled.begin_write_back(count);
+        self.context.store.journal.borrow_mut().note_written_back(bytes - GROUP_HEADER_BYTES);
         self.context.counters.stored_groups.add(1);
         let active = state.store.segments.active().expect("a running log has an active segment");
         let mode = match is_awaited || !self.context.may_sync_later() {
@@ -71,81 +73,86 @@ impl<D: Disk> PartitionLog<D> {
         Some(self.frame(state, extent, bytes, kind))
     }
 
-    /// Takes the end of a write that took a group to its segment.
-    pub(in crate::partition::store) fn complete_store(
+    /// Handles the completion of a write that may share an fsync. An unsynced group waits for that
+    /// fsync before it completes.
+    pub(in crate::partition::store) fn complete_write_back(
         self: &Rc<Self>,
         file: D::File,
         number: GroupNumber,
         kind: GroupKind,
         written: Result<(), DiskError>,
     ) {
-        let storing = &self.context.store.storing;
-        storing.end();
+        let write_back = &self.context.store.write_back;
+        write_back.end();
         if written.is_err() || kind.mode == WriteMode::Durable {
             self.complete(number, kind, written);
         } else {
-            storing.push_written(file, Rc::downgrade(self), number, kind);
+            write_back.push_written(file, Rc::downgrade(self), number, kind);
         }
-        // Others may have waited for this write to share their sync with.
-        self.context.look_after_stored();
+        // Other groups may have been waiting for this write before their shared fsync.
+        self.context.schedule_shared_sync();
     }
 }
 
 impl<D: Disk> LogContext<D> {
-    /// Has the oldest groups in the journal written to segments while it wants room.
-    pub(super) fn store_if_due(&self) {
-        while self.store.storing.may_begin() {
+    /// Starts write-back of the oldest journaled groups while the journal needs space.
+    pub(super) fn write_back_if_due(&self) {
+        while self.store.write_back.may_begin() {
             let next = {
                 let mut journal = self.store.journal.borrow_mut();
-                if !journal.wants_room() {
+                if !journal.needs_write_back() {
                     return;
                 }
-                journal.next_to_store()
+                journal.next_write_back()
             };
             let Some((owner, sequence)) = next else { return };
             let Some(log) = owner.upgrade() else { continue };
-            if log.has_unstored_up_to(sequence) && !log.store() {
-                // It waits for a segment or for memory, and comes back by itself when it has that.
-                self.store.journal.borrow_mut().store_later(owner, sequence);
+            if log.has_journal_only_up_to(sequence) && !log.start_write_back() {
+                // The log is waiting for a segment or for memory, and resumes by itself.
+                self.store.journal.borrow_mut().defer_write_back(owner, sequence);
                 return;
             }
         }
     }
 
-    /// Has the shard's loop see whether a sync is due, when it knows what else is written. A shard that closes takes no turns any more.
-    fn look_after_stored(self: &Rc<Self>) {
+    /// Schedules the fsync check for the end of the loop iteration, when all completions are known.
+    /// A closing shard has left its loop, so it checks at once.
+    fn schedule_shared_sync(self: &Rc<Self>) {
         if self.is_closing() {
-            self.sync_stored_if_due();
+            self.sync_write_back_if_due();
         } else {
             self.run_queue.push_journal();
         }
     }
 
-    /// Has what is written made durable, if that is due. Returns whether it was: then there is room for more.
-    pub(super) fn sync_stored_if_due(self: &Rc<Self>) -> bool {
-        let Some(batch) = self.store.storing.take_due() else { return false };
+    /// Starts the shared fsync if it is due. Returns whether it did, in which case more write-backs
+    /// may start.
+    pub(super) fn sync_write_back_if_due(self: &Rc<Self>) -> bool {
+        let Some(batch) = self.store.write_back.take_due() else { return false };
         self.counters.group_syncs.add(1);
-        self.carry_out(Work::StoredSync(batch));
+        self.run_write(WriteWork::WriteBackSync(batch));
         true
     }
 
-    pub(in crate::partition::store) async fn sync_stored(
+    pub(in crate::partition::store) async fn sync_write_back(
         self: &Rc<Self>,
-        batch: Batch<D, PartitionLog<D>>,
+        batch: SyncBatch<D, PartitionLog<D>>,
     ) {
-        let failed = self.failure_of(self.disk.sync_in_place(batch.files()).await);
-        self.store.storing.finish_sync(batch, |file, log, number, kind| match (log, &failed) {
+        let failed = self.sync_failure(self.disk.sync_in_place(batch.files()).await);
+        self.store.write_back.finish_sync(batch, |file, log, number, kind| match (log, &failed) {
             (Some(log), None) => log.complete(number, kind, Ok(())),
-            (Some(log), Some(error)) => log.complete(number, kind, Err(of_all(error, file))),
+            (Some(log), Some(error)) => {
+                log.complete(number, kind, Err(shared_sync_error(error, file)))
+            }
             // The partition had stopped, and was deleted in the meantime.
-            (None, _) => self.uncount_group(kind),
+            (None, _) => self.sub_group_in_flight(kind),
         });
-        self.look_after_stored();
+        self.schedule_shared_sync();
     }
 }
 
-/// The error of a sync that was for many files, as each of them has it: which one it was about is unknown.
-fn of_all<F: DiskFile>(error: &Arc<DiskError>, file: &F) -> DiskError {
+/// Copies the error of a shared fsync for one of its files. Which file failed is unknown.
+fn shared_sync_error<F: DiskFile>(error: &Arc<DiskError>, file: &F) -> DiskError {
     let source = std::io::Error::new(error.source.kind(), error.clone());
     DiskError::new(DiskOperation::Sync, file.path(), None, source)
 }

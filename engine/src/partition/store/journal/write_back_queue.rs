@@ -1,4 +1,5 @@
-//! Counts the write-back operations of a shard, and collects the written groups that share the next sync.
+//! Counts the write-back operations of a shard, and collects the written groups that share the next
+//! sync.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -7,32 +8,32 @@ use crate::io::disk::Disk;
 use crate::partition::store::write::group::GroupKind;
 use crate::partition::store::write::in_flight::GroupNumber;
 
-/// Groups being written to segments at a time, over all partitions of a shard.
+/// The most write-backs that a shard has in flight.
 ///
-/// A device measured took 60,000 durable writes of 4 KiB a second at depth 32: enough to keep the device busy, few enough that
-/// frames find it free.
+/// One measured device did 60,000 synchronous 4 KiB writes a second at depth 32. This limit keeps
+/// the device busy but leaves capacity for journal frames.
 const WRITING_MAX: usize = 16;
 
-/// Writes that have ended for which a sync is worth while more are on their way. Those that were durable by themselves count, too, or
-/// their going on would keep the others waiting.
-const SYNCED_TOGETHER: usize = 64;
+/// The number of completed writes that triggers an fsync while more are in flight. Synchronous
+/// writes count too, or a steady flow of them would starve the others.
+const WRITES_PER_SYNC: usize = 64;
 
-/// Written groups that may wait for a sync: they hold memory and the journal's room.
+/// The most written groups that may wait for an fsync. They hold memory and journal space.
 const UNSYNCED_MAX: usize = 192;
 
-/// The groups of a shard on their way from the journal to segments.
-pub(crate) struct Storing<D: Disk, L> {
+/// A shard's write-back queue.
+pub(crate) struct WriteBack<D: Disk, L> {
     writing: Cell<usize>,
-    /// Writes that ended since the last sync began.
+    /// The number of writes that have completed since the last fsync began.
     ended: Cell<usize>,
-    written: RefCell<Batch<D, L>>,
+    written: RefCell<SyncBatch<D, L>>,
     is_syncing: Cell<bool>,
-    /// The lists of the last sync, for the next one: in steady state none is allocated.
-    spare: Cell<Option<Batch<D, L>>>,
+    /// The vectors of the last fsync, reused so that steady state allocates nothing.
+    spare: Cell<Option<SyncBatch<D, L>>>,
 }
 
-/// Groups that are written, each with the file it is in.
-pub(crate) struct Batch<D: Disk, L> {
+/// Written groups that share one fsync, each with its file.
+pub(crate) struct SyncBatch<D: Disk, L> {
     files: Vec<D::File>,
     groups: Vec<Written<L>>,
 }
@@ -43,15 +44,15 @@ struct Written<L> {
     kind: GroupKind,
 }
 
-impl<D: Disk, L> Default for Batch<D, L> {
+impl<D: Disk, L> Default for SyncBatch<D, L> {
     fn default() -> Self {
-        Batch { files: Vec::new(), groups: Vec::new() }
+        SyncBatch { files: Vec::new(), groups: Vec::new() }
     }
 }
 
-impl<D: Disk, L> Default for Storing<D, L> {
+impl<D: Disk, L> Default for WriteBack<D, L> {
     fn default() -> Self {
-        Storing {
+        WriteBack {
             writing: Cell::new(0),
             ended: Cell::new(0),
             written: RefCell::default(),
@@ -61,8 +62,8 @@ impl<D: Disk, L> Default for Storing<D, L> {
     }
 }
 
-impl<D: Disk, L> Storing<D, L> {
-    /// Notes that a group has its place in a segment and is about to be written there.
+impl<D: Disk, L> WriteBack<D, L> {
+    /// Counts a write that is about to be submitted.
     pub(crate) fn begin(&self) {
         self.writing.set(self.writing.get() + 1);
     }
@@ -89,7 +90,7 @@ impl<D: Disk, L> Storing<D, L> {
     /// Ends the sync of `batch`, and passes each of its groups to `complete`.
     pub(crate) fn finish_sync(
         &self,
-        mut batch: Batch<D, L>,
+        mut batch: SyncBatch<D, L>,
         complete: impl Fn(&D::File, Option<Rc<L>>, GroupNumber, GroupKind),
     ) {
         assert!(self.is_syncing.get(), "no sync is in flight");
@@ -104,10 +105,11 @@ impl<D: Disk, L> Storing<D, L> {
         self.writing.get() < WRITING_MAX && self.written.borrow().files.len() < UNSYNCED_MAX
     }
 
-    /// Takes what is written, if a sync is due: nothing more is on its way, or it is many already.
-    pub(crate) fn take_due(&self) -> Option<Batch<D, L>> {
+    /// Takes the written groups if an fsync is due: no more writes are in flight, or enough have
+    /// completed.
+    pub(crate) fn take_due(&self) -> Option<SyncBatch<D, L>> {
         let mut written = self.written.borrow_mut();
-        let is_worth_it = self.writing.get() == 0 || self.ended.get() >= SYNCED_TOGETHER;
+        let is_worth_it = self.writing.get() == 0 || self.ended.get() >= WRITES_PER_SYNC;
         if written.files.is_empty() || !is_worth_it || self.is_syncing.replace(true) {
             return None;
         }
@@ -116,7 +118,7 @@ impl<D: Disk, L> Storing<D, L> {
     }
 }
 
-impl<D: Disk, L> Batch<D, L> {
+impl<D: Disk, L> SyncBatch<D, L> {
     pub(crate) fn files(&self) -> &[D::File] {
         &self.files
     }

@@ -1,4 +1,5 @@
-//! Reads from the segments on disk: which segment, whether the read goes on with a scan, and in its turn on the lane.
+//! The disk read path: finds the segment, continues a sequential scan from its read-ahead if
+//! possible, and otherwise reads through the shard's read queue.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -6,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::open_segments::OpenSegment;
-use super::scan::ReadOn;
+use super::scan::ScanStep;
 use super::scan_table::Scan;
 use crate::format::{ClosedSegment, IndexEntry, StoredBatch};
 use crate::id::{Offset, SegmentId};
@@ -14,77 +15,79 @@ use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::read::{Read, ReadAnswer, ReadError, UncheckedAnswer};
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::sequencing::watermarks::Watermarks;
-use crate::partition::store::segments::open_segment::WrittenSegment;
-use crate::resources::{DESCRIPTOR_RETRY_AFTER, LIMIT_RETRY_AFTER, SegmentHold, Urgency};
+use crate::partition::store::segments::open_segment::WritableSegment;
+use crate::resources::{DESCRIPTOR_RETRY_AFTER, LIMIT_RETRY_AFTER, ReadPriority, SegmentPin};
 use crate::segment::{
     PayloadCheck, READ_BYTES_MIN, ScanError, SegmentCursor, SegmentEnd, SegmentRead,
-    SegmentReadAnswer, SegmentReadError, SegmentReader, Sharing, SparseIndex, load_index,
-    piece_bytes_for, segment_path,
+    SegmentReadAnswer, SegmentReadError, SegmentReader, Sharing, SparseIndex, chunk_bytes_for,
+    load_index, segment_path,
 };
 
-/// What finding the index of a segment takes of the lane.
+/// The bytes charged to the read queue for loading a segment's index.
 pub(crate) const INDEX_READ_BYTES: usize = 1 << 20;
 
-/// How often room is made for one read: the first piece may only tell how long its group is.
-const ROOM_ATTEMPTS_MAX: usize = 3;
+/// How often one read evicts cached data to get memory. The first chunk may only reveal how large
+/// its group is.
+const EVICTION_ATTEMPTS_MAX: usize = 3;
 
-/// A segment to read from, and where its readable part ends.
-pub(crate) struct Source<D: Disk> {
+/// An open segment to read from, and the end of its readable part.
+pub(crate) struct SegmentSource<D: Disk> {
     pub(crate) reader: SegmentReader<D>,
     pub(crate) cursor: SegmentCursor,
     pub(crate) end: SegmentEnd,
-    /// `None` for a segment that is being written: its writer has it.
+    /// `None` for a segment that is still being written, whose writer holds the index.
     index: Option<Arc<SparseIndex>>,
-    /// Keeps the file from being recycled while it is read.
-    pub(crate) hold: SegmentHold,
+    /// Prevents the file from being recycled during the read.
+    pub(crate) hold: SegmentPin,
 }
 
-/// Which segment holds an offset.
-pub(crate) enum Holder<D: Disk> {
-    Closed { closed: ClosedSegment, hold: SegmentHold },
-    Written { source: Option<Source<D>>, segment: SegmentId, hold: SegmentHold },
+/// The segment that contains an offset.
+pub(crate) enum SegmentLocation<D: Disk> {
+    Closed { closed: ClosedSegment, hold: SegmentPin },
+    Written { source: Option<SegmentSource<D>>, segment: SegmentId, hold: SegmentPin },
 }
 
-/// Whether a part of a read may wait for the disk: the first one may, further ones take what is there.
+/// Whether one step of a read may wait for the disk. Steps wait until the read has a batch; later
+/// steps use only data that was already read ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Patience {
-    Waits,
-    TakesWhatIsThere,
+pub(crate) enum Blocking {
+    MayWait,
+    ReadyOnly,
 }
 
-/// How far into the log a read may see.
+/// The watermark that bounds a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reach {
-    /// What everybody may read.
+pub(crate) enum ReadBound {
+    /// Up to the high watermark, for clients.
     Committed,
-    /// What another replica may be sent.
+    /// Up to the durable end, for other replicas.
     Durable,
 }
 
-impl Reach {
+impl ReadBound {
     pub(crate) fn end_in(self, watermarks: &Watermarks) -> Offset {
         match self {
-            Reach::Committed => watermarks.committed,
-            Reach::Durable => watermarks.durable,
+            ReadBound::Committed => watermarks.committed,
+            ReadBound::Durable => watermarks.durable,
         }
     }
 }
 
-/// One part of a read.
+/// One step of a read, within one segment.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Part {
+pub(crate) struct ReadStep {
     pub(crate) from: Offset,
     pub(crate) bytes_max: usize,
     pub(crate) payloads: PayloadCheck,
-    pub(crate) patience: Patience,
-    pub(crate) reach: Reach,
-    /// How often the log had been cut when the read began.
+    pub(crate) blocking: Blocking,
+    pub(crate) reach: ReadBound,
+    /// The log's truncation count when the read began.
     pub(crate) cuts: u64,
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Collects batches from disk, going over to memory where that begins.
-    pub(crate) async fn read_cold(
+    /// Reads batches from the segments, and continues in the tail cache if the read reaches it.
+    pub(crate) async fn read_from_disk(
         self: &Rc<Self>,
         read: &Read,
         payloads: PayloadCheck,
@@ -92,16 +95,22 @@ impl<D: Disk> PartitionLog<D> {
         let mut batches: Vec<StoredBatch> = Vec::new();
         let mut unchecked = 0;
         let cuts = self.state.borrow().sequencer.truncations();
-        let (patience, reach) = (Patience::Waits, Reach::Committed);
-        let mut part =
-            Part { from: read.from, bytes_max: read.bytes_max, payloads, patience, reach, cuts };
+        let (blocking, reach) = (Blocking::MayWait, ReadBound::Committed);
+        let mut part = ReadStep {
+            from: read.from,
+            bytes_max: read.bytes_max,
+            payloads,
+            blocking,
+            reach,
+            cuts,
+        };
         loop {
             let in_memory = {
                 let state = self.state.borrow();
                 if state.sequencer.truncations() != cuts
                     || part.from < state.sequencer.watermarks().log_start
                 {
-                    return overtaken(&state, read);
+                    return raced(&state, read);
                 }
                 if part.from >= state.sequencer.watermarks().committed {
                     break;
@@ -123,10 +132,10 @@ impl<D: Disk> PartitionLog<D> {
                     Err(_) if !batches.is_empty() => break,
                     Err(error) => {
                         let state = self.state.borrow();
-                        // The file may have gone with what was cut or trimmed meanwhile.
-                        let is_overtaken = state.sequencer.truncations() != cuts
+                        // A concurrent truncation or trim may have deleted the file.
+                        let has_raced = state.sequencer.truncations() != cuts
                             || part.from < state.sequencer.watermarks().log_start;
-                        return if is_overtaken { overtaken(&state, read) } else { Err(error) };
+                        return if has_raced { raced(&state, read) } else { Err(error) };
                     }
                 },
             };
@@ -136,7 +145,7 @@ impl<D: Disk> PartitionLog<D> {
                 break;
             }
             if !found.is_empty() {
-                part.patience = Patience::TakesWhatIsThere;
+                part.blocking = Blocking::ReadyOnly;
             }
             batches.extend(found);
             part.from = after;
@@ -145,13 +154,14 @@ impl<D: Disk> PartitionLog<D> {
                 break;
             }
         }
-        // What is read ahead goes to the device before a caller on this thread checks the answer (ADR-0036).
+        // Submit the read-ahead before a caller on this thread starts verifying checksums. Source:
+        // `docs/design/read-path.md`.
         self.context.runtime.busy_turn().await;
         let state = self.state.borrow();
         if state.sequencer.truncations() != cuts {
-            return overtaken(&state, read);
+            return raced(&state, read);
         }
-        // A fresh look at the lease: the read may have taken long (I5).
+        // Check the lease again, because the read may have been slow (I5).
         self.check_read(&state, read.from)?;
         let unchecked = if payloads == PayloadCheck::Later { unchecked } else { 0 };
         let watermarks = state.sequencer.watermarks();
@@ -159,8 +169,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(UncheckedAnswer { answer, unchecked })
     }
 
-    /// Answers from the groups in memory, if they reach back that far.
-    fn read_memory(&self, state: &LogState<D>, part: &Part) -> Option<Vec<StoredBatch>> {
+    /// Reads from the tail cache, if it contains the start offset.
+    fn read_memory(&self, state: &LogState<D>, part: &ReadStep) -> Option<Vec<StoredBatch>> {
         let is_cached = state.store.tail.start().is_some_and(|start| start <= part.from);
         is_cached.then(|| {
             let committed = state.sequencer.watermarks().committed;
@@ -169,22 +179,24 @@ impl<D: Disk> PartitionLog<D> {
         })
     }
 
-    /// Reads batches from a segment for another replica: above `committed`, too, and never damaged ones.
+    /// Reads batches from a segment for another replica. Includes uncommitted batches, and verifies
+    /// every checksum.
     pub(crate) async fn read_for_replica(
         self: &Rc<Self>,
         from: Offset,
         bytes_max: usize,
     ) -> Result<Vec<StoredBatch>, ReadError> {
         let cuts = self.state.borrow().sequencer.truncations();
-        let (payloads, patience, reach) = (PayloadCheck::Later, Patience::Waits, Reach::Durable);
-        let part = Part { from, bytes_max, payloads, patience, reach, cuts };
+        let (payloads, blocking, reach) =
+            (PayloadCheck::Later, Blocking::MayWait, ReadBound::Durable);
+        let part = ReadStep { from, bytes_max, payloads, blocking, reach, cuts };
         let mut answer = self.read_segment(part).await?;
         let is_whole = |found: &SegmentReadAnswer| {
             found.batches.iter().all(|batch| batch.check_payload().is_ok())
         };
         if !answer.as_ref().is_none_or(is_whole) {
-            // The disk is to say once more what is there, and where the damage is.
-            let part = Part { payloads: PayloadCheck::Now, ..part };
+            // Read from the disk again, to confirm and locate the damage.
+            let part = ReadStep { payloads: PayloadCheck::Now, ..part };
             answer = self.read_segment(part).await?;
         }
         if self.state.borrow().sequencer.truncations() != cuts {
@@ -193,19 +205,20 @@ impl<D: Disk> PartitionLog<D> {
         Ok(answer.map(|found| found.batches).unwrap_or_default())
     }
 
-    /// Reads from one segment. `None` when that takes more patience than there is.
+    /// Reads from one segment. Returns `None` if a non-blocking step would have to wait for the
+    /// disk.
     async fn read_segment(
         self: &Rc<Self>,
-        part: Part,
+        part: ReadStep,
     ) -> Result<Option<SegmentReadAnswer>, ReadError> {
         let scans = &self.files.read_segments.scans;
         let mut scan = match part.payloads {
             PayloadCheck::Later => scans.take(part.from),
-            // Asked again because of damage: the disk is to say what is there.
+            // This is a retry after a checksum failure, so bypass the read-ahead and read the disk.
             PayloadCheck::Now => None,
         };
         let is_there = scan.as_ref().is_some_and(Scan::is_ready);
-        if part.patience == Patience::TakesWhatIsThere && !is_there {
+        if part.blocking == Blocking::ReadyOnly && !is_there {
             scan.into_iter().for_each(|scan| scans.put(scan));
             return Ok(None);
         }
@@ -221,16 +234,16 @@ impl<D: Disk> PartitionLog<D> {
             sharing: Sharing::Lend,
         };
         if let Some(following) = scan.take() {
-            match self.read_on(following, &source, read, &part).await {
-                ReadOn::Answered(answer) => return Ok(Some(answer)),
-                ReadOn::NotNow => return Ok(None),
-                ReadOn::AsksDisk(followed) => scan = followed,
+            match self.continue_scan(following, &source, read, &part).await {
+                ScanStep::Answered(answer) => return Ok(Some(answer)),
+                ScanStep::OverLimit => return Ok(None),
+                ScanStep::NeedsDisk(followed) => scan = followed,
             }
         }
-        if part.patience == Patience::TakesWhatIsThere {
+        if part.blocking == Blocking::ReadyOnly {
             return Ok(None);
         }
-        // It knows where it is, whatever the index covers.
+        // The scan's cursor is exact, and may be closer than the sparse index entry.
         if let Some(scan) = scan.as_ref().filter(|scan| scan.segment == source.reader.segment())
             && scan.cursor.offset > read.cursor.offset
         {
@@ -238,11 +251,11 @@ impl<D: Disk> PartitionLog<D> {
         }
         let answer = self.read_direct(&source, read).await;
         if let Err(ReadError::Corrupt { .. }) = answer {
-            self.note_damage(source.reader.segment());
+            self.report_damage(source.reader.segment());
         }
         let mut answer = answer?;
         if answer.batches.is_empty() {
-            // Only markers were left: the next segment goes on from here.
+            // The rest of the segment held only markers. Continue with the next segment.
             answer.next_offset = answer.next_offset.max(source.end.offset);
         }
         if part.payloads == PayloadCheck::Later {
@@ -250,15 +263,15 @@ impl<D: Disk> PartitionLog<D> {
             let mut scan =
                 scan.unwrap_or_else(|| Scan::new(segment, answer.cursor, answer.next_offset));
             scan.advance(answer.cursor, answer.next_offset);
-            self.follow(scan, part.cuts);
+            self.track_scan(scan, part.cuts);
         }
         Ok(Some(answer))
     }
 
-    /// Asks the index of a segment; `None` also when it is not at hand.
+    /// Runs a lookup on a segment's index. Also returns `None` if the index is not in memory.
     pub(super) fn look_up<T>(
         &self,
-        source: &Source<D>,
+        source: &SegmentSource<D>,
         ask: impl FnOnce(&SparseIndex) -> Option<T>,
     ) -> Option<T> {
         if let Some(index) = &source.index {
@@ -272,33 +285,35 @@ impl<D: Disk> PartitionLog<D> {
 
     async fn read_direct(
         &self,
-        source: &Source<D>,
+        source: &SegmentSource<D>,
         mut read: SegmentRead,
     ) -> Result<SegmentReadAnswer, ReadError> {
-        let lane = &self.context.cold_lane;
-        if lane.is_beside_appends() {
+        let read_queue = &self.context.read_queue;
+        if read_queue.has_recent_appends() {
             read.bytes_max = read.bytes_max.min(self.context.limits.cold_bytes_beside_appends_max);
         }
-        let first_bytes = piece_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));
-        let _passage = lane.enter(first_bytes, Urgency::Demanded).await;
+        let first_bytes = chunk_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));
+        let _permit = read_queue.acquire(first_bytes, ReadPriority::Demand).await;
         read.sharing = self.context.memory.sharing(first_bytes);
-        let mut answer = source.reader.read_in_pieces(read, first_bytes).await;
-        for _ in 0..ROOM_ATTEMPTS_MAX {
+        let mut answer = source.reader.read_in_chunks(read, first_bytes).await;
+        for _ in 0..EVICTION_ATTEMPTS_MAX {
             let Err(SegmentReadError::ArenaFull { mut bytes }) = answer else { break };
-            // What serves other readers makes room for what is asked now; for one batch, if not for more.
+            // Evict cached data to get memory for this read, or failing that for a single batch.
             if self.context.memory.allocate(bytes).is_none() {
                 read.bytes_max = 0;
-                bytes = piece_bytes_for(&read);
+                bytes = chunk_bytes_for(&read);
                 drop(self.context.memory.allocate(bytes));
             }
-            // All of that room is taken, a power of two: appends would cut up the rest while the piece is read.
-            answer = source.reader.read_in_pieces(read, bytes.next_power_of_two()).await;
+            // Take the whole freed block, a power of two. Appends would fragment any remainder
+            // during the read.
+            answer = source.reader.read_in_chunks(read, bytes.next_power_of_two()).await;
         }
         answer.map_err(|error| self.read_failed(error))
     }
 
-    /// The most that the groups from `cursor` to the next one in the index take; 0 when the index does not tell.
-    fn group_bytes_at(&self, source: &Source<D>, cursor: SegmentCursor) -> usize {
+    /// The bytes from `cursor` to the next index entry, which bound the size of the group there.
+    /// Returns 0 if the index has no such entry.
+    fn group_bytes_at(&self, source: &SegmentSource<D>, cursor: SegmentCursor) -> usize {
         let next = self.look_up(source, |index| {
             let is_before = |entry: &IndexEntry| entry.position <= cursor.position;
             let place = index.entries().partition_point(is_before);
@@ -308,16 +323,19 @@ impl<D: Disk> PartitionLog<D> {
         usize::try_from(bytes).unwrap_or(usize::MAX).min(INDEX_READ_BYTES)
     }
 
-    /// Opens the segment that holds `offset`, to read what is committed.
-    pub(super) async fn source_of(self: &Rc<Self>, offset: Offset) -> Result<Source<D>, ReadError> {
-        self.source_within(offset, Reach::Committed).await
+    /// Opens the segment that contains `offset`, for reading committed records.
+    pub(super) async fn source_of(
+        self: &Rc<Self>,
+        offset: Offset,
+    ) -> Result<SegmentSource<D>, ReadError> {
+        self.source_within(offset, ReadBound::Committed).await
     }
 
     async fn source_within(
         self: &Rc<Self>,
         offset: Offset,
-        reach: Reach,
-    ) -> Result<Source<D>, ReadError> {
+        reach: ReadBound,
+    ) -> Result<SegmentSource<D>, ReadError> {
         let holder = {
             let state = self.state.borrow();
             if let Some(range) = state
@@ -333,20 +351,20 @@ impl<D: Disk> PartitionLog<D> {
                     offsets: range.offsets.clone(),
                 });
             }
-            self.holder_of(&state, offset, reach).ok_or_else(|| overtaken_at(&state, offset))?
+            self.locate_segment(&state, offset, reach).ok_or_else(|| race_error(&state, offset))?
         };
         match holder {
-            Holder::Closed { closed, hold } => {
+            SegmentLocation::Closed { closed, hold } => {
                 let open = self.open_closed(closed, offset, hold).await?;
                 let readable_end = reach.end_in(&self.state.borrow().sequencer.watermarks());
                 Ok(closed_source(&open, offset, readable_end))
             }
-            Holder::Written { source: Some(source), .. } => {
-                self.files.read_segments.let_go_of_idle();
+            SegmentLocation::Written { source: Some(source), .. } => {
+                self.files.read_segments.close_idle();
                 Ok(source)
             }
-            Holder::Written { source: None, segment, hold } => {
-                // Opened by nobody in this run so far: the log is idle.
+            SegmentLocation::Written { source: None, segment, hold } => {
+                // The log is idle, so this incarnation has not opened the file yet.
                 let file = self.open_idle(segment).await?;
                 let reader = SegmentReader::new(self.context.disk.clone(), file, segment);
                 let state = self.state.borrow();
@@ -359,16 +377,16 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Finds the segment that holds `offset`. `None` if a trim or a cut has dropped it, which may
-    /// happen whenever the caller has waited since it chose the offset.
-    pub(super) fn holder_of(
+    /// Finds the segment that contains `offset`. Returns `None` if a trim or truncation has dropped
+    /// it, which can happen at any await after the caller chose the offset.
+    pub(super) fn locate_segment(
         &self,
         state: &LogState<D>,
         offset: Offset,
-        reach: Reach,
-    ) -> Option<Holder<D>> {
-        // The log may start inside a batch, and replicas are sent that batch whole: the segment's
-        // base decides.
+        reach: ReadBound,
+    ) -> Option<SegmentLocation<D>> {
+        // The log start may fall inside a batch, and replicas receive that whole batch, so compare
+        // with the segment's base offset too.
         let is_dropped =
             |base_offset: Offset| offset < base_offset.min(state.sequencer.watermarks().log_start);
         let place =
@@ -378,9 +396,9 @@ impl<D: Disk> PartitionLog<D> {
                 return None;
             }
             let hold = self.files.read_segments.hold(closed.segment);
-            return Some(Holder::Closed { closed: *closed, hold });
+            return Some(SegmentLocation::Closed { closed: *closed, hold });
         }
-        let holds = |written: &&WrittenSegment<D>| written.writer.point().offset > offset;
+        let holds = |written: &&WritableSegment<D>| written.writer.point().offset > offset;
         let written =
             state.store.segments.retiring().filter(holds).or(state.store.segments.active());
         let written = written.filter(|written| !is_dropped(written.writer.base_offset()))?;
@@ -391,15 +409,15 @@ impl<D: Disk> PartitionLog<D> {
             let end = reach.end_in(&state.sequencer.watermarks());
             written_source(written, reader, offset, end, hold.clone())
         });
-        Some(Holder::Written { source, segment, hold })
+        Some(SegmentLocation::Written { source, segment, hold })
     }
 
-    /// Opens a closed segment, to read from `offset` on.
+    /// Opens a closed segment and loads its index, for reading from `offset`.
     pub(super) async fn open_closed(
         &self,
         closed: ClosedSegment,
         offset: Offset,
-        hold: SegmentHold,
+        hold: SegmentPin,
     ) -> Result<Rc<OpenSegment<D>>, ReadError> {
         if let Some(open) = self.files.read_segments.find(&closed, offset) {
             return Ok(open);
@@ -407,8 +425,8 @@ impl<D: Disk> PartitionLog<D> {
         let path = segment_path(&self.directory, closed.segment);
         let file = self.open_for_reading(&path).await?;
         let index = {
-            let lane = &self.context.cold_lane;
-            let _passage = lane.enter(INDEX_READ_BYTES, Urgency::Demanded).await;
+            let read_queue = &self.context.read_queue;
+            let _permit = read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
             let load = async || load_index(&self.context.disk, &file, &closed, offset).await;
             let mut index = load().await;
             if let Err(ScanError::ArenaFull { bytes }) = index {
@@ -424,14 +442,14 @@ impl<D: Disk> PartitionLog<D> {
         };
         let reader = SegmentReader::new(self.context.disk.clone(), file, closed.segment);
         let open = Rc::new(OpenSegment { hold, closed, reader, index });
-        // A segment that was dropped meanwhile is not kept open: nobody would forget it again.
+        // Do not cache a segment that was dropped meanwhile, because nothing would evict it.
         if self.state.borrow().store.segments.closed().contains(&closed) {
             self.files.read_segments.keep(open.clone());
         }
         Ok(open)
     }
 
-    /// What a reader is told, who is to come again only where that can help.
+    /// Converts a segment read error. A lack of memory is `Busy` only if a retry can succeed.
     pub(super) fn read_failed(&self, error: SegmentReadError) -> ReadError {
         match error {
             SegmentReadError::ArenaFull { bytes }
@@ -443,7 +461,7 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// The file of the segment that an idle log would go on with, kept open for the next read.
+    /// Opens the active segment of an idle log for reading, and caches the file.
     async fn open_idle(&self, segment: SegmentId) -> Result<D::File, ReadError> {
         if let Some(file) = self.files.read_segments.find_idle(segment) {
             return Ok(file);
@@ -474,12 +492,12 @@ pub(crate) fn bytes_of(batches: &[StoredBatch]) -> usize {
     batches.iter().map(|batch| batch.bytes().len()).sum()
 }
 
-/// The readable part of a closed segment: what of it lies below `readable_end`.
+/// The part of a closed segment below `readable_end`.
 pub(crate) fn closed_source<D: Disk>(
     open: &OpenSegment<D>,
     offset: Offset,
     readable_end: Offset,
-) -> Source<D> {
+) -> SegmentSource<D> {
     let closed = &open.closed;
     let cursor = match open.index.locate(offset) {
         Some(entry) => SegmentCursor::from(entry),
@@ -488,17 +506,17 @@ pub(crate) fn closed_source<D: Disk>(
     let end =
         SegmentEnd { position: closed.end_position, offset: closed.end_offset.min(readable_end) };
     let (reader, hold) = (open.reader.clone(), open.hold.clone());
-    Source { reader, cursor, end, index: Some(open.index.clone()), hold }
+    SegmentSource { reader, cursor, end, index: Some(open.index.clone()), hold }
 }
 
-/// The readable part of a segment that is being written: what is durable of it and below `readable_end`.
+/// The durable part of an open segment, below `readable_end`.
 fn written_source<D: Disk>(
-    written: &WrittenSegment<D>,
+    written: &WritableSegment<D>,
     reader: SegmentReader<D>,
     offset: Offset,
     readable_end: Offset,
-    hold: SegmentHold,
-) -> Source<D> {
+    hold: SegmentPin,
+) -> SegmentSource<D> {
     let cursor = match written.writer.index().locate(offset) {
         Some(entry) => SegmentCursor::from(entry),
         None => SegmentCursor::first(written.writer.base_offset()),
@@ -507,15 +525,15 @@ fn written_source<D: Disk>(
         position: written.durable.position,
         offset: written.durable.offset.min(readable_end),
     };
-    Source { reader, cursor, end, index: None, hold }
+    SegmentSource { reader, cursor, end, index: None, hold }
 }
 
-/// The log was trimmed or cut under a read: the caller asks again and meets what is there now.
-fn overtaken<D: Disk>(state: &LogState<D>, read: &Read) -> Result<UncheckedAnswer, ReadError> {
-    Err(overtaken_at(state, read.from))
+/// The error for a read that raced with a trim or truncation. A retry sees the new state.
+fn raced<D: Disk>(state: &LogState<D>, read: &Read) -> Result<UncheckedAnswer, ReadError> {
+    Err(race_error(state, read.from))
 }
 
-fn overtaken_at<D: Disk>(state: &LogState<D>, from: Offset) -> ReadError {
+fn race_error<D: Disk>(state: &LogState<D>, from: Offset) -> ReadError {
     let log_start = state.sequencer.watermarks().log_start;
     if from < log_start {
         return ReadError::BelowLogStart { from, log_start };

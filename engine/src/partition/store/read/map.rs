@@ -9,10 +9,10 @@ use crate::id::{Offset, SegmentId};
 use crate::io::disk::Disk;
 use crate::partition::api::read::ReadError;
 use crate::partition::log::PartitionLog;
-use crate::resources::SegmentHold;
+use crate::resources::SegmentPin;
 use crate::segment::{SegmentEnd, SparseIndex, segment_path};
 
-/// A closed segment that a caller may map, and what it may read of it.
+/// A closed segment that a caller may memory-map, and its readable range.
 #[derive(Debug)]
 pub(crate) struct MapSource {
     pub(crate) path: PathBuf,
@@ -22,12 +22,12 @@ pub(crate) struct MapSource {
     pub(crate) first_offset: Offset,
     pub(crate) end: SegmentEnd,
     pub(crate) index: Arc<SparseIndex>,
-    pub(crate) hold: SegmentHold,
+    pub(crate) hold: SegmentPin,
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Finds the closed segment that holds `offset`, for a caller to map. `None` when no closed one does, or some of
-    /// it is damaged.
+    /// Finds the closed segment that contains `offset`, for a caller to map. Returns `None` if
+    /// there is none or if part of it is quarantined.
     pub(crate) async fn map_source(
         self: &Rc<Self>,
         offset: Offset,

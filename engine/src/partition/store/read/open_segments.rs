@@ -1,5 +1,5 @@
-//! The closed segments of a partition that are open for reading, the most recently used last. Bounded.
-//! And who uses a segment's file at all: reads in flight, open handles, maps on other threads.
+//! A partition's LRU cache of closed segments that are open for reading. Also tracks which segment
+//! files are in use by reads, cached handles or memory maps, so that they are not recycled.
 
 use std::cell::{Cell, RefCell};
 use std::sync::{Arc, Weak};
@@ -8,32 +8,32 @@ use super::scan_table::Scans;
 use crate::format::ClosedSegment;
 use crate::id::{Offset, SegmentId};
 use crate::io::disk::Disk;
-use crate::resources::SegmentHold;
+use crate::resources::SegmentPin;
 use crate::segment::{SegmentReader, SparseIndex};
 
 /// A closed segment with its index.
 #[derive(Debug)]
 pub(crate) struct OpenSegment<D: Disk> {
-    pub(crate) hold: SegmentHold,
+    pub(crate) hold: SegmentPin,
     pub(crate) closed: ClosedSegment,
     pub(crate) reader: SegmentReader<D>,
     pub(crate) index: Arc<SparseIndex>,
 }
 
-/// The open ones of one partition.
+/// One partition's open segments, most recently used last.
 #[derive(Debug)]
 pub(crate) struct ReadSegments<D: Disk> {
     open: RefCell<Vec<std::rc::Rc<OpenSegment<D>>>>,
     open_max: usize,
-    /// Who reads in order.
+    /// The sequential readers.
     pub(crate) scans: Scans,
-    /// The segment that is being opened before a scan comes to it.
+    /// The segment that is being opened ahead of a scan.
     opening: Cell<Option<SegmentId>>,
-    /// Whether the index of a segment that an earlier run began is being found.
+    /// Whether an index rebuild is running or has failed.
     is_indexing: Cell<bool>,
-    /// The segment of an idle log that nobody has opened to write to it.
+    /// A read-only handle to the active segment of an idle log.
     idle: RefCell<Option<(SegmentId, D::File)>>,
-    /// Claims given out; the dead ones go with the next claim.
+    /// The pins handed out. Released ones are pruned when the next pin is taken.
     held: RefCell<Vec<(SegmentId, Weak<SegmentId>)>>,
 }
 
@@ -50,27 +50,27 @@ impl<D: Disk> ReadSegments<D> {
         }
     }
 
-    /// Claims the file of `segment`. To be called in the same stretch without awaits in which the log's state
-    /// was seen to name it.
-    pub(crate) fn hold(&self, segment: SegmentId) -> SegmentHold {
+    /// Pins the file of `segment`. There must be no await between finding the segment in the log's
+    /// state and this call.
+    pub(crate) fn hold(&self, segment: SegmentId) -> SegmentPin {
         let mut held = self.held.borrow_mut();
         held.retain(|(_, claim)| claim.strong_count() > 0);
         let found = held.iter().find(|(of, _)| *of == segment);
         if let Some(claim) = found.and_then(|(_, claim)| claim.upgrade()) {
-            return SegmentHold::new(claim);
+            return SegmentPin::new(claim);
         }
         let claim = Arc::new(segment);
         held.push((segment, Arc::downgrade(&claim)));
-        SegmentHold::new(claim)
+        SegmentPin::new(claim)
     }
 
-    /// Tells whether anybody reads the file of `segment`, holds it open or has it mapped. Once the log's state
-    /// names it no more and it was [forgotten](Self::forget), a `false` stays `false`.
+    /// Returns whether the file of `segment` is pinned. Once the segment has left the log's state
+    /// and has been [forgotten](Self::forget), `false` is final.
     pub(crate) fn is_in_use(&self, segment: SegmentId) -> bool {
         self.held.borrow().iter().any(|(of, claim)| *of == segment && claim.strong_count() > 0)
     }
 
-    /// Returns the segment if it is open with an index that leads to `offset`, and is still what the checkpoint says.
+    /// Returns the cached segment, if it still equals `closed` and its index covers `offset`.
     pub(crate) fn find(
         &self,
         closed: &ClosedSegment,
@@ -85,7 +85,7 @@ impl<D: Disk> ReadSegments<D> {
         Some(found)
     }
 
-    /// Keeps an opened segment, and lets go of the one not used for longest.
+    /// Caches an open segment, evicting the least recently used one if the cache is full.
     pub(crate) fn keep(&self, segment: std::rc::Rc<OpenSegment<D>>) {
         let mut open = self.open.borrow_mut();
         open.retain(|other| other.closed.segment != segment.closed.segment);
@@ -95,23 +95,24 @@ impl<D: Disk> ReadSegments<D> {
         open.push(segment);
     }
 
-    /// Returns the file of an idle log's last segment if it is open.
+    /// Returns the cached file of an idle log's active segment.
     pub(crate) fn find_idle(&self, segment: SegmentId) -> Option<D::File> {
         let idle = self.idle.borrow();
         idle.as_ref().filter(|(of, _)| *of == segment).map(|(_, file)| file.clone())
     }
 
-    /// Keeps that file open.
+    /// Caches the file of an idle log's active segment.
     pub(crate) fn keep_idle(&self, segment: SegmentId, file: D::File) {
         *self.idle.borrow_mut() = Some((segment, file));
     }
 
-    /// Closes it: the log is idle no more.
-    pub(crate) fn let_go_of_idle(&self) {
+    /// Closes that file, because the log has started.
+    pub(crate) fn close_idle(&self) {
         self.idle.take();
     }
 
-    /// Claims the rebuilding of the active segment's index. A rebuild that fails is not tried again.
+    /// Claims the rebuilding of the active segment's index. A rebuild that fails is not tried
+    /// again.
     pub(crate) fn begin_indexing(&self) -> bool {
         !self.is_indexing.replace(true)
     }
@@ -129,14 +130,14 @@ impl<D: Disk> ReadSegments<D> {
         self.opening.set(self.opening.get().filter(|opening| *opening != segment));
     }
 
-    /// Lets go of a segment that is removed or cut.
+    /// Evicts a segment that was deleted or truncated.
     pub(crate) fn forget(&self, segment: SegmentId) {
         self.idle.borrow_mut().take_if(|(of, _)| *of == segment);
         self.open.borrow_mut().retain(|other| other.closed.segment != segment);
         self.scans.forget(segment);
     }
 
-    /// Lets go of all.
+    /// Evicts all segments and scans.
     pub(crate) fn clear(&self) {
         self.idle.take();
         self.open.borrow_mut().clear();
@@ -150,7 +151,7 @@ mod tests {
     use crate::io::simulated::SimulatedDisk;
 
     #[test]
-    fn segment_is_in_use_until_its_last_hold_drops() {
+    fn segment_is_in_use_until_its_last_pin_drops() {
         let segments = ReadSegments::<SimulatedDisk>::new(1);
         let (one, other) = (SegmentId(1), SegmentId(2));
         assert!(!segments.is_in_use(one));

@@ -1,116 +1,129 @@
-//! Goes on with scans: hands out what was read ahead of a reader, and has more read ahead, into the next segment too.
+//! Continues sequential scans: serves a read from its read-ahead, and reads further ahead, across
+//! segment boundaries too.
 
 use std::ops::Range;
 use std::rc::Rc;
 
-use super::disk_read::{Holder, Part, Patience, Reach, Source, bytes_of, closed_source};
+use super::disk_read::{
+    Blocking, ReadBound, ReadStep, SegmentLocation, SegmentSource, bytes_of, closed_source,
+};
 use super::scan_table::Scan;
 use super::scan_window::{PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS, next_piece};
 use crate::format::ClosedSegment;
 use crate::id::{Offset, Position};
 use crate::io::disk::Disk;
 use crate::partition::log::PartitionLog;
-use crate::resources::{PieceSource, SegmentHold};
+use crate::resources::{ChunkSource, SegmentPin};
 use crate::segment::{SegmentRead, SegmentReadAnswer};
 
-/// What became of going on with a scan.
-pub(crate) enum ReadOn {
+/// The result of continuing a scan.
+pub(crate) enum ScanStep {
     Answered(SegmentReadAnswer),
-    /// The next batch is longer than what is left of the read.
-    NotNow,
-    /// Nothing of it is ahead; the scan, if it is still one.
-    AsksDisk(Option<Scan>),
+    /// The next batch exceeds the read's remaining byte limit.
+    OverLimit,
+    /// No read-ahead is available, so the disk must be read. Holds the scan unless it was
+    /// abandoned.
+    NeedsDisk(Option<Scan>),
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Goes on with a scan: takes what was read ahead of it, and has more read ahead.
-    pub(super) async fn read_on(
+    /// Serves a read from the scan's read-ahead, and refills the window.
+    pub(super) async fn continue_scan(
         self: &Rc<Self>,
         mut scan: Scan,
-        source: &Source<D>,
+        source: &SegmentSource<D>,
         read: SegmentRead,
-        part: &Part,
-    ) -> ReadOn {
+        part: &ReadStep,
+    ) -> ScanStep {
         let segment = source.reader.segment();
         if scan.segment != segment {
             scan.enter(segment, source.cursor);
         }
-        if part.patience == Patience::Waits {
+        if part.blocking == Blocking::MayWait {
             scan.window = scan.window.grown(self.context.memory.read_ahead().window_bytes_max());
         }
-        self.read_further(&mut scan, source, part.reach);
-        let Some(piece) = scan.pieces.front().filter(|piece| piece.segment == segment) else {
-            return ReadOn::AsksDisk(Some(scan));
+        self.refill_window(&mut scan, source, part.reach);
+        let Some(chunk) = scan.chunks.front().filter(|chunk| chunk.segment == segment) else {
+            return ScanStep::NeedsDisk(Some(scan));
         };
-        let sharing = self.context.memory.sharing(piece.bytes());
+        let sharing = self.context.memory.sharing(chunk.bytes());
         let read = SegmentRead { cursor: scan.cursor, sharing, ..read };
-        let (slot, start) = (piece.slot.clone(), piece.positions.start);
+        let (slot, start) = (chunk.slot.clone(), chunk.positions.start);
         let found = match slot.wait().await {
             Some(extent) => source.reader.read_piece_of(&read, &extent, start),
             None => None,
         };
-        // Gone, or not what it should be: what is ahead is given up, and the window closes.
-        let Some(answer) = found else { return ReadOn::AsksDisk(None) };
+        // The chunk was evicted or is invalid. Abandon the scan and its read-ahead.
+        let Some(answer) = found else { return ScanStep::NeedsDisk(None) };
         let is_over = bytes_of(&answer.batches) > part.bytes_max;
-        if is_over && part.patience == Patience::TakesWhatIsThere {
-            self.follow(scan, part.cuts);
-            return ReadOn::NotNow;
+        if is_over && part.blocking == Blocking::ReadyOnly {
+            self.track_scan(scan, part.cuts);
+            return ScanStep::OverLimit;
         }
         scan.advance(answer.cursor, answer.next_offset);
-        self.read_further(&mut scan, source, part.reach);
-        self.follow(scan, part.cuts);
+        self.refill_window(&mut scan, source, part.reach);
+        self.track_scan(scan, part.cuts);
         self.context.counters.ahead_reads.add(1);
-        ReadOn::Answered(answer)
+        ScanStep::Answered(answer)
     }
 
-    /// Has pieces read ahead until the window is full, or there is no room. Where the segment ends, the next one goes on.
-    fn read_further(self: &Rc<Self>, scan: &mut Scan, source: &Source<D>, reach: Reach) {
+    /// Starts read-ahead until the window or the budget is full, continuing into the next segment.
+    fn refill_window(
+        self: &Rc<Self>,
+        scan: &mut Scan,
+        source: &SegmentSource<D>,
+        reach: ReadBound,
+    ) {
         self.read_ahead_in(scan, source);
         let has_all = scan.ahead_end(source.reader.segment()) == Some(source.end.position);
         if has_all
             && scan.window.wants_more(scan.ahead_bytes())
-            && let Some(next) = self.source_behind(source, reach)
+            && let Some(next) = self.next_source(source, reach)
         {
             self.read_ahead_in(scan, &next);
         }
     }
 
-    /// Has pieces of one segment read ahead.
-    fn read_ahead_in(self: &Rc<Self>, scan: &mut Scan, source: &Source<D>) {
+    /// Starts read-ahead within one segment.
+    fn read_ahead_in(self: &Rc<Self>, scan: &mut Scan, source: &SegmentSource<D>) {
         let context = &self.context;
         let segment = source.reader.segment();
         while scan.window.wants_more(scan.ahead_bytes()) {
             let start = scan.ahead_end(segment).unwrap_or(source.cursor.position);
-            let Some(positions) = self.piece_after(source, start) else { return };
+            let Some(positions) = self.chunk_after(source, start) else { return };
             let begun =
                 context.memory.read_ahead().begin(segment, positions.clone(), scan.ahead_bytes());
-            let Some(piece) = begun else { return };
-            let piece_source: PieceSource<D> = PieceSource {
+            let Some(chunk) = begun else { return };
+            let chunk_source: ChunkSource<D> = ChunkSource {
                 file: source.reader.file().clone(),
                 arena: context.disk.arena().clone(),
-                lane: context.cold_lane.clone(),
+                read_queue: context.read_queue.clone(),
                 runtime: context.runtime.clone(),
                 hold: source.hold.clone(),
             };
-            let slot = Rc::downgrade(&piece.slot);
-            let load = context.memory.read_ahead().clone().load(piece_source, positions, slot);
+            let slot = Rc::downgrade(&chunk.slot);
+            let load = context.memory.read_ahead().clone().load(chunk_source, positions, slot);
             context.runtime.spawn(Box::pin(load));
-            scan.pieces.push_back(piece);
+            scan.chunks.push_back(chunk);
         }
     }
 
-    fn piece_after(&self, source: &Source<D>, start: Position) -> Option<Range<Position>> {
+    fn chunk_after(&self, source: &SegmentSource<D>, start: Position) -> Option<Range<Position>> {
         let end = source.end.position;
-        let piece_bytes = match self.context.cold_lane.is_beside_appends() {
+        let piece_bytes = match self.context.read_queue.has_recent_appends() {
             true => PIECE_BYTES_BESIDE_APPENDS,
             false => PIECE_BYTES,
         };
         self.look_up(source, |index| next_piece(index.entries(), start, end, piece_bytes))
     }
 
-    /// The segment behind that of `source`, unless its records are in memory. One that is not open yet is opened
-    /// meanwhile, for the next look.
-    fn source_behind(self: &Rc<Self>, source: &Source<D>, reach: Reach) -> Option<Source<D>> {
+    /// Returns the segment after `source`, unless its records are in the tail cache. A segment that
+    /// is not open yet is opened in the background for a later call.
+    fn next_source(
+        self: &Rc<Self>,
+        source: &SegmentSource<D>,
+        reach: ReadBound,
+    ) -> Option<SegmentSource<D>> {
         let next = source.end.offset;
         let (holder, readable_end) = {
             let state = self.state.borrow();
@@ -125,34 +138,36 @@ impl<D: Disk> PartitionLog<D> {
             if next >= readable_end || is_cached || is_damaged {
                 return None;
             }
-            (self.holder_of(&state, next, reach)?, readable_end)
+            (self.locate_segment(&state, next, reach)?, readable_end)
         };
         match holder {
-            Holder::Written { source, .. } => source,
-            Holder::Closed { closed, hold } => match self.files.read_segments.find(&closed, next) {
-                Some(open) => Some(closed_source(&open, next, readable_end)),
-                None => {
-                    self.open_early(closed, next, hold);
-                    None
+            SegmentLocation::Written { source, .. } => source,
+            SegmentLocation::Closed { closed, hold } => {
+                match self.files.read_segments.find(&closed, next) {
+                    Some(open) => Some(closed_source(&open, next, readable_end)),
+                    None => {
+                        self.open_in_background(closed, next, hold);
+                        None
+                    }
                 }
-            },
+            }
         }
     }
 
-    fn open_early(self: &Rc<Self>, closed: ClosedSegment, next: Offset, hold: SegmentHold) {
+    fn open_in_background(self: &Rc<Self>, closed: ClosedSegment, next: Offset, hold: SegmentPin) {
         if !self.files.read_segments.begin_opening(closed.segment) {
             return;
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            // An error is met again by the read that needs the segment.
+            // Ignore errors: the read that needs the segment gets them again.
             drop(log.open_closed(closed, next, hold).await);
             log.files.read_segments.end_opening(closed.segment);
         }));
     }
 
-    /// Follows a scan on, unless its segment was cut or dropped meanwhile.
-    pub(in crate::partition::store) fn follow(&self, scan: Scan, cuts: u64) {
+    /// Keeps tracking a scan, unless the log was truncated, trimmed past it or closed meanwhile.
+    pub(in crate::partition::store) fn track_scan(&self, scan: Scan, cuts: u64) {
         let state = self.state.borrow();
         let is_there = state.sequencer.truncations() == cuts
             && scan.next_offset >= state.sequencer.watermarks().log_start;

@@ -1,66 +1,69 @@
-//! The readers of a partition that read in order, and what was read ahead of each; the most recent last.
+//! Tracks a partition's sequential readers and their read-ahead, most recently used last.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use super::scan_window::{SCANS_MAX, ScanWindow};
 use crate::id::{Offset, Position, SegmentId};
-use crate::resources::Piece;
+use crate::resources::ReadAheadChunk;
 use crate::segment::SegmentCursor;
 
-/// One reader, as far as its reads tell.
+/// One sequential reader, inferred from the offsets of its reads.
 #[derive(Debug)]
 pub(crate) struct Scan {
-    /// Where its next read starts, if it goes on.
+    /// The offset at which its next read is expected.
     pub(crate) next_offset: Offset,
     pub(crate) segment: SegmentId,
-    /// The group in which it starts.
+    /// The group that contains that offset.
     pub(crate) cursor: SegmentCursor,
     pub(crate) window: ScanWindow,
-    /// Without gaps, from the one with the cursor on, and on into the next segment.
-    pub(crate) pieces: VecDeque<Piece>,
+    /// The contiguous read-ahead chunks from the cursor on, possibly reaching into the next
+    /// segment.
+    pub(crate) chunks: VecDeque<ReadAheadChunk>,
 }
 
 impl Scan {
     pub(crate) fn new(segment: SegmentId, cursor: SegmentCursor, next_offset: Offset) -> Scan {
         let window = ScanWindow::default();
-        Scan { next_offset, segment, cursor, window, pieces: VecDeque::new() }
+        Scan { next_offset, segment, cursor, window, chunks: VecDeque::new() }
     }
 
-    /// Goes on in another segment, with what was read ahead of it.
+    /// Moves the scan to another segment, keeping the chunks already read from it.
     pub(crate) fn enter(&mut self, segment: SegmentId, cursor: SegmentCursor) {
         self.segment = segment;
         self.cursor = cursor;
-        self.pieces.retain(|piece| piece.segment == segment);
-        if self.pieces.front().is_some_and(|first| first.positions.start != cursor.position) {
-            self.pieces.clear();
+        self.chunks.retain(|chunk| chunk.segment == segment);
+        if self.chunks.front().is_some_and(|first| first.positions.start != cursor.position) {
+            self.chunks.clear();
         }
     }
 
-    /// Moves to where the next read starts, and lets go of what lies before.
+    /// Moves the scan to the start of its next read, and frees the chunks before that.
     pub(crate) fn advance(&mut self, cursor: SegmentCursor, next_offset: Offset) {
         self.cursor = cursor;
         self.next_offset = next_offset;
         let segment = self.segment;
-        let is_behind =
-            |piece: &mut Piece| piece.segment == segment && piece.positions.end <= cursor.position;
-        while self.pieces.pop_front_if(is_behind).is_some() {}
+        let is_behind = |chunk: &mut ReadAheadChunk| {
+            chunk.segment == segment && chunk.positions.end <= cursor.position
+        };
+        while self.chunks.pop_front_if(is_behind).is_some() {}
     }
 
-    /// Where what was read ahead of a segment ends; `None` if nothing was. For the one being read that is at least the cursor.
+    /// Returns the end of the read-ahead in `segment`, or `None` if there is none. In the current
+    /// segment, it is at least the cursor.
     pub(crate) fn ahead_end(&self, segment: SegmentId) -> Option<Position> {
-        let last = self.pieces.iter().rev().find(|piece| piece.segment == segment);
+        let last = self.chunks.iter().rev().find(|chunk| chunk.segment == segment);
         let own = (segment == self.segment).then_some(self.cursor.position);
-        last.map(|piece| piece.positions.end).or(own)
+        last.map(|chunk| chunk.positions.end).or(own)
     }
 
-    /// Tells whether the next read need not wait.
+    /// Returns whether the first chunk is no longer in flight.
     pub(crate) fn is_ready(&self) -> bool {
-        self.pieces.front().is_some_and(|piece| piece.slot.is_settled())
+        self.chunks.front().is_some_and(|chunk| chunk.slot.is_done())
     }
 
     pub(crate) fn ahead_bytes(&self) -> usize {
-        self.pieces.iter().map(Piece::bytes).sum()
+        self.chunks.iter().map(ReadAheadChunk::bytes).sum()
     }
 }
 
@@ -71,19 +74,19 @@ pub(crate) struct Scans {
 }
 
 impl Scans {
-    /// Takes out the scan that a read from `from` goes on with. It is put back when the read is done.
+    /// Removes the scan that a read at `from` continues. The read puts it back when it is done.
     pub(crate) fn take(&self, from: Offset) -> Option<Scan> {
         let mut scans = self.scans.borrow_mut();
         let place = scans.iter().position(|scan| scan.next_offset == from)?;
         Some(scans.remove(place))
     }
 
-    /// Follows a scan, in place of the one that has waited longest if there are too many.
+    /// Tracks a scan, evicting the longest-idle one if there are too many.
     pub(crate) fn put(&self, scan: Scan) {
         let mut scans = self.scans.borrow_mut();
-        // Of two readers in step the one with something ahead of it leads.
+        // Of two readers at the same offset, keep the one that has read-ahead.
         if let Some(other) = scans.iter_mut().find(|other| other.next_offset == scan.next_offset) {
-            if other.pieces.is_empty() {
+            if other.chunks.is_empty() {
                 *other = scan;
             }
             return;
@@ -94,10 +97,10 @@ impl Scans {
         scans.push(scan);
     }
 
-    /// Lets go of what was read ahead of a segment that is removed or cut.
+    /// Drops the scans of a segment that was deleted or truncated.
     pub(crate) fn forget(&self, segment: SegmentId) {
         let is_of = |scan: &Scan| {
-            scan.segment == segment || scan.pieces.iter().any(|piece| piece.segment == segment)
+            scan.segment == segment || scan.chunks.iter().any(|chunk| chunk.segment == segment)
         };
         self.scans.borrow_mut().retain(|scan| !is_of(scan));
     }
@@ -117,14 +120,14 @@ mod tests {
     }
 
     #[test]
-    fn only_a_read_that_goes_on_finds_its_scan() {
+    fn only_a_sequential_read_finds_its_scan() {
         let scans = Scans::default();
         scans.put(scan(10, 1));
 
         assert!(scans.take(Offset(9)).is_none());
         assert!(scans.take(Offset(11)).is_none());
         assert!(scans.take(Offset(10)).is_some());
-        assert!(scans.take(Offset(10)).is_none(), "it is taken");
+        assert!(scans.take(Offset(10)).is_none(), "the scan was removed");
     }
 
     #[test]
@@ -138,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_segment_takes_its_scans_along() {
+    fn truncating_a_segment_drops_its_scans() {
         let scans = Scans::default();
         scans.put(scan(1, 1));
         scans.put(scan(2, 2));

@@ -1,7 +1,8 @@
-//! Which pieces of a segment to read ahead of a reader that reads it in order. Pure.
+//! The read-ahead window: decides which chunks of a segment to read ahead of a sequential reader.
+//! No I/O.
 //!
-//! A read that goes on where another ended is part of a scan. The window ahead of a scan opens with its second read
-//! and doubles with each further one; a read from anywhere else begins a scan of its own, with nothing ahead.
+//! A read that starts where another ended continues a scan. The window opens on the scan's second
+//! read, and doubles with each further one. Any other read starts a new scan with no read-ahead.
 
 use std::ops::Range;
 
@@ -9,17 +10,17 @@ use crate::format::IndexEntry;
 use crate::id::Position;
 use crate::resources::SEQUENTIAL_READERS_MAX;
 
-/// The scans of one partition that are followed at the same time; one more takes the place of the one that has
-/// waited longest.
+/// The most scans tracked per partition. A new scan replaces the one that has been idle longest.
 pub const SCANS_MAX: usize = SEQUENTIAL_READERS_MAX;
 
-/// The bytes of one read ahead, unless one group is longer. Source: ADR-0011.
+/// The size of one read-ahead chunk, unless a single group is larger. Source:
+/// `docs/design/read-path.md`.
 pub const PIECE_BYTES: u64 = 512 << 10;
 
-/// The same beside appends: what is in flight stands before an append at the device.
+/// The chunk size while there are appends, which queue behind reads at the device.
 pub const PIECE_BYTES_BESIDE_APPENDS: u64 = 128 << 10;
 
-/// The window of a scan that has just been recognised.
+/// The initial window of a scan.
 const WINDOW_BYTES_FIRST: usize = 512 << 10;
 
 /// How far to read ahead of one reader.
@@ -29,22 +30,23 @@ pub struct ScanWindow {
 }
 
 impl ScanWindow {
-    /// The window after one more read in order.
+    /// Returns the window after one more sequential read.
     #[must_use]
     pub fn grown(self, bytes_max: usize) -> ScanWindow {
         let doubled = self.bytes.saturating_mul(2).max(WINDOW_BYTES_FIRST);
         ScanWindow { bytes: doubled.min(bytes_max) }
     }
 
-    /// Tells whether more is to be read ahead when `ahead_bytes` are there or on their way.
+    /// Returns whether to read further ahead when `ahead_bytes` are ready or in flight.
     #[must_use]
     pub fn wants_more(self, ahead_bytes: usize) -> bool {
         ahead_bytes < self.bytes
     }
 }
 
-/// The next piece from `start`, where a group starts, before `end`, where the last one ends: it ends where a group
-/// ends, so that no group lies in two pieces. `None` when the index does not tell, or at the end.
+/// Returns the next chunk from the group boundary `start`, up to at most `end`. A chunk ends at a
+/// group boundary, so that no group spans two chunks. Returns `None` at the end, or if the index
+/// has no such boundary.
 #[must_use]
 pub fn next_piece(
     entries: &[IndexEntry],
@@ -104,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_end_where_groups_end_and_leave_nothing_out() {
+    fn chunks_end_at_group_boundaries_without_gaps() {
         let entries = index(&[4, 84, 164, 244, 324, 404, 1404, 1484]);
         let mut start = 4;
         let mut ends = Vec::new();
@@ -114,12 +116,12 @@ mod tests {
             start = end;
         }
 
-        // 404 to 1404 is one long group, or groups of which the index knows no start.
+        // 404 to 1404 is one large group, or several groups that the index does not list.
         assert_eq!(ends, [244, 404, 1404, 1500]);
     }
 
     #[test]
-    fn without_an_index_only_a_short_rest_is_a_piece() {
+    fn without_an_index_only_a_short_remainder_is_a_chunk() {
         assert_eq!(piece(&[], 4, 260), Some((4, 260)));
         assert_eq!(piece(&[], 4, 264), None);
         assert_eq!(piece(&index(&[4]), 4, 264), None);
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn no_piece_passes_the_end() {
+    fn no_chunk_passes_the_end() {
         let entries = index(&[4, 800, 900]);
 
         assert_eq!(piece(&entries, 4, 300), Some((4, 300)));

@@ -2,14 +2,14 @@
 
 use std::rc::Rc;
 
-use super::disk_read::{INDEX_READ_BYTES, Source};
+use super::disk_read::{INDEX_READ_BYTES, SegmentSource};
 use crate::format::ClosedSegment;
 use crate::id::Offset;
 use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
 use crate::partition::api::read::ReadError;
 use crate::partition::log::PartitionLog;
-use crate::resources::Urgency;
+use crate::resources::ReadPriority;
 use crate::segment::SegmentCursor;
 
 impl<D: Disk> PartitionLog<D> {
@@ -28,12 +28,12 @@ impl<D: Disk> PartitionLog<D> {
             {
                 let state = self.state.borrow();
                 let committed = state.sequencer.watermarks().committed;
-                // A trim may have passed the search while it waited for the disk.
+                // A trim may have passed this offset during the last disk read.
                 offset = offset.max(state.sequencer.watermarks().log_start);
                 if offset >= committed {
                     return Ok(committed);
                 }
-                // What only the journal has is in memory, and in no segment.
+                // Journal-only batches are in the tail cache but in no segment.
                 if state.store.tail.start().is_some_and(|start| start <= offset) {
                     let found = state.store.tail.find_time(offset, time);
                     return Ok(found.map_or(committed, |found| found.max(offset).min(committed)));
@@ -49,7 +49,7 @@ impl<D: Disk> PartitionLog<D> {
                 Err(error) => return Err(error),
             };
             match self.find_time(&source, time).await? {
-                // The walk may have begun at a group in front of the log start.
+                // The search may have started at a group below the log start.
                 Some(found) => {
                     let marks = self.state.borrow().sequencer.watermarks();
                     return Ok(found.max(offset).max(marks.log_start).min(marks.committed));
@@ -62,12 +62,12 @@ impl<D: Disk> PartitionLog<D> {
     /// Finds the first record of a segment that was appended at or after `time`.
     async fn find_time(
         &self,
-        source: &Source<D>,
+        source: &SegmentSource<D>,
         time: WallTime,
     ) -> Result<Option<Offset>, ReadError> {
-        let lane = &self.context.cold_lane;
-        let _passage = lane.enter(INDEX_READ_BYTES, Urgency::Demanded).await;
-        // Append times never fall, so what the index has before `time` lies before what is sought.
+        let read_queue = &self.context.read_queue;
+        let _permit = read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
+        // Append times never decrease, so the last index entry before `time` precedes the target.
         let before = self.look_up(source, |index| index.locate_time(time));
         let before = before.map(SegmentCursor::from);
         let cursor = before.filter(|before| before.offset > source.cursor.offset);

@@ -1,4 +1,5 @@
-//! Finds where a log ends after a crash: in the segment that its checkpoint names active, or in the next one. Writes nothing.
+//! The recovery scan: finds where a log ends after a crash, in the checkpoint's active segment or
+//! its next one. Writes nothing.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -22,60 +23,62 @@ use crate::segment::{
     scan_segment, segment_path,
 };
 
-/// What is looked at of the segment made in advance, to see whether the run had come to it. All of it is read only where
-/// the one before it may have been full, or its end is in doubt.
+/// How much of the next segment is read to see whether the log had rolled to it. It is read in full
+/// only if the active segment may have been full or its end is suspect.
 const PEEK_BYTES: u64 = 128 << 10;
 
-/// A segment with more room than this left behind its last group has not been rolled.
+/// The size of the largest group. A segment with more free space than this cannot have been rolled.
 const GROUP_PADDED_BYTES_MAX: u64 =
     (GROUP_HEADER_BYTES + BATCH_BYTES_MAX).next_multiple_of(BLOCK_BYTES) as u64;
 
-/// A segment of the run that crashed, walked to its valid end.
-pub(crate) struct Walked<D: Disk> {
+/// A segment of the crashed incarnation, scanned to its last valid group.
+pub(crate) struct ScannedSegment<D: Disk> {
     pub(crate) file: D::File,
     pub(crate) closed: ClosedSegment,
-    /// Where the walk began: everything below was known to be durable.
+    /// Where the scan started. Everything before it was known to be durable.
     pub(crate) start: Position,
     pub(crate) report: ScanReport,
-    /// What was cut off the file behind the engine's back.
+    /// The bytes that an external truncation removed from the file.
     pub(crate) missing_bytes: u64,
 }
 
-/// Walks the segments while the journal is read, which all its partitions wait for in the end.
-pub(crate) async fn walk_beside_journals<D: Disk>(
+/// Scans the segments, and reads the journal concurrently, because all its partitions will need it.
+pub(crate) async fn scan_and_read_journal<D: Disk>(
     context: &LogContext<D>,
     directory: &Path,
     checkpoint: &Checkpoint,
     producers: &RefCell<Producers>,
-) -> Result<Vec<Walked<D>>, OpenLogError> {
+) -> Result<Vec<ScannedSegment<D>>, OpenLogError> {
     let journals = async {
         if let Some(mark) = checkpoint.journal {
-            // An error is met again where it is needed.
+            // Ignore errors: replay gets them again.
             drop(context.replay(mark.journal).await);
         }
     };
-    join(walk_landed(context, directory, checkpoint, producers), journals).await.0
+    join(scan_after_late_writes(context, directory, checkpoint, producers), journals).await.0
 }
 
-/// Tells whether the machine has run ever since a checkpoint, so that no power cut has torn what was written behind it.
+/// Returns whether the machine has not rebooted since the checkpoint, so that no power cut can have
+/// torn a later write.
 pub(crate) fn is_same_boot<D: Disk>(context: &LogContext<D>, checkpoint: &Checkpoint) -> bool {
     checkpoint.boot.is_some() && checkpoint.boot == context.disk.boot()
 }
 
-/// Walks the segments, and once more if their last group may only have been half way.
-async fn walk_landed<D: Disk>(
+/// Scans the segments. If the last group is torn without a reboot, waits for any write still in
+/// flight and scans again.
+async fn scan_after_late_writes<D: Disk>(
     context: &LogContext<D>,
     directory: &Path,
     checkpoint: &Checkpoint,
     producers: &RefCell<Producers>,
-) -> Result<Vec<Walked<D>>, OpenLogError> {
+) -> Result<Vec<ScannedSegment<D>>, OpenLogError> {
     let known = producers.borrow().clone();
-    let walked = walk(context, directory, checkpoint, producers).await?;
-    let is_broken = walked.last().is_some_and(|last| last.report.has_broken_end);
+    let scanned = walk(context, directory, checkpoint, producers).await?;
+    let is_broken = scanned.last().is_some_and(|last| last.report.has_broken_end);
     if !is_broken || !is_same_boot(context, checkpoint) {
-        return Ok(walked);
+        return Ok(scanned);
     }
-    drop(walked);
+    drop(scanned);
     let active = checkpoint.active.map(|active| active.segment);
     for segment in active.into_iter().chain(checkpoint.next.map(|next| next.segment)) {
         let path = segment_path(directory, segment);
@@ -88,19 +91,20 @@ async fn walk_landed<D: Disk>(
     walk(context, directory, checkpoint, producers).await
 }
 
-/// Walks the active segment and, if the crashed run had rolled, the next one.
+/// Scans the active segment and, if the crashed incarnation had rolled, the next one.
 async fn walk<D: Disk>(
     context: &LogContext<D>,
     directory: &Path,
     checkpoint: &Checkpoint,
     producers: &RefCell<Producers>,
-) -> Result<Vec<Walked<D>>, OpenLogError> {
+) -> Result<Vec<ScannedSegment<D>>, OpenLogError> {
     let Some(active) = &checkpoint.active else { return Ok(Vec::new()) };
     let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.last_chain);
     let open = async |segment: SegmentId| {
         context.disk.open(&segment_path(directory, segment), OpenMode::Write).await
     };
-    // Both or none: one that is held while the other is waited for could be what others wait for.
+    // Open both files or neither. Holding one descriptor while waiting for another could deadlock
+    // with other recoveries.
     let open_both = async || {
         let file = open(active.segment).await?;
         let next = match checkpoint.next {
@@ -118,22 +122,22 @@ async fn walk<D: Disk>(
     let length = file.length().await.map_err(|error| failed(directory, error))?;
     let is_cut = length < active.durable.position.0;
     let start = match is_cut {
-        // What is left is found from the beginning.
+        // The file ends before the checkpoint's durable point, so scan it from the start.
         true => first_point(active.segment, active.base_offset, before),
         false => active.durable,
     };
     let is_from_start = start.group == 0;
-    // The segment that the first group was chained to may have been trimmed.
+    // The segment that the first group is chained to may have been trimmed.
     let is_chain_known = !is_cut || !checkpoint.closed.is_empty();
     let full_bytes = if length < active.file_bytes { 0 } else { active.file_bytes };
     let walk =
-        ActiveWalk { context, directory, active, file: &file, start, is_chain_known, full_bytes };
+        ActiveScan { context, directory, active, file: &file, start, is_chain_known, full_bytes };
     let (report, claim) = walk.scan(next.as_ref(), producers).await?;
     let closed = closed_of(active, &report, is_from_start);
     let missing = || missing_bytes(&context.disk, &file, active.file_bytes, report.end.position);
     let missing_bytes = with_memory(context, directory, missing).await?;
-    let walked = Walked { file, start: start.position, closed, report, missing_bytes };
-    let mut all = vec![walked];
+    let scanned = ScannedSegment { file, start: start.position, closed, report, missing_bytes };
+    let mut all = vec![scanned];
     let end = all[0].report.end;
     if let Some((next, file)) = next.filter(|_| !claim.is_empty) {
         let start = first_point(next.segment, end.offset, end.chain);
@@ -149,7 +153,13 @@ async fn walk<D: Disk>(
             all[0].report.has_broken_end |= report.has_broken_end;
         } else {
             let closed = closed_of(&as_active(next, start), &report, true);
-            all.push(Walked { file, start: start.position, closed, report, missing_bytes: 0 });
+            all.push(ScannedSegment {
+                file,
+                start: start.position,
+                closed,
+                report,
+                missing_bytes: 0,
+            });
         }
     }
     Ok(all)
@@ -189,21 +199,21 @@ fn closed_of(active: &ActiveSegment, report: &ScanReport, is_from_start: bool) -
     }
 }
 
-/// The walk of the segment that the checkpoint names active.
-struct ActiveWalk<'a, D: Disk> {
+/// The scan of the checkpoint's active segment.
+struct ActiveScan<'a, D: Disk> {
     context: &'a LogContext<D>,
     directory: &'a Path,
     active: &'a ActiveSegment,
     file: &'a D::File,
     start: SegmentPoint,
-    /// Whether the checkpoint tells what the first group is chained to.
+    /// Whether the checkpoint has the chain value that the scan starts from.
     is_chain_known: bool,
-    /// The file's length as it was made; 0 if somebody cut it.
+    /// The file's planned size, or 0 if it was truncated externally.
     full_bytes: u64,
 }
 
-impl<D: Disk> ActiveWalk<'_, D> {
-    /// Walks it, and looks at as much of the next one as that takes.
+impl<D: Disk> ActiveScan<'_, D> {
+    /// Scans the active segment, and reads as much of the next one as is needed to find its end.
     async fn scan(
         &self,
         next: Option<&(NextSegment, D::File)>,
@@ -231,7 +241,7 @@ impl<D: Disk> ActiveWalk<'_, D> {
             if claim.is_empty {
                 return Ok((report, claim));
             }
-            // What is known now may change where the walk ends.
+            // The next segment's headers may change where the active one ends, so scan it again.
             *producers.borrow_mut() = known;
             return Ok((self.scan_with(&claim, producers).await?, claim));
         }
@@ -239,7 +249,7 @@ impl<D: Disk> ActiveWalk<'_, D> {
         Ok((self.scan_with(&claim, producers).await?, claim))
     }
 
-    /// Walks it, knowing what the next one's groups say of it.
+    /// Scans the active segment, given what the next segment's groups record as durable.
     async fn scan_with(
         &self,
         claim: &DurableClaim,
@@ -260,7 +270,8 @@ impl<D: Disk> ActiveWalk<'_, D> {
         scan(self.context, self.directory, self.file, range, producers).await
     }
 
-    /// Tells whether groups may lie in the next segment: this one may have been full, or its end is in doubt.
+    /// Returns whether the next segment may have groups: this one may have been full, or its end is
+    /// suspect.
     fn may_have_rolled(&self, report: &ScanReport) -> bool {
         report.end.position.0 + GROUP_PADDED_BYTES_MAX > self.full_bytes
             || report.tail != Tail::Clean
@@ -282,8 +293,8 @@ async fn scan<D: Disk>(
     with_memory(context, directory, || scan_segment(&context.disk, file, range, note)).await
 }
 
-/// Tries again while memory is short. Of the walks that found too little one goes at a time, for each may want all there
-/// is.
+/// Retries `attempt` while memory is short. Scans that ran out of memory then run one at a time,
+/// because each may need the whole arena.
 async fn with_memory<D: Disk, A, F: Future<Output = Result<A, ScanError>>>(
     context: &LogContext<D>,
     directory: &Path,

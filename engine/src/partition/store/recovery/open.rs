@@ -1,8 +1,9 @@
-//! Finds, creates and opens partitions. A clean one is opened without reading its data; any other is walked from
-//! its last checkpoint, its tail synced before it is served, and closed by one checkpoint.
+//! Finds, creates and opens partitions. A clean partition opens without reading its data. An
+//! unclean one is scanned from its last checkpoint, and its tail is fsynced and checkpointed before
+//! it is served.
 //!
-//! After a crash nothing more is ever written into a file of the run that crashed, because writes of that run
-//! may still be on their way; the next append begins a new segment under a new random id.
+//! No append ever goes to a crashed incarnation's files, because its writes may still be in flight.
+//! The next append starts a new segment with a new random id.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,23 +25,24 @@ use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::checkpoint::file::failed;
 use crate::partition::store::checkpoint::file::{CHECKPOINT, CheckpointStore, OpenLogError};
 use crate::partition::store::layout::{
-    PartitionDirectory, STREAMS, StreamDirectory, empty_link, empty_tombstone, list_streams,
-    make_partition_directory, partition_directory, remove_stream, unless_missing,
+    PartitionDirectory, STREAMS, StreamDirectory, create_partition_directory, empty_link,
+    empty_tombstone, list_streams, partition_directory, remove_stream, unless_missing,
 };
 use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
 use crate::segment::{is_recycled_name, segment_id_of_name, segment_path};
 
-/// Partitions looked at in one go: each go costs the shard as much as one of them.
-const LOOKED_AT_TOGETHER: usize = 32;
+/// The partition directories inspected in one disk request. The overhead of a request is about that
+/// of inspecting one directory.
+const DIRECTORIES_PER_INSPECTION: usize = 32;
 
-/// Such looks at the same time, so that the device has something to do.
-const LOOKS_AT_ONCE: usize = 16;
+/// The number of such requests in flight, to keep the device busy.
+const INSPECTIONS_AT_ONCE: usize = 16;
 
-/// From so many partitions on, one sync of the file system takes less than two syncs of each. It waits for what other
-/// programs have written there, so a few partitions do without.
+/// From this many partitions on, one file system sync is faster than two fsyncs per partition. It
+/// also waits for other programs' dirty data, so it is avoided for a few partitions.
 const SYNCED_TOGETHER_MIN: usize = 64;
 
-/// A partition that has a checkpoint, or data without one, as it was found. Nothing has been done about it yet.
+/// A partition directory with a checkpoint or segments, as found on disk and not yet opened.
 #[derive(Debug)]
 pub(crate) struct FoundPartition {
     pub(crate) id: PartitionId,
@@ -49,7 +51,7 @@ pub(crate) struct FoundPartition {
 }
 
 impl FoundPartition {
-    /// The checkpoint that the partition will be opened from, if one can be believed.
+    /// The checkpoint that the partition will be opened from, if it is valid.
     pub(crate) fn checkpoint_mut(&mut self) -> Option<&mut Checkpoint> {
         self.checkpoint.as_mut().ok().map(|(_, checkpoint)| checkpoint)
     }
@@ -61,7 +63,7 @@ impl FoundPartition {
     }
 }
 
-/// What a shard finds of its own under `streams/`.
+/// One shard's share of `streams/`.
 #[derive(Debug, Default)]
 pub(crate) struct FoundStreams {
     pub(crate) partitions: Vec<FoundPartition>,
@@ -75,19 +77,21 @@ pub(crate) struct FoundStreams {
 struct FoundDirectory {
     path: PathBuf,
     entries: Vec<DirectoryEntry>,
-    /// Whether names and checkpoint are durable: a killed process may have changed them and not synced them.
+    /// Whether the directory and the checkpoint have been fsynced. A killed process may have left
+    /// them dirty.
     is_synced: bool,
 }
 
-/// Finds the partitions of a data directory for which `is_ours` holds, and reads their checkpoints.
+/// Finds the partitions of a data directory that match `is_ours`, and reads their checkpoints.
 ///
-/// A directory with neither checkpoint nor segment is a creation that a crash cut short; one that has lost its
-/// checkpoint is found, and set aside when it is opened.
+/// A directory with neither checkpoint nor segment is an interrupted creation, and is skipped. A
+/// partition that has lost its checkpoint is returned, and goes offline when it is opened.
 ///
 /// # Errors
 ///
-/// What a newer release wrote is refused here, before the first partition is changed. So is a
-/// broken symbolic link in the place of a standalone stream: nobody knows which names it hides.
+/// Fails before any partition is changed if a newer release wrote a checkpoint. A standalone engine
+/// also fails on a stream's broken symbolic link, because it cannot know which names the link
+/// hides.
 pub(crate) async fn find_partitions<D: Disk>(
     context: &LogContext<D>,
     is_ours: impl Fn(&PartitionId) -> bool,
@@ -100,16 +104,18 @@ pub(crate) async fn find_partitions<D: Disk>(
         if context.is_standalone() {
             return Err(error.into());
         }
-        // The list of copies tells a node which partitions it lacks.
-        tracing::error!(%error, "a stream cannot be reached");
+        // A cluster node learns from its replica lists which partitions are missing.
+        tracing::error!(%error, "cannot access a stream's directory");
     }
-    // A process that was killed may have made these names and not made them durable; from here on they count.
+    // A killed process may have created these entries without an fsync. Make them durable before
+    // relying on them.
     disk.sync_directory(&context.directory.join(STREAMS)).await?;
     let (mut directories, mut deleted) = (Vec::new(), Vec::new());
     for stream in layout.streams {
         unless_missing(disk.sync_directory(&stream.path).await)?;
         if let Err(error) = finish_deletions(context, &stream, &is_ours).await {
-            tracing::warn!(%error, "files of a deleted partition are left to the next open");
+            tracing::warn!(%error,
+                "cannot remove a deleted partition's files; the next open will retry");
         }
         if !stream.partitions.is_empty() {
             deleted.extend(stream.tombstones.iter().map(|it| it.id).filter(&is_ours));
@@ -117,8 +123,10 @@ pub(crate) async fn find_partitions<D: Disk>(
         directories.extend(stream.partitions.into_iter().filter(|it| is_ours(&it.id)));
     }
     directories.sort_by_key(|directory| directory.id);
-    let looks = directories.chunks(LOOKED_AT_TOGETHER).map(|some| look_at(context, some));
-    let looks = stream::iter(looks).buffered(LOOKS_AT_ONCE);
+    let looks = directories
+        .chunks(DIRECTORIES_PER_INSPECTION)
+        .map(|some| inspect_directories(context, some));
+    let looks = stream::iter(looks).buffered(INSPECTIONS_AT_ONCE);
     let found: Vec<Vec<FoundPartition>> = looks.try_collect().await?;
     let mut partitions: Vec<_> = found.into_iter().flatten().collect();
     if partitions.len() >= SYNCED_TOGETHER_MIN {
@@ -127,13 +135,13 @@ pub(crate) async fn find_partitions<D: Disk>(
     Ok(FoundStreams { partitions, deleted, had_streams: true })
 }
 
-/// Removes what deletions have left of a stream, as far as that is this shard's part.
+/// Finishes the interrupted deletions in a stream that belong to this shard.
 async fn finish_deletions<D: Disk>(
     context: &LogContext<D>,
     stream: &StreamDirectory,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<(), DiskError> {
-    // A link stays: another shard that is listing it right now would find it broken.
+    // Keep a symbolic link: another shard that is listing it now would report it as broken.
     if stream.partitions.is_empty() && !stream.is_link {
         if is_ours(&PartitionId { stream: stream.id, index: PartitionIndex(0) }) {
             remove_stream(&context.disk, &context.directory, stream.id).await?;
@@ -153,19 +161,20 @@ pub(crate) async fn find_partition<D: Disk>(
     path: &Path,
 ) -> Result<FoundPartition, OpenLogError> {
     let directory = PartitionDirectory { id, path: path.to_owned(), is_link: false };
-    let found = look_at(context, &[directory]).await?.pop();
+    let found = inspect_directories(context, &[directory]).await?.pop();
     let missing = std::io::ErrorKind::NotFound.into();
     Ok(found.ok_or_else(|| {
         DiskError::new(DiskOperation::Open, &path.join(CHECKPOINT), None, missing)
     })?)
 }
 
-async fn look_at<D: Disk>(
+async fn inspect_directories<D: Disk>(
     context: &LogContext<D>,
     directories: &[PartitionDirectory],
 ) -> Result<Vec<FoundPartition>, OpenLogError> {
     let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
-    let look = async || all_seen(context.disk.look_into(paths.clone(), CHECKPOINT).await?);
+    let look =
+        async || require_descriptors(context.disk.look_into(paths.clone(), CHECKPOINT).await?);
     let looks = context.with_descriptor(look).await?;
     let mut found = Vec::with_capacity(looks.len());
     for (directory, DirectoryLook { entries, content }) in directories.iter().zip(looks) {
@@ -179,13 +188,13 @@ async fn look_at<D: Disk>(
         };
         let is_partition = |name: &str| name == CHECKPOINT || segment_id_of_name(name).is_some();
         if !entries.iter().any(|entry| is_partition(&entry.name)) {
-            // The engine makes no links, so this is not a creation that was cut short.
+            // The engine creates no symbolic links, so this is not an interrupted creation.
             if *is_link {
                 found.push(FoundPartition::unreadable(*id, path, empty_link(path)));
             }
             continue;
         }
-        let checkpoint = CheckpointStore::believe(path, content);
+        let checkpoint = CheckpointStore::decode_newest(path, content);
         if let Err(newer @ OpenLogError::Newer { .. }) = checkpoint {
             return Err(newer);
         }
@@ -195,8 +204,9 @@ async fn look_at<D: Disk>(
     Ok(found)
 }
 
-/// Fails where a look found no file descriptor: that is no news of its partition.
-fn all_seen(looks: Vec<DirectoryLook>) -> Result<Vec<DirectoryLook>, DiskError> {
+/// Fails if any inspection ran out of file descriptors, because that says nothing about its
+/// partition.
+fn require_descriptors(looks: Vec<DirectoryLook>) -> Result<Vec<DirectoryLook>, DiskError> {
     let is_blind = |look: &DirectoryLook| {
         look.entries.as_ref().is_err_and(DiskError::is_out_of_files)
             || look.content.as_ref().is_err_and(DiskError::is_out_of_files)
@@ -205,12 +215,16 @@ fn all_seen(looks: Vec<DirectoryLook>) -> Result<Vec<DirectoryLook>, DiskError> 
         return Ok(looks);
     }
     let errors = looks.into_iter().flat_map(|look| [look.entries.err(), look.content.err()]);
-    Err(errors.flatten().find(DiskError::is_out_of_files).expect("one of them has it"))
+    Err(errors
+        .flatten()
+        .find(DiskError::is_out_of_files)
+        .expect("one inspection ran out of descriptors"))
 }
 
-/// Makes durable what was read of all partitions. Where that fails each is synced by itself, which tells whose fault it is.
+/// Makes the checkpoints and directories of all partitions durable with one sync per file system.
+/// If that fails, each partition is fsynced on open, which attributes the error.
 async fn sync_together<D: Disk>(context: &LogContext<D>, found: &mut [FoundPartition]) {
-    // Some directories may be mounted from elsewhere.
+    // Some directories may be on other file systems.
     let mut file_systems = BTreeMap::new();
     for found in found.iter().filter(|found| found.checkpoint.is_ok()) {
         let directory = &found.directory;
@@ -220,7 +234,7 @@ async fn sync_together<D: Disk>(context: &LogContext<D>, found: &mut [FoundParti
     }
     if let Err(error) = context.disk.sync_all(file_systems.into_values().collect()).await {
         if !error.is_declined_sync() {
-            tracing::warn!(%error, "partitions are synced one by one");
+            tracing::warn!(%error, "the shared sync failed; syncing partitions individually");
         }
         return;
     }
@@ -228,7 +242,8 @@ async fn sync_together<D: Disk>(context: &LogContext<D>, found: &mut [FoundParti
 }
 
 impl FoundDirectory {
-    /// Makes what was read durable: a promise or a cut must not be forgotten again once it was acted upon.
+    /// Fsyncs the checkpoint and the directory, so that a promise or truncation that is acted on
+    /// cannot be lost.
     async fn sync<D: Disk>(&self, context: &LogContext<D>) -> Result<(), DiskError> {
         if self.is_synced {
             return Ok(());
@@ -240,7 +255,8 @@ impl FoundDirectory {
         context.with_descriptor(sync).await
     }
 
-    /// Removes files that waited to become segments: the run that ended may still write into them.
+    /// Deletes the files in the recycling pool, because the previous incarnation may still have
+    /// writes in flight to them.
     async fn remove_recycled<D: Disk>(&self, context: &LogContext<D>) -> Result<(), DiskError> {
         for entry in self.entries.iter().filter(|entry| is_recycled_name(&entry.name)) {
             match context.store.cleaner.remove(self.path.join(&entry.name)).await {
@@ -251,13 +267,15 @@ impl FoundDirectory {
         Ok(())
     }
 
-    /// The segments that the checkpoint does not name: they were dropped, and their files could not be removed then.
+    /// The segments that the checkpoint does not name: they were dropped, but their files were not
+    /// deleted.
     fn unnamed(&self, checkpoint: &Checkpoint) -> Vec<SegmentId> {
         let segments = self.entries.iter().filter_map(|entry| segment_id_of_name(&entry.name));
         segments.filter(|segment| !checkpoint.names(*segment)).collect()
     }
 
-    /// Tells whether the active segment's file is as long as it was: a clean log may have been cut by hand since.
+    /// Returns whether the active segment's file still covers its durable end. Something else may
+    /// have truncated it since the clean close.
     fn is_whole(&self, checkpoint: &Checkpoint) -> Result<bool, DiskError> {
         let Some(active) = &checkpoint.active else { return Ok(true) };
         let path = segment_path(&self.path, active.segment);
@@ -270,7 +288,7 @@ impl FoundDirectory {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Creates a partition. It exists once this returns, whatever happens then.
+    /// Durably creates a partition, optionally with its first promise.
     pub(crate) async fn create(
         context: Rc<LogContext<D>>,
         spec: PartitionSpec,
@@ -279,8 +297,9 @@ impl<D: Disk> PartitionLog<D> {
         let disk = &context.disk;
         let streams = context.directory.join(STREAMS);
         let directory = partition_directory(&context.directory, &spec.id);
-        let stream = directory.parent().expect("it lies in its stream's").to_owned();
-        make_partition_directory(disk, &context.directory, &spec.id).await?;
+        let stream =
+            directory.parent().expect("a partition is in its stream's directory").to_owned();
+        create_partition_directory(disk, &context.directory, &spec.id).await?;
         let mut store = CheckpointStore::new(&directory);
         let mut checkpoint = first_checkpoint(&spec, store.next_sequence());
         if let Some(FirstPromise { epoch, descriptor }) = promise {
@@ -289,13 +308,14 @@ impl<D: Disk> PartitionLog<D> {
             checkpoint.descriptor = Some(descriptor);
         }
         if let Err(error) = store.write(&context, &checkpoint).await {
-            // An empty directory would look like a partition that has lost its checkpoint.
+            // Do not leave an empty directory, which could be mistaken for a partition without its
+            // checkpoint.
             if let Err(error) = disk.remove_directory(&directory).await {
-                tracing::debug!(%error, "the directory of a failed creation stays for the next attempt");
+                tracing::debug!(%error, "cannot remove the directory after a failed creation");
             }
             return Err(error);
         }
-        // From the inside out: a name is durable only with all the names above it.
+        // Fsync from the inside out: an entry is durable only if all its parent entries are.
         let sync = async || {
             for changed in [&stream, &streams, &context.directory] {
                 context.with_descriptor(async || disk.sync_directory(changed).await).await?;
@@ -306,7 +326,7 @@ impl<D: Disk> PartitionLog<D> {
         Ok(PartitionLog::from_checkpoint(context, directory, checkpoint, store))
     }
 
-    /// Opens a partition that has been found.
+    /// Opens a partition, and recovers it unless it was closed cleanly.
     pub(crate) async fn open(
         context: Rc<LogContext<D>>,
         found: FoundPartition,
@@ -323,11 +343,12 @@ impl<D: Disk> PartitionLog<D> {
         found.sync(&context).await.map_err(failed)?;
         found.remove_recycled(&context).await.map_err(failed)?;
         let is_whole = found.is_whole(&checkpoint).map_err(failed)?;
-        let is_raised = context.store.ledgers.raise_promise(&mut checkpoint);
+        let is_raised = context.store.promise_batches.raise_promise(&mut checkpoint);
         if checkpoint.clean && is_whole {
             let mut unnamed = found.unnamed(&checkpoint);
             if is_raised || !unnamed.is_empty() {
-                // Into a new file: one that a killed process still writes into the old one may name them.
+                // This writes a new file. A killed process's late write to the old file could still
+                // name these segments.
                 checkpoint.sequence = store.next_sequence();
                 match store.write(&context, &checkpoint).await {
                     Err(error) if error.is_full() => {
@@ -387,9 +408,9 @@ fn first_checkpoint(spec: &PartitionSpec, sequence: u64) -> Checkpoint {
 }
 
 impl<D: Disk> LogContext<D> {
-    /// Tells whether the journals and promises of earlier runs are needed again, because a partition could not be written, or may
-    /// be lost with a sync that failed.
-    pub(crate) fn has_unstored(&self) -> bool {
+    /// Returns whether the journals and promise batches of earlier incarnations must be kept: a
+    /// partition's checkpoint could not be written, or may have been lost in a failed fsync.
+    pub(crate) fn keeps_old_journals(&self) -> bool {
         self.store.has_unsaved_recovery() || !self.may_sync_later()
     }
 }

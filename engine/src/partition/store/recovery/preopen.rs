@@ -1,6 +1,7 @@
-//! Has the copies that a crash left without a segment to write begin theirs before anybody waits for that.
+//! Starts, in the background, the replicas that crash recovery left without an active segment.
 //!
-//! When the node of their owners fails next, thousands take up epochs at once, and none is served before it has a segment (ADR-0034).
+//! Otherwise the next failover would activate thousands of epochs at once, and each would have to
+//! wait for a new segment. Source: `docs/design/crash-recovery.md`.
 
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -11,24 +12,25 @@ use futures_util::stream::StreamExt;
 use crate::io::disk::Disk;
 use crate::partition::log::{LogContext, PartitionLog};
 
-/// Copies that begin at a time: enough to share syncs.
-const BEGUN_AT_A_TIME: usize = 64;
-/// How long each waits, again and again, while records are appended or epochs begin.
-const REST: Duration = Duration::from_millis(20);
-/// After so many rests it begins all the same: there may always be some.
-const RESTS_MAX: u32 = 50;
-/// The part of the room left that the segments of all shards may take at most.
-const ROOM_SHARE: u64 = 8;
+/// The number of replicas that start concurrently: enough to share fsyncs.
+const STARTED_AT_ONCE: usize = 64;
+/// The polling interval while the shard is busy with appends or epoch activations.
+const BUSY_PAUSE: Duration = Duration::from_millis(20);
+/// After this many pauses a replica starts despite appends, which may never stop.
+const BUSY_PAUSES_MAX: u32 = 50;
+/// The fraction (1/n) of the free disk space that these segments may use, across all shards.
+const FREE_SPACE_SHARE: u64 = 8;
 
 impl<D: Disk> LogContext<D> {
-    /// Does so once, after an open. A log without copies elsewhere begins with its first append: nobody else waits for it.
-    pub(crate) fn begin_segments_in_background(self: &Rc<Self>, shards: usize) {
+    /// Runs once after the shard has opened. A standalone log instead starts with its first append,
+    /// because no failover waits for it.
+    pub(crate) fn start_recovered_in_background(self: &Rc<Self>, shards: usize) {
         if self.is_standalone() {
             return;
         }
         let logs = self.members.all();
         let waiting: Vec<_> = logs.iter().filter(|log| log.lacks_segment()).collect();
-        let bytes: u64 = waiting.iter().map(|log| log.wanted_segment().due_bytes).sum();
+        let bytes: u64 = waiting.iter().map(|log| log.plan_segment().planned_bytes).sum();
         let waiting: Vec<Weak<_>> = waiting.into_iter().map(Rc::downgrade).collect();
         if waiting.is_empty() {
             return;
@@ -36,19 +38,20 @@ impl<D: Disk> LogContext<D> {
         let context = self.clone();
         self.runtime.spawn(Box::pin(async move {
             let space = context.disk.space(&context.directory).await;
-            if space.is_ok_and(|space| space.available_bytes / ROOM_SHARE / shards as u64 >= bytes)
-            {
-                let begin = |log| context.begin_when_quiet(log);
-                stream::iter(waiting).for_each_concurrent(BEGUN_AT_A_TIME, begin).await;
+            if space.is_ok_and(|space| {
+                space.available_bytes / FREE_SPACE_SHARE / shards as u64 >= bytes
+            }) {
+                let begin = |log| context.start_when_idle(log);
+                stream::iter(waiting).for_each_concurrent(STARTED_AT_ONCE, begin).await;
             }
         }));
     }
 
-    async fn begin_when_quiet(&self, log: Weak<PartitionLog<D>>) {
+    async fn start_when_idle(&self, log: Weak<PartitionLog<D>>) {
         let mut rests = 0;
-        let is_appending = |rests| self.load.appends.get() > 0 && rests < RESTS_MAX;
-        while !self.is_closing() && (self.store.ledgers.is_busy() || is_appending(rests)) {
-            self.runtime.sleep(REST).await;
+        let is_appending = |rests| self.load.appends.get() > 0 && rests < BUSY_PAUSES_MAX;
+        while !self.is_closing() && (self.store.promise_batches.is_busy() || is_appending(rests)) {
+            self.runtime.sleep(BUSY_PAUSE).await;
             rests += 1;
         }
         if let Some(log) = log.upgrade().filter(|log| !self.is_closing() && log.claim_start()) {
@@ -58,7 +61,7 @@ impl<D: Disk> LogContext<D> {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Tells whether it has records and no segment for the next ones.
+    /// Returns whether the log has closed segments but no active one.
     fn lacks_segment(&self) -> bool {
         let state = self.state.borrow();
         state.lifecycle.is_idle()

@@ -1,4 +1,5 @@
-//! Gives a recovered segment its header back: a damaged one hides a file whose groups are whole.
+//! Rebuilds the damaged header of a recovered segment, which would otherwise hide the file's intact
+//! groups.
 
 use std::path::Path;
 
@@ -11,11 +12,11 @@ use crate::partition::log::LogContext;
 use crate::segment::group_walk::find_group;
 use crate::segment::segment_path;
 
-/// Writes the header of a segment anew if it cannot be believed. Returns whether it did.
+/// Rewrites a segment's header if it is invalid. Returns whether it did.
 ///
-/// The first group has to say that the file is the segment's; without it nothing is touched. When the file was made is not
-/// known any more, and its first record was appended soon after.
-pub(crate) async fn mend_header<D: Disk>(
+/// The file is changed only if its first group proves that it belongs to this segment. The original
+/// creation time is lost, so the first record's append time replaces it.
+pub(crate) async fn rebuild_header<D: Disk>(
     context: &LogContext<D>,
     directory: &Path,
     partition: PartitionId,
@@ -28,7 +29,7 @@ pub(crate) async fn mend_header<D: Disk>(
     let is_ours = found
         .as_ref()
         .is_ok_and(|found| found.partition == partition && found.segment == closed.segment);
-    // What a newer release wrote is its own to judge.
+    // Leave a header from a newer release untouched.
     if is_ours || matches!(found, Err(FormatError::NewerVersion { .. })) {
         return Ok(false);
     }
@@ -49,6 +50,6 @@ pub(crate) async fn mend_header<D: Disk>(
     header.write(block.as_mut_slice());
     file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await?;
     let path = segment_path(directory, closed.segment);
-    tracing::warn!(path = %path.display(), "the header was damaged and is written anew");
+    tracing::warn!(path = %path.display(), "rebuilt a damaged segment header");
     Ok(true)
 }

@@ -1,5 +1,5 @@
-//! Opens a closed or stopped partition again while its shard runs. The old log is treated like a
-//! killed process: the new one is recovered from the files, and never appends to a segment whose
+//! Reopens a closed or stopped partition while its shard keeps running. The old log is treated like
+//! a killed process: the new log is recovered from the files, and never appends to a segment whose
 //! write may have failed.
 
 use std::rc::Rc;
@@ -11,17 +11,18 @@ use crate::io::disk::Disk;
 use crate::partition::fencing::role::StepDown;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::file::OpenLogError;
-use crate::partition::store::checkpoint::snapshot::Intent;
+use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
 
-/// How often a frozen journal is asked whether its last frames have landed.
+/// The polling interval while a frozen journal's last frames are in flight.
 const FRAMES_RETRY_AFTER: Duration = Duration::from_millis(1);
 
 impl<D: Disk> PartitionLog<D> {
-    /// Returns a new log on the files of this one, which has ended. After an error this one is as
-    /// usable as it was; after a success it never touches the files again.
+    /// Recovers a new log from the files of this closed or stopped one. After an error, this log is
+    /// as usable as before. After a success, it never touches the files again.
     pub(crate) async fn reopen(self: &Rc<Self>) -> Result<Rc<PartitionLog<D>>, OpenLogError> {
         assert!(self.has_ended(), "only a log that has ended is reopened");
-        // A task that makes a file notices that the log has ended, and removes the file.
+        // Wakes any task that is creating a file. It sees that the log has ended and removes the
+        // file.
         self.progress.notify_waiters();
         let _files = self.files.repairs.lock_files().await;
         let _changing = self.changing.lock().await;
@@ -33,15 +34,16 @@ impl<D: Disk> PartitionLog<D> {
         self.wait_for_frames().await;
         let recovered = self.recover_successor().await;
         for fault in self.context.forget_replays().await {
-            tracing::warn!(path = %fault.path.display(), positions = ?fault.positions, "{}", fault.kind);
+            tracing::warn!(path = %fault.path.display(), positions = ?fault.positions,
+                "{}", fault.kind);
         }
         let log = recovered?;
-        self.give_way_to(&log);
+        self.close_for_successor(&log);
         Ok(log)
     }
 
-    /// Waits until the journal no longer changes, if recovery has to read it. The stop of this log
-    /// has frozen it then.
+    /// Waits for the journal's frames in flight, if recovery has to read the journal. In that case
+    /// this log's stop has frozen it, so no new frames follow.
     async fn wait_for_frames(&self) {
         while !self.state.borrow().store.journaled.is_empty()
             && self.context.store.journal.borrow().oldest_submitted().is_some()
@@ -58,10 +60,10 @@ impl<D: Disk> PartitionLog<D> {
         let (log, recovery, _logged) = PartitionLog::open(self.context.clone(), found).await?;
         let is_on_disk = self.files.is_clean() && !self.state.borrow().lifecycle.is_stopped();
         if !is_on_disk {
-            // A recovery goes on without its checkpoint if the disk is full, and the next open
-            // repeats it. This one cannot: the running shard removes the journal and the shared
-            // promises that the old checkpoint needs.
-            log.write_checkpoint(Intent::default()).await?;
+            // A recovery at open skips its checkpoint if the disk is full, and the next open
+            // repeats it. A reopen cannot do that, because the running shard deletes the journal
+            // and the promise batches that the old checkpoint needs.
+            log.write_checkpoint(CheckpointIntent::default()).await?;
         }
         let log_end = log.state.borrow().sequencer.watermarks().log_end;
         let durable = self.state.borrow().sequencer.watermarks().durable;
@@ -73,12 +75,12 @@ impl<D: Disk> PartitionLog<D> {
         Ok(log)
     }
 
-    /// Closes this log without a write, so that changes which still wait for it find nothing to do.
-    fn give_way_to(&self, successor: &PartitionLog<D>) {
+    /// Closes this log without writing anything, so that changes still queued for it do nothing.
+    fn close_for_successor(&self, successor: &PartitionLog<D>) {
         self.state.borrow_mut().lifecycle.close();
         self.step_down(&StepDown::Closed);
         self.files.abandon();
-        successor.status.take_back(self.status.taken_back());
+        successor.status.take_back(self.status.revoked());
         successor.status.cuts.adopt(&self.status.cuts);
         self.status.set_closed();
         self.files.read_segments.clear();
@@ -88,9 +90,9 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> LogState<D> {
-    /// Adds to the checkpoint on disk what only the memory of the old log knows.
+    /// Updates the checkpoint from disk with state that only the old log has in memory.
     fn amend(&self, checkpoint: &mut Checkpoint) {
-        // A write that is not whole is the one that failed, not damage that came later.
+        // A torn last write is the write that failed, not later corruption.
         checkpoint.boot = None;
         if self.store.journaled.is_empty() {
             // The segments hold everything, and other partitions may still be writing to the

@@ -1,6 +1,7 @@
-//! Gives a recovered log what only the journal holds: a segment of its own behind the last one that was walked.
+//! Journal replay: writes a recovering log's journal-only groups to a new segment after the last
+//! scanned one.
 //!
-//! The journal is never changed: a crash before the new checkpoint leaves everything for the next open.
+//! Replay never changes the journal, so the next open can repeat it after a crash.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -13,61 +14,63 @@ use crate::format::{
 };
 use crate::id::{BLOCK_BYTES, JournalId, Offset, PartitionId};
 use crate::io::disk::{Disk, DiskError, OpenMode};
-use crate::journal::{Behind, DamagedPlace, Following, JournalFault, Replay, ReplayError, replay};
+use crate::journal::{
+    DamagedRange, JournalFault, Replay, ReplayError, ReplayItem, ReplayedTail, replay,
+};
 use crate::partition::api::open_report::{LostRecords, Recovery, SetAside, SetAsideReason};
 use crate::partition::log::LogContext;
 use crate::partition::sequencing::producers::Producers;
 use crate::partition::store::checkpoint::file::{CheckpointStore, OpenLogError, failed};
-use crate::partition::store::journal::backlog::STORE_BYTES;
+use crate::partition::store::journal::backlog::WRITE_BACK_BYTES;
 use crate::partition::store::segments::closed_writer::ClosedWriter;
 use crate::resources::DescriptorWait;
 use crate::segment::segment_path;
 
-/// Where a segment's file was cut or wiped behind the engine's back.
+/// A range at the end of a segment file that was truncated or overwritten externally.
 #[derive(Debug)]
 pub(crate) struct Gap {
-    pub(crate) place: DamagedPlace,
-    /// The log end that had been durable, if it is known.
+    pub(crate) place: DamagedRange,
+    /// The former durable end of the log, if known.
     pub(crate) durable: Option<Offset>,
 }
 
 impl Gap {
-    /// Enters that the records from `start` on are lost, or may be.
+    /// Reports that the records from `start` on are lost, or may be.
     pub(crate) fn note(self, start: Offset, recovery: &mut Recovery) {
-        let Gap { place: DamagedPlace { path, positions }, durable } = self;
+        let Gap { place: DamagedRange { path, positions }, durable } = self;
         recovery.lost_end = Some(durable.unwrap_or(start));
         recovery.lost.push(LostRecords { path, positions, start, end: durable });
     }
 }
 
-/// Where the segments of a log end.
+/// The end of a log's segments, where replay continues.
 #[derive(Debug)]
 pub(crate) struct StoredEnd {
     pub(crate) end: Offset,
-    /// Of the last group.
+    /// The chain value of the last group.
     pub(crate) before: Chain,
     pub(crate) gap: Option<Gap>,
 }
 
-/// What the journal adds to a log.
+/// The segment that replay adds to a log.
 pub(crate) struct Replayed {
     pub(crate) closed: ClosedSegment,
-    /// The epochs met in it, each from its first batch on.
+    /// The epochs in the segment, each with the offset of its first batch.
     pub(crate) epochs: Vec<EpochStart>,
-    /// What of it is lost: a hole in the new segment.
+    /// The holes in the segment, where records are lost.
     pub(crate) quarantined: Vec<QuarantinedRange>,
 }
 
-/// What goes into the new segment.
+/// One item of the new segment.
 enum Content {
-    /// A group, with room for its header.
+    /// A group, with space for its header.
     Group(Vec<u8>),
-    /// Records up to here are lost.
+    /// A hole: the records up to this offset are lost.
     LostUntil(Offset),
 }
 
 impl<D: Disk> LogContext<D> {
-    /// What a journal of an earlier run holds; read when the first partition asks for it.
+    /// Returns the contents of an earlier incarnation's journal, reading it on first use.
     pub(super) async fn replay(&self, journal: JournalId) -> Result<Rc<Replay>, ReplayError> {
         let mut held = self.store.replays.lock().await;
         if let Some(replay) = held.get(&journal) {
@@ -86,11 +89,12 @@ impl<D: Disk> LogContext<D> {
         Ok(read)
     }
 
-    /// Reads a journal, and once more if its last frame may only have been half way.
+    /// Reads a journal. If its last frame is torn, waits for any write still in flight and reads it
+    /// again.
     async fn read_journal(&self, journal: JournalId) -> Result<Replay, ReplayError> {
         let read = || replay(&self.disk, self.runtime.as_ref(), &self.directory, journal);
         let first = read().await?;
-        if !first.is_end_broken() {
+        if !first.has_torn_tail() {
             return Ok(first);
         }
         self.disk.wait_for_writes(first.path()).await?;
@@ -98,13 +102,13 @@ impl<D: Disk> LogContext<D> {
         read().await
     }
 
-    /// Lets go of what the journals hold: every partition has been opened. Returns what is wrong with those that were read.
+    /// Frees the cached journals once all partitions have opened. Returns the damage found in them.
     pub(crate) async fn forget_replays(&self) -> Vec<JournalFault> {
         let replays = std::mem::take(&mut *self.store.replays.lock().await);
         replays.values().flat_map(|replay| replay.faults()).collect()
     }
 
-    /// Those of the journals that partitions which were set aside may need when they open again.
+    /// Returns the journals that offline partitions may need when they are next opened.
     pub(crate) async fn needed_journals(
         &self,
         journals: &[JournalId],
@@ -119,7 +123,7 @@ impl<D: Disk> LogContext<D> {
                     reason: SetAsideReason::BadCheckpoint(_),
                     ..
                 })) => without_checkpoint.push(partition),
-                // It may be readable the next time, and then name any of them.
+                // The checkpoint may be readable next time, and could name any journal.
                 Err(_) => return Ok(journals.to_vec()),
             }
         }
@@ -130,7 +134,7 @@ impl<D: Disk> LogContext<D> {
             if needed.contains(journal) {
                 continue;
             }
-            // Not kept: what it holds may be as long as the shard's memory.
+            // Not cached, because a journal's contents may be as large as the shard's memory.
             let read = replay(&self.disk, self.runtime.as_ref(), &self.directory, *journal).await?;
             if without_checkpoint.iter().any(|partition| read.may_hold(partition)) {
                 needed.push(*journal);
@@ -140,8 +144,8 @@ impl<D: Disk> LogContext<D> {
     }
 }
 
-/// Writes the groups that lie behind the segments in the journal into a new one, chained to them; durable when this
-/// returns. `None` when there are none.
+/// Durably writes the journaled groups beyond the segments' end to a new segment, chained to the
+/// last one. Returns `None` if there are none.
 pub(crate) async fn append_replayed<D: Disk>(
     spare: &SpareSegment<'_, D>,
     checkpoint: &Checkpoint,
@@ -163,8 +167,8 @@ pub(crate) async fn append_replayed<D: Disk>(
     let mut epochs: Vec<EpochStart> = Vec::new();
     for following in &behind.following {
         let (header, batch) = match following {
-            Following::Batch(header, batch) => (header, *batch),
-            Following::Lost { offsets, .. } => {
+            ReplayItem::Batch(header, batch) => (header, *batch),
+            ReplayItem::Lost { offsets, .. } => {
                 contents.push(Content::LostUntil(offsets.end));
                 continue;
             }
@@ -176,7 +180,7 @@ pub(crate) async fn append_replayed<D: Disk>(
         }
         producers.borrow_mut().note_settled(header);
         match contents.last_mut() {
-            Some(Content::Group(group)) if group.len() + batch.len() <= STORE_BYTES => {
+            Some(Content::Group(group)) if group.len() + batch.len() <= WRITE_BACK_BYTES => {
                 group.extend(batch);
             }
             _ => contents.push(Content::Group([&[0; GROUP_HEADER_BYTES], batch].concat())),
@@ -188,28 +192,28 @@ pub(crate) async fn append_replayed<D: Disk>(
     let write =
         async || write_segment(context, directory, checkpoint, end, before, &contents).await;
     let mut written = write().await;
-    if written.as_ref().is_err_and(DiskError::is_full) && spare.give_back(checkpoint).await {
+    if written.as_ref().is_err_and(DiskError::is_full) && spare.delete_unused(checkpoint).await {
         written = write().await;
     }
     let (closed, quarantined) = written.map_err(|error| failed(directory, error))?;
     Ok(Some(Replayed { closed, epochs, quarantined }))
 }
 
-/// Enters what is lost in front of the journal's records, among them, and behind them.
+/// Reports the records lost before, among and after the journal's records.
 fn note_lost(
-    behind: &Behind<'_>,
+    behind: &ReplayedTail<'_>,
     gap: Option<Gap>,
     partition: PartitionId,
     recovery: &mut Recovery,
 ) {
     let known = behind.following.iter().filter_map(|following| match following {
-        Following::Batch(..) => None,
-        Following::Lost { offsets, place } => Some((place, offsets.start, Some(offsets.end))),
+        ReplayItem::Batch(..) => None,
+        ReplayItem::Lost { offsets, place } => Some((place, offsets.start, Some(offsets.end))),
     });
-    let is_gap = |place: &&DamagedPlace| gap.as_ref().is_some_and(|gap| gap.place == **place);
+    let is_gap = |place: &&DamagedRange| gap.as_ref().is_some_and(|gap| gap.place == **place);
     let doubt = behind.doubt.as_ref();
     let of_journal = doubt.filter(|place| !is_gap(place)).map(|place| (place, behind.end, None));
-    for (DamagedPlace { path, positions }, start, end) in known.chain(of_journal) {
+    for (DamagedRange { path, positions }, start, end) in known.chain(of_journal) {
         tracing::error!(%partition, path = %path.display(), ?positions, %start, ?end,
             "the file is damaged; records are lost");
         match end {

@@ -54,7 +54,8 @@ fn restore<D: Disk>(context: &LogContext<D>, checkpoint: Checkpoint) -> LogState
     if is_committed {
         sequencer.commit(end);
     }
-    // The epoch of a log's last entry was promised before it, if only in memory.
+    // The last entry's epoch was promised before the entry was written, though perhaps only in
+    // memory.
     let promised = checkpoint.promise.max(end.epoch);
     let Checkpoint { closed, quarantined, active, next, .. } = checkpoint;
     let Checkpoint { loss_generation, committed_generation, doubt, settings, .. } = checkpoint;
@@ -76,8 +77,8 @@ fn last_time(checkpoint: &Checkpoint) -> WallTime {
     active.max(closed).unwrap_or(WallTime::UNKNOWN)
 }
 
-/// Tells whether the sets before this one had no other members: else entries may be here that were never committed, until
-/// the marker of the new set's epoch is.
+/// Returns whether the unsettled earlier replica sets had the same members as this one. If not, the
+/// log may hold entries that stay uncommitted until the new epoch's marker is committed.
 fn has_only_been_sole(descriptor: Option<&Descriptor>) -> bool {
     descriptor.is_none_or(|known| {
         known.seal_sets.iter().all(|earlier| earlier.members == known.set.members)

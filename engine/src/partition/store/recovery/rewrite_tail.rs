@@ -1,9 +1,9 @@
-//! Makes the tail that a crashed run left behind truly durable.
+//! Makes the tail of a crashed incarnation's segment durable by rewriting it.
 //!
-//! A process that is killed leaves its writes on their way: their bytes can be seen, a sync does not cover them,
-//! and a power cut can still take them back. So the groups that may have been in flight are written again, with
-//! the very bytes that were found and checked, and those writes are awaited; one sync behind them covers them. What the dead
-//! run's writes still do then changes nothing. Groups that a later header calls durable are not touched.
+//! A killed process can leave writes in flight. Their bytes are readable, but an fsync does not
+//! cover them, and a power cut can still lose them. So the groups that may have been in flight are
+//! rewritten with the same verified bytes and then fsynced, which makes a late write harmless.
+//! Groups that a later header marks as durable are not touched.
 
 use std::time::Duration;
 
@@ -17,17 +17,18 @@ use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
 use crate::partition::log::LogContext;
 use crate::segment::group_walk::{check_group, find_group};
 
-/// While a write is on its way a read may meet some of its blocks and not others. It is asked again.
+/// The most attempts to read a group. A read that races with a write in flight may see only some of
+/// its blocks.
 const READS_MAX: u32 = 200;
 
-/// How long to wait in between.
+/// The delay between two attempts.
 const READ_AGAIN_AFTER: Duration = Duration::from_millis(5);
 
-/// Groups written again at a time.
-const SETTLED_AT_A_TIME: usize = 4;
+/// The number of groups that are rewritten concurrently.
+const REWRITTEN_AT_ONCE: usize = 4;
 
-/// Writes groups of `segment` again that may have been in flight when the run ended.
-pub(crate) async fn settle_tail<D: Disk>(
+/// Rewrites and fsyncs the groups of `segment` that may have been in flight at the crash.
+pub(crate) async fn rewrite_tail_groups<D: Disk>(
     context: &LogContext<D>,
     file: &D::File,
     segment: SegmentId,
@@ -40,7 +41,7 @@ pub(crate) async fn settle_tail<D: Disk>(
         }
         Ok(())
     };
-    iter(in_flight.map(Ok)).try_for_each_concurrent(SETTLED_AT_A_TIME, settle).await?;
+    iter(in_flight.map(Ok)).try_for_each_concurrent(REWRITTEN_AT_ONCE, settle).await?;
     context.store.syncs.sync_file(file).await
 }
 

@@ -1,7 +1,9 @@
-//! Writes a damaged segment anew: its whole batches from the old file, the lost ones from other copies.
+//! Rebuilds a damaged segment from the intact batches in the old file and the lost ones from other
+//! replicas.
 //!
-//! Logs that have a point in common are the same up to there (`PROTOCOL.md` 12), so whoever has the point behind the damage
-//! has what stood there. Markers are left out: nothing reads those of a closed segment, the epoch history has them.
+//! Logs that share a point are identical up to it (`PROTOCOL.md` 12), so any replica with the point
+//! after the damage has the right records. Markers are omitted: the epoch history has them, and
+//! nothing reads them from a closed segment.
 
 use std::ops::Range;
 use std::path::Path;
@@ -19,64 +21,67 @@ use crate::format::{
 use crate::id::{BLOCK_BYTES, Epoch, NodeId, Offset, SegmentId};
 use crate::io::disk::{Disk, OpenMode};
 use crate::partition::log::PartitionLog;
-use crate::partition::store::journal::backlog::STORE_BYTES;
+use crate::partition::store::journal::backlog::WRITE_BACK_BYTES;
 use crate::partition::store::segments::closed_writer::ClosedWriter;
 use crate::replica::LogPoint;
 use crate::replica::message::{Body, Entries};
-use crate::resources::{SegmentHold, Urgency};
+use crate::resources::{ReadPriority, SegmentPin};
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
-    piece_bytes_for, segment_path,
+    chunk_bytes_for, segment_path,
 };
 
-/// How long one copy may take to answer, its connection included.
-const ANSWER_WAIT: Duration = Duration::from_secs(1);
+/// The timeout for one replica's reply, including the time to connect.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a segment got back.
+/// The records that a rebuild restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Mended {
-    /// From the first record that was lost to the last; some between them may have been whole.
+pub(crate) struct Restored {
+    /// The range from the first restored record to the last. Records in between may have been
+    /// intact.
     pub(crate) offsets: Range<Offset>,
     pub(crate) records: u64,
-    /// Who had them; `None` where only markers were damaged.
+    /// The node that supplied them, or `None` if only markers were damaged.
     pub(crate) from: Option<NodeId>,
 }
 
-/// A walk through the records of a damaged segment.
-struct Walk<D: Disk> {
-    /// `None`: the whole file is gone.
+/// The progress of a rebuild through a damaged segment.
+struct Rebuild<D: Disk> {
+    /// `None` if the whole file is missing.
     reader: Option<SegmentReader<D>>,
-    _hold: SegmentHold,
+    _hold: SegmentPin,
     cursor: SegmentCursor,
     end: SegmentEnd,
-    /// What the checkpoint says is damaged: not to be believed, even where it reads well.
+    /// The quarantined ranges. They are fetched even if they now read without error.
     quarantined: Vec<Range<Offset>>,
-    /// Everything below is taken.
+    /// The next offset to copy.
     next: Offset,
-    /// The first batch may begin below the log start.
+    /// Whether the next batch is the first, which may start below the log start.
     is_first: bool,
-    mended: Mended,
+    restored: Restored,
 }
 
-/// What the own disk says.
-enum Found {
+/// The result of reading the local file.
+enum LocalRead {
     Batches(Vec<StoredBatch>),
     LostUntil(Offset),
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Writes the records of `old` that are not trimmed into a new segment at `path`. Durable, but for its name.
-    pub(super) async fn write_anew(
+    /// Writes the untrimmed records of `old` to a new segment at `path`, and fsyncs the file but
+    /// not its directory.
+    pub(super) async fn rebuild_segment(
         self: &Rc<Self>,
         old: &ClosedSegment,
         segment: SegmentId,
         path: &Path,
-    ) -> Result<(ClosedSegment, Mended), RepairError> {
-        let (mut walk, before) = self.begin_walk(old).await?;
-        let has_records = walk.next < walk.end.offset;
-        let mut batches = if has_records { self.take_next(&mut walk).await? } else { Vec::new() };
+    ) -> Result<(ClosedSegment, Restored), RepairError> {
+        let (mut rebuild, before) = self.begin_rebuild(old).await?;
+        let has_records = rebuild.next < rebuild.end.offset;
+        let mut batches =
+            if has_records { self.take_next(&mut rebuild).await? } else { Vec::new() };
         let base_offset = batches.first().map_or(old.base_offset, StoredBatch::base_offset);
-        // Groups are cut anew, so it may become a little longer.
+        // Batches are regrouped, so the new file may be slightly larger.
         let file_bytes = 2 * old.end_position.0 + BATCH_BYTES_MAX as u64;
         let header = SegmentHeader {
             partition: self.id,
@@ -91,31 +96,31 @@ impl<D: Disk> PartitionLog<D> {
         let mut group = vec![0; GROUP_HEADER_BYTES];
         loop {
             for batch in &batches {
-                let is_full = group.len() + batch.bytes().len() > STORE_BYTES;
+                let is_full = group.len() + batch.bytes().len() > WRITE_BACK_BYTES;
                 if is_full && group.len() > GROUP_HEADER_BYTES {
                     writer.push(&group).await?;
                     group.truncate(GROUP_HEADER_BYTES);
                 }
                 group.extend_from_slice(batch.bytes());
             }
-            if walk.next >= walk.end.offset {
+            if rebuild.next >= rebuild.end.offset {
                 break;
             }
-            batches = self.take_next(&mut walk).await?;
+            batches = self.take_next(&mut rebuild).await?;
         }
         if group.len() > GROUP_HEADER_BYTES {
             writer.push(&group).await?;
         }
-        if walk.mended.records == 0 && walk.quarantined.is_empty() {
-            return Err(RepairError::Whole);
+        if rebuild.restored.records == 0 && rebuild.quarantined.is_empty() {
+            return Err(RepairError::Intact);
         }
-        // The segment behind it is chained to the old one.
+        // The following segment is chained to the old one, so keep its chain value.
         let (closed, _) = writer.close(Some(old.last_chain)).await?;
-        Ok((closed, walk.mended))
+        Ok((closed, rebuild.restored))
     }
 
-    /// Opens the damaged file; returns also what the segment in front of it ends with.
-    async fn begin_walk(&self, old: &ClosedSegment) -> Result<(Walk<D>, Chain), RepairError> {
+    /// Opens the damaged file. Also returns the chain value at the end of the previous segment.
+    async fn begin_rebuild(&self, old: &ClosedSegment) -> Result<(Rebuild<D>, Chain), RepairError> {
         let (hold, before, next, quarantined) = {
             let state = self.state.borrow();
             let place = state.store.segments.closed().iter().position(|closed| closed == old);
@@ -141,7 +146,7 @@ impl<D: Disk> PartitionLog<D> {
             Err(error) if error.is_missing() => None,
             Err(error) => return Err(error.into()),
         };
-        let walk = Walk {
+        let rebuild = Rebuild {
             reader,
             _hold: hold,
             cursor: SegmentCursor::first(old.base_offset),
@@ -149,65 +154,70 @@ impl<D: Disk> PartitionLog<D> {
             quarantined,
             next,
             is_first: true,
-            mended: Mended { offsets: next..next, records: 0, from: None },
+            restored: Restored { offsets: next..next, records: 0, from: None },
         };
-        Ok((walk, before))
+        Ok((rebuild, before))
     }
 
-    /// Takes the batches that follow, at least one.
+    /// Returns the next batches, at least one, from the local file or from another replica.
     async fn take_next(
         self: &Rc<Self>,
-        walk: &mut Walk<D>,
+        rebuild: &mut Rebuild<D>,
     ) -> Result<Vec<StoredBatch>, RepairError> {
         if self.state.borrow().lifecycle.is_closed() {
             return Err(RepairError::Gone);
         }
-        let batches = match self.read_own(walk).await? {
-            Found::Batches(batches) => batches,
-            Found::LostUntil(until) => self.fetch_lost(walk, until).await?,
+        let batches = match self.read_local(rebuild).await? {
+            LocalRead::Batches(batches) => batches,
+            LocalRead::LostUntil(until) => self.fetch_lost(rebuild, until).await?,
         };
-        let mut expected = walk.next;
+        let mut expected = rebuild.next;
         for batch in &batches {
             let is_next = batch.base_offset() == expected
-                || (walk.is_first && batch.base_offset() < expected);
+                || (rebuild.is_first && batch.base_offset() < expected);
             if !is_next || batch.next_offset() <= expected {
-                return Err(RepairError::Misfit { at: expected });
+                return Err(RepairError::NotContiguous { at: expected });
             }
-            walk.is_first = false;
+            rebuild.is_first = false;
             expected = batch.next_offset();
         }
-        walk.next = expected;
-        self.rest_after(batches.iter().map(|batch| batch.bytes().len()).sum()).await;
+        rebuild.next = expected;
+        self.throttle_catch_up(batches.iter().map(|batch| batch.bytes().len()).sum()).await;
         Ok(batches)
     }
 
-    /// Reads what is whole of the old file.
-    async fn read_own(&self, walk: &mut Walk<D>) -> Result<Found, RepairError> {
-        let known = walk.quarantined.iter().find(|range| range.contains(&walk.next));
+    /// Reads the next intact batches from the old file, or finds where the damage ends.
+    async fn read_local(&self, rebuild: &mut Rebuild<D>) -> Result<LocalRead, RepairError> {
+        let known = rebuild.quarantined.iter().find(|range| range.contains(&rebuild.next));
         if let Some(known) = known {
-            return Ok(Found::LostUntil(known.end.min(walk.end.offset)));
+            return Ok(LocalRead::LostUntil(known.end.min(rebuild.end.offset)));
         }
-        let Some(reader) = &walk.reader else { return Ok(Found::LostUntil(walk.end.offset)) };
-        let behind = walk.quarantined.iter().map(|range| range.start);
-        let until = behind.filter(|start| *start > walk.next).min();
+        let Some(reader) = &rebuild.reader else {
+            return Ok(LocalRead::LostUntil(rebuild.end.offset));
+        };
+        let behind = rebuild.quarantined.iter().map(|range| range.start);
+        let until = behind.filter(|start| *start > rebuild.next).min();
         let read = SegmentRead {
-            from: walk.next,
-            cursor: walk.cursor,
-            end: SegmentEnd { offset: until.unwrap_or(walk.end.offset), ..walk.end },
-            bytes_max: STORE_BYTES,
+            from: rebuild.next,
+            cursor: rebuild.cursor,
+            end: SegmentEnd { offset: until.unwrap_or(rebuild.end.offset), ..rebuild.end },
+            bytes_max: WRITE_BACK_BYTES,
             markers: false,
             payloads: PayloadCheck::Now,
             sharing: Sharing::Copy,
         };
         loop {
-            let passage =
-                self.context.cold_lane.enter(piece_bytes_for(&read), Urgency::Ahead).await;
+            let permit = self
+                .context
+                .read_queue
+                .acquire(chunk_bytes_for(&read), ReadPriority::Background)
+                .await;
             let answer = reader.read(read).await;
-            drop(passage);
+            drop(permit);
             return match answer {
                 Ok(answer) if !answer.batches.is_empty() => {
-                    walk.cursor = answer.cursor;
-                    Ok(Found::Batches(answer.batches))
+                    rebuild.cursor = answer.cursor;
+                    Ok(LocalRead::Batches(answer.batches))
                 }
                 Err(SegmentReadError::ArenaFull { bytes })
                     if self.context.disk.arena().could_lend(bytes) =>
@@ -215,51 +225,56 @@ impl<D: Disk> PartitionLog<D> {
                     self.context.memory.wait_for_memory().await;
                     continue;
                 }
-                Err(SegmentReadError::Corrupt { offsets, .. }) if offsets.end > walk.next => {
-                    Ok(Found::LostUntil(offsets.end))
+                Err(SegmentReadError::Corrupt { offsets, .. }) if offsets.end > rebuild.next => {
+                    Ok(LocalRead::LostUntil(offsets.end))
                 }
                 Err(error @ SegmentReadError::NewerVersion { .. }) => Err(error.into()),
-                // No records where there were some, or the device does not give them back.
-                Ok(_) | Err(_) => Ok(Found::LostUntil(read.end.offset)),
+                // The records are missing from the file, or the device cannot read them.
+                Ok(_) | Err(_) => Ok(LocalRead::LostUntil(read.end.offset)),
             };
         }
     }
 
-    /// Asks the other copies for the records up to `until`; whoever answers first supplies some of them.
+    /// Asks the other replicas in turn for the records up to `until`. Returns the first non-empty
+    /// reply, which may cover only some of them.
     async fn fetch_lost(
         self: &Rc<Self>,
-        walk: &mut Walk<D>,
+        rebuild: &mut Rebuild<D>,
         until: Offset,
     ) -> Result<Vec<StoredBatch>, RepairError> {
         let (at, end, sources) = {
             let state = self.state.borrow();
-            let at = match walk.next <= state.sequencer.watermarks().log_start {
+            let at = match rebuild.next <= state.sequencer.watermarks().log_start {
                 true => state.sequencer.points().first(),
-                false => LogPoint::new(state.sequencer.epochs().epoch_below(walk.next), walk.next),
+                false => {
+                    LogPoint::new(state.sequencer.epochs().epoch_below(rebuild.next), rebuild.next)
+                }
             };
             let end = LogPoint::new(state.sequencer.epochs().epoch_below(until), until);
             (at, end, self.sources(&state))
         };
         for node in sources {
             let mut after = at;
-            while let Some(entries) = self.ask_for_lost(node, after, end).await {
+            while let Some(entries) = self.fetch_lost_from(node, after, end).await {
                 let (batches, last) = records_of(&entries);
                 if !batches.is_empty() {
-                    walk.mended.note(node, &batches);
+                    rebuild.restored.note(node, &batches);
                     return Ok(batches);
                 }
-                // Markers lie between the records, and come by themselves.
+                // A marker between the records arrives in a reply of its own. Ask again from after
+                // it.
                 if last <= after {
                     break;
                 }
                 after = last;
             }
         }
-        Err(RepairError::NoSource { offsets: walk.next..until })
+        Err(RepairError::NoSource { offsets: rebuild.next..until })
     }
 
-    /// Asks one copy for the entries between two points. `None` if it has none of them, or does not answer.
-    async fn ask_for_lost(
+    /// Fetches the entries between two points from one replica. Returns `None` if it lacks them or
+    /// times out.
+    async fn fetch_lost_from(
         self: &Rc<Self>,
         node: NodeId,
         after: LogPoint,
@@ -287,7 +302,7 @@ impl<D: Disk> PartitionLog<D> {
                 progress.await;
             }
         };
-        let answer = match select(pin!(answered), self.context.runtime.sleep(ANSWER_WAIT)).await {
+        let answer = match select(pin!(answered), self.context.runtime.sleep(REPLY_TIMEOUT)).await {
             Either::Left((answer, _)) => answer,
             Either::Right(_) => None,
         };
@@ -301,14 +316,14 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Takes what a copy answers to [`ask_for_lost`](Self::ask_for_lost), which speaks in no epoch.
-    pub(crate) fn hear_to_mend(&self, node: NodeId, body: Body) {
+    /// Handles the reply to [`fetch_lost_from`](Self::fetch_lost_from), which carries no epoch.
+    pub(crate) fn handle_repair_reply(&self, node: NodeId, body: Body) {
         self.files.repairs.receive(node, body);
         self.progress.notify_waiters();
     }
 }
 
-impl Mended {
+impl Restored {
     fn note(&mut self, node: NodeId, batches: &[StoredBatch]) {
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return };
         if self.records == 0 {
@@ -320,13 +335,15 @@ impl Mended {
     }
 }
 
-/// The batches with records among entries, and the point behind the last entry.
+/// Splits entries into their record batches, skipping markers. Also returns the point after the
+/// last entry.
 fn records_of(entries: &Entries) -> (Vec<StoredBatch>, LogPoint) {
     let (mut batches, mut last) = (Vec::new(), entries.before);
     for part in &entries.parts {
         let mut at = 0;
         while at < part.len() {
-            let header = BatchHeader::decode(&part[at..]).expect("checked when it was received");
+            let header =
+                BatchHeader::decode(&part[at..]).expect("the entries were validated on receipt");
             let bytes = part.slice(at..at + header.total_bytes());
             at += bytes.len();
             last = LogPoint::new(header.stamp.epoch, header.next_offset());

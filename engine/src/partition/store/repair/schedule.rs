@@ -1,37 +1,37 @@
-//! Has damaged segments mended with what other copies have: which one, when, and how the whole segment takes the place of the
-//! damaged one. What goes into it is the part of `mending.rs`.
+//! Schedules the repair of damaged segments from other replicas, and swaps each rebuilt segment in
+//! for the damaged one.
 //!
-//! No epoch is needed for it, because nothing of the log changes.
+//! Repair needs no epoch, because it does not change the log's contents.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 
-use super::rebuild_segment::Mended;
+use super::rebuild_segment::Restored;
 use crate::format::{ClosedSegment, SegmentState};
 use crate::id::{NodeId, Offset, SegmentId};
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::api::change::ChangeError;
 use crate::partition::fencing::events::GateEvent;
 use crate::partition::log::{LogState, PartitionLog};
-use crate::partition::store::checkpoint::snapshot::Intent;
+use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
 use crate::partition::store::segments::drop_plan::Replacement;
 use crate::segment::{SegmentReadError, recycled_path, segment_path};
 
-/// Why a segment was not mended.
+/// Why a segment was not repaired.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RepairError {
-    /// Nothing is left to do.
-    #[error("it is not part of the log any more")]
+    /// The segment has left the log, or the log has closed.
+    #[error("the segment is no longer part of the log")]
     Gone,
-    /// Nothing was wrong with it.
-    #[error("all of it can be read")]
-    Whole,
-    #[error("no other copy answers with records {} to {}", offsets.start, offsets.end)]
+    /// The segment turned out to be intact.
+    #[error("the segment is intact")]
+    Intact,
+    #[error("no other replica supplied records {} to {}", offsets.start, offsets.end)]
     NoSource { offsets: Range<Offset> },
-    #[error("what was read or sent does not go on at {at}")]
-    Misfit { at: Offset },
+    #[error("the batches read or fetched do not continue at offset {at}")]
+    NotContiguous { at: Offset },
     #[error(transparent)]
     Change(#[from] ChangeError),
     #[error(transparent)]
@@ -41,9 +41,9 @@ pub(crate) enum RepairError {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Notes that a segment was found to be damaged, and has it mended if that is possible.
-    pub(in crate::partition::store) fn note_damage(self: &Rc<Self>, segment: SegmentId) {
-        if self.files.repairs.note_damage(segment) {
+    /// Records that a segment is damaged, and starts a repair if possible.
+    pub(in crate::partition::store) fn report_damage(self: &Rc<Self>, segment: SegmentId) {
+        if self.files.repairs.report_damage(segment) {
             self.context.counters.damaged_segments.add(1);
             tracing::error!(partition = %self.id,
                 path = %segment_path(&self.directory, segment).display(), "a segment is damaged");
@@ -52,13 +52,14 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Forgets the damage in segments that are removed.
+    /// Clears the damage records of removed segments.
     pub(in crate::partition::store) fn forget_damage(&self, removed: &[ClosedSegment]) {
         removed.iter().for_each(|closed| self.files.repairs.forget_damage(closed.segment));
         self.publish_damage(&self.state.borrow());
     }
 
-    /// Has the next damaged segment mended, if there is one and other copies may have what it lacks. Called now and then.
+    /// Starts the repair of the next damaged segment, if there is one and the partition has other
+    /// replicas. Called periodically.
     pub(crate) fn repair_if_due(self: &Rc<Self>) {
         let repairs = &self.files.repairs;
         let next = {
@@ -72,27 +73,27 @@ impl<D: Disk> PartitionLog<D> {
         let Some(segment) = next else { return };
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let mended = log.repair(segment).await;
-            log.end_repair(segment, mended);
+            let restored = log.repair(segment).await;
+            log.end_repair(segment, restored);
         }));
     }
 
-    fn end_repair(self: &Rc<Self>, segment: SegmentId, mended: Result<Mended, RepairError>) {
+    fn end_repair(self: &Rc<Self>, segment: SegmentId, restored: Result<Restored, RepairError>) {
         let now = self.context.clock.now().boottime;
-        let is_done = matches!(mended, Ok(_) | Err(RepairError::Gone | RepairError::Whole));
+        let is_done = matches!(restored, Ok(_) | Err(RepairError::Gone | RepairError::Intact));
         if is_done {
             self.files.repairs.succeed(segment, now);
         } else if self.files.repairs.fail(now)
-            && let Err(error) = &mended
+            && let Err(error) = &restored
         {
             tracing::warn!(partition = %self.id, %segment, %error,
-                "a damaged segment cannot be mended yet");
+                "cannot repair a damaged segment yet; retrying");
         }
         self.publish_damage(&self.state.borrow());
-        if let Ok(Mended { offsets, records, from }) = mended {
+        if let Ok(Restored { offsets, records, from }) = restored {
             let node = from.map(|from| self.context.gate.name_of(from));
             tracing::warn!(partition = %self.id, ?offsets, records, node,
-                "a damaged segment is whole again");
+                "repaired a damaged segment");
             self.context.counters.repaired_segments.add(1);
             self.context.counters.repaired_records.add(records);
             let partition = self.id;
@@ -103,28 +104,29 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    async fn repair(self: &Rc<Self>, segment: SegmentId) -> Result<Mended, RepairError> {
+    async fn repair(self: &Rc<Self>, segment: SegmentId) -> Result<Restored, RepairError> {
         let _files = self.files.repairs.lock_files().await;
         let old = self.close_damaged(segment).await?.ok_or(RepairError::Gone)?;
         let new = self.context.new_segment_id();
-        // Until it is complete, it has a name that the next open removes.
+        // Until it is complete, the file has a name that the next open deletes.
         let unfinished = recycled_path(&self.directory, new);
         let put = async {
-            let (closed, mended) = self.write_anew(&old, new, &unfinished).await?;
-            self.put_in_place(&old, closed, &unfinished).await?;
-            Ok(mended)
+            let (closed, restored) = self.rebuild_segment(&old, new, &unfinished).await?;
+            self.swap_in_segment(&old, closed, &unfinished).await?;
+            Ok(restored)
         };
         let put = put.await;
         if put.is_err()
             && let Err(error) = self.context.disk.remove(&unfinished).await
             && !error.is_missing()
         {
-            tracing::warn!(%error, "an unfinished segment is left to the next open");
+            tracing::warn!(%error, "cannot delete an unfinished segment; the next open will retry");
         }
         put
     }
 
-    /// Returns the segment as it is when nothing is written there any more; `None` if the log has none of that name.
+    /// Returns the damaged segment, after rolling it if it is still open. Returns `None` if it is
+    /// no longer in the log.
     async fn close_damaged(
         self: &Rc<Self>,
         segment: SegmentId,
@@ -147,8 +149,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(find())
     }
 
-    /// Has the log go on with `new` where it had `old`: one checkpoint, and then the damaged file goes.
-    async fn put_in_place(
+    /// Replaces `old` with `new` in one checkpoint, then deletes the damaged file.
+    async fn swap_in_segment(
         self: &Rc<Self>,
         old: &ClosedSegment,
         new: ClosedSegment,
@@ -157,7 +159,7 @@ impl<D: Disk> PartitionLog<D> {
         let _changing = self.changing.lock().await;
         {
             let state = self.state.borrow();
-            // Trimmed or cut meanwhile.
+            // The segment was trimmed or truncated during the rebuild.
             if state.lifecycle.is_closed() || !state.store.segments.closed().contains(old) {
                 return Err(RepairError::Gone);
             }
@@ -166,7 +168,8 @@ impl<D: Disk> PartitionLog<D> {
         disk.rename(unfinished, &segment_path(&self.directory, new.segment)).await?;
         disk.sync_directory(&self.directory).await?;
         let replacement = Replacement { old: old.segment, new };
-        let intent = Intent { replacement: Some(replacement), ..Intent::default() };
+        let intent =
+            CheckpointIntent { replacement: Some(replacement), ..CheckpointIntent::default() };
         self.checkpoint_change(intent).await?;
         {
             let mut state = self.state.borrow_mut();
@@ -174,13 +177,13 @@ impl<D: Disk> PartitionLog<D> {
             self.publish_segments(&state);
         }
         self.files.read_segments.forget(old.segment);
-        // Not to be written again: the device may have lost more than records there.
+        // Mark it as quarantined so that it is not recycled: its blocks may be bad.
         let damaged = ClosedSegment { state: SegmentState::Quarantined, ..*old };
         self.remove_segments(&[damaged]).await;
         Ok(())
     }
 
-    /// The segments that are known to be damaged where somebody may read.
+    /// The segments with known damage above the log start.
     fn damaged(&self, state: &LogState<D>) -> BTreeSet<SegmentId> {
         let log_start = state.sequencer.watermarks().log_start;
         let quarantined =
@@ -189,12 +192,12 @@ impl<D: Disk> PartitionLog<D> {
         quarantined.map(|range| range.segment).chain(self.files.repairs.damaged()).collect()
     }
 
-    /// Shows other threads how many segments are damaged.
+    /// Publishes the number of damaged segments.
     pub(in crate::partition::store) fn publish_damage(&self, state: &LogState<D>) {
         self.status.set_damaged(self.damaged(state).len());
     }
 
-    /// Who else may have what is lost here.
+    /// The other replicas' nodes, which may have the lost records.
     pub(in crate::partition::store) fn sources(&self, state: &LogState<D>) -> Vec<NodeId> {
         let own = Some(self.context.identity.node);
         state.fence.descriptor().map_or_else(Vec::new, |known| known.nodes_beside(own))

@@ -1,4 +1,5 @@
-//! Reads the closed segments of a shard now and then, slowly, so that damage is found while other copies have what is lost.
+//! The scrubber: periodically reads a shard's closed segments at a limited rate, to find damage
+//! while other replicas can still repair it.
 
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -6,20 +7,20 @@ use std::time::Duration;
 use crate::format::ClosedSegment;
 use crate::io::disk::{Disk, OpenMode};
 use crate::partition::log::{LogContext, PartitionLog};
-use crate::resources::Urgency;
+use crate::resources::ReadPriority;
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
-    piece_bytes_for, segment_path,
+    chunk_bytes_for, segment_path,
 };
 
-/// What is read at a time.
-const PIECE_BYTES: usize = 256 << 10;
+/// The size of one read.
+const CHUNK_BYTES: usize = 256 << 10;
 
-/// A start leaves the device to those who have waited for it.
+/// The delay before the first round, which leaves the device to clients right after a start.
 const FIRST_AFTER: Duration = Duration::from_secs(60);
 
 impl<D: Disk> LogContext<D> {
-    /// Scrubs for as long as the shard runs, if its limits say so.
+    /// Starts the scrubber for the lifetime of the shard, if the limits enable it.
     pub(crate) fn scrub_in_background(self: &Rc<Self>) {
         let (rate, every) = (self.limits.scrub_bytes_per_second, self.limits.scrub_every);
         if rate == 0 {
@@ -43,7 +44,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     async fn scrub_all(&self) {
-        // Partitions that are deleted meanwhile are not to be kept.
+        // Weak references, so that partitions deleted during the round are freed.
         let logs: Vec<Weak<PartitionLog<D>>> =
             self.members.all().iter().map(Rc::downgrade).collect();
         for log in logs {
@@ -52,18 +53,19 @@ impl<D: Disk> LogContext<D> {
             for closed in closed.unwrap_or_default() {
                 let Some(log) = log.upgrade().filter(|_| !self.is_closing()) else { break };
                 if log.is_damaged(&closed).await {
-                    log.note_damage(closed.segment);
+                    log.report_damage(closed.segment);
                 }
             }
         }
     }
 }
 
-/// The least time between two rounds.
+/// The minimum pause between two rounds.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
 impl<D: Disk> PartitionLog<D> {
-    /// Reads a whole segment; `false` also when it is no part of the log any more.
+    /// Verifies a whole segment, and returns whether it is damaged. Returns `false` if it has left
+    /// the log.
     async fn is_damaged(&self, closed: &ClosedSegment) -> bool {
         let _hold = {
             let state = self.state.borrow();
@@ -86,16 +88,19 @@ impl<D: Disk> PartitionLog<D> {
             from: closed.base_offset,
             cursor: SegmentCursor::first(closed.base_offset),
             end: SegmentEnd { position: closed.end_position, offset: closed.end_offset },
-            bytes_max: PIECE_BYTES,
+            bytes_max: CHUNK_BYTES,
             markers: false,
             payloads: PayloadCheck::Now,
             sharing: Sharing::Lend,
         };
         while read.from < closed.end_offset && !self.context.is_closing() {
-            let passage =
-                self.context.cold_lane.enter(piece_bytes_for(&read), Urgency::Ahead).await;
+            let permit = self
+                .context
+                .read_queue
+                .acquire(chunk_bytes_for(&read), ReadPriority::Background)
+                .await;
             let answer = reader.read(read).await;
-            drop(passage);
+            drop(permit);
             match answer {
                 Ok(answer) if answer.batches.is_empty() => return true,
                 Ok(answer) => {
@@ -103,13 +108,13 @@ impl<D: Disk> PartitionLog<D> {
                     (read.from, read.cursor) = (answer.next_offset, answer.cursor);
                     drop(answer);
                     self.context.counters.scrubbed_bytes.add(bytes);
-                    self.rest_after_scrubbing(bytes).await;
+                    self.throttle_scrub(bytes).await;
                 }
                 Err(SegmentReadError::ArenaFull { bytes })
                     if !self.context.disk.arena().could_lend(bytes) =>
                 {
                     tracing::warn!(partition = %self.id, segment = %closed.segment, bytes,
-                        "a segment is not scrubbed: its groups are longer than the shard's memory");
+                        "cannot scrub a segment: its groups do not fit in the shard's memory");
                     return false;
                 }
                 Err(SegmentReadError::ArenaFull { .. }) => {
@@ -125,7 +130,7 @@ impl<D: Disk> PartitionLog<D> {
         false
     }
 
-    async fn rest_after_scrubbing(&self, bytes: u64) {
+    async fn throttle_scrub(&self, bytes: u64) {
         let rate = self.context.limits.scrub_bytes_per_second.max(1) as u64;
         self.context.runtime.sleep(Duration::from_micros(bytes * 1_000_000 / rate)).await;
     }

@@ -9,7 +9,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use crate::id::{NodeId, SegmentId};
 use crate::replica::message::Body;
 
-/// The pause after a segment that could not be mended; it doubles up to the longest.
+/// The backoff after a failed repair, which doubles from the minimum to the maximum.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 
 const PAUSE_MAX: Duration = Duration::from_secs(30);
@@ -17,7 +17,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The repair state of one partition.
 #[derive(Debug, Default)]
 pub(crate) struct Repairs {
-    /// Segments in which a read or a scrub found damage, beside those that the checkpoint quarantines.
+    /// Segments in which a read or a scrub found damage, beside those that the checkpoint
+    /// quarantines.
     found: RefCell<BTreeSet<SegmentId>>,
     is_running: Cell<bool>,
     /// Repairs take turns, so that a segment which no replica can supply does not block the others.
@@ -32,7 +33,7 @@ pub(crate) struct Repairs {
 
 impl Repairs {
     /// Records damage in a segment. Returns `false` if it was known.
-    pub(crate) fn note_damage(&self, segment: SegmentId) -> bool {
+    pub(crate) fn report_damage(&self, segment: SegmentId) -> bool {
         self.found.borrow_mut().insert(segment)
     }
 
@@ -79,7 +80,8 @@ impl Repairs {
         self.next_at.set(now + backoff);
     }
 
-    /// Held while a repair creates files. It is taken before the partition's `changing` lock, never after.
+    /// Held while a repair creates files. It is taken before the partition's `changing` lock, never
+    /// after.
     pub(crate) async fn lock_files(&self) -> MutexGuard<'_, ()> {
         self.files.lock().await
     }

@@ -4,9 +4,9 @@ use std::cell::Cell;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// Next segments of a shard's partitions that are made at a time. More would fill the device and the file system's
-/// journal with the syncs of many files, and appends wait behind those.
-const MAKERS_MAX: usize = 4;
+/// The most segments that a shard preallocates at once. More would fill the device and the file
+/// system's journal with fsyncs, and delay appends.
+const PREALLOCATIONS_MAX: usize = 4;
 
 /// The preallocations of one shard.
 #[derive(Debug)]
@@ -24,7 +24,10 @@ pub(crate) struct Allocating<'a> {
 
 impl Default for SegmentAllocator {
     fn default() -> Self {
-        SegmentAllocator { permits: Semaphore::new(MAKERS_MAX), bytes_in_flight: Cell::new(0) }
+        SegmentAllocator {
+            permits: Semaphore::new(PREALLOCATIONS_MAX),
+            bytes_in_flight: Cell::new(0),
+        }
     }
 }
 

@@ -1,5 +1,4 @@
-//! Writes a segment that takes no appends, group by group, and closes it: for what recovery finds in the journal, and for
-//! what takes the place of a damaged segment.
+//! Writes a complete closed segment, group by group. Journal replay and segment repair use it.
 
 use std::time::Duration;
 
@@ -12,10 +11,10 @@ use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
 use crate::partition::log::LogContext;
 use crate::segment::{CloseSegmentError, SegmentWriter, close_segment};
 
-/// How long to wait for memory before trying again.
+/// The retry delay when the arena has no free memory.
 const RETRY_AFTER: Duration = Duration::from_millis(2);
 
-/// A segment on its way.
+/// A closed segment that is being written.
 pub(crate) struct ClosedWriter<'a, D: Disk> {
     context: &'a LogContext<D>,
     file: D::File,
@@ -24,7 +23,8 @@ pub(crate) struct ClosedWriter<'a, D: Disk> {
 }
 
 impl<'a, D: Disk> ClosedWriter<'a, D> {
-    /// Begins the segment of `header` in an empty file, at `base_offset` and chained to `before`.
+    /// Writes `header` to an empty file. The segment starts at `base_offset` and is chained to
+    /// `before`.
     pub(crate) async fn begin(
         context: &'a LogContext<D>,
         file: D::File,
@@ -34,25 +34,26 @@ impl<'a, D: Disk> ClosedWriter<'a, D> {
     ) -> Result<ClosedWriter<'a, D>, DiskError> {
         let mut block = context.memory.allocate_waiting(BLOCK_BYTES).await;
         header.write(block.as_mut_slice());
-        // Durable before anything else: the next open takes a file with groups and no header for somebody else's.
+        // The header must be durable first: the next open treats a file with groups but no header
+        // as foreign.
         file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await?;
         let made = NextSegment { segment: header.segment, file_bytes: header.file_bytes };
         let writer = SegmentWriter::begin(made, base_offset, before);
         Ok(ClosedWriter { context, file, writer, quarantined: Vec::new() })
     }
 
-    /// Writes a group: whole batches, with room for the group's header in front.
+    /// Writes one group. `group` holds space for the group header, followed by whole batches.
     pub(crate) async fn push(&mut self, group: &[u8]) -> Result<(), DiskError> {
         let padded_bytes = group.len().next_multiple_of(BLOCK_BYTES);
         let mut extent = self.context.memory.allocate_waiting(padded_bytes).await;
         extent.as_mut_slice()[..group.len()].copy_from_slice(group);
         let durable = DurableMark { offset: self.writer.base_offset(), position: Position::ZERO };
         let reserved = self.writer.frame(&mut extent, group.len(), durable);
-        let position = reserved.expect("the file was to be long enough").position;
+        let position = reserved.expect("the file was sized for all its groups").position;
         self.file.write(extent.freeze(), position, WriteMode::Written).await
     }
 
-    /// Leaves a hole for records up to `until` that are lost.
+    /// Leaves a quarantined hole for the lost records up to `until`.
     pub(crate) fn leave_out(&mut self, until: Offset) {
         let offsets = self.writer.point().offset..until;
         let positions = self.writer.leave_out(until);
@@ -60,8 +61,8 @@ impl<'a, D: Disk> ClosedWriter<'a, D> {
         self.quarantined.push(QuarantinedRange { segment, positions, offsets });
     }
 
-    /// Makes the segment durable; its name is left to the caller. `last_chain` is what the segment behind it is chained to
-    /// already, if there is one.
+    /// Writes the footer and fsyncs the file; the caller fsyncs the directory. If the segment has a
+    /// successor, `last_chain` is the value that the successor is chained to.
     pub(crate) async fn close(
         self,
         last_chain: Option<Chain>,

@@ -1,5 +1,5 @@
-//! What a trim or a cut takes away from a log, as values: first from the checkpoint that makes it durable, then from the
-//! log's state. So one that finds no room for its checkpoint has changed nothing.
+//! Describes a trim, truncation or reset as a value, which is applied first to the checkpoint and
+//! then to the state in memory. If the checkpoint write fails, nothing has changed.
 
 use crate::format::{Checkpoint, ClosedSegment, ProducerEntry, QuarantinedRange};
 use crate::id::{Offset, SegmentId};
@@ -9,42 +9,43 @@ use crate::replica::message::Reset;
 
 /// A part of the log to drop.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Shortening {
-    /// Everything below the offset.
+pub(crate) enum DropPlan {
+    /// Drop everything below the offset.
     Trim(Offset),
-    /// Everything from the offset on; all of it lies in closed segments.
-    Cut {
+    /// Drop everything from the offset on. All of it is in closed segments.
+    Truncate {
         to: Offset,
-        /// What is kept of the segment that holds the last record before.
+        /// The shortened segment that contains `to`, unless `to` is a segment boundary.
         kept: Option<ClosedSegment>,
-        /// The last entry that stays, where an epoch names it; without one the markers at `to` go.
+        /// The point after the last entry to keep, if log matching chose it. With `None`, all
+        /// markers at `to` are dropped.
         at: Option<LogPoint>,
-        /// The table of producers of what stays.
+        /// The producer table of the remaining log.
         producers: Vec<ProducerEntry>,
     },
-    /// Everything: the log begins anew. All of it lies in closed segments.
+    /// Drop everything and restart the log at a new point. All records are in closed segments.
     Reset(Reset),
 }
 
-impl Shortening {
-    /// Drops from the list of segments what holds nothing of the log any more, and returns it.
+impl DropPlan {
+    /// Removes and returns the segments that have no records left.
     pub(crate) fn drop_segments(
         &self,
         closed: &mut Vec<ClosedSegment>,
         quarantined: &mut Vec<QuarantinedRange>,
     ) -> Vec<ClosedSegment> {
         match *self {
-            Shortening::Reset(_) => {
+            DropPlan::Reset(_) => {
                 quarantined.clear();
                 std::mem::take(closed)
             }
-            Shortening::Trim(to) => {
+            DropPlan::Trim(to) => {
                 let kept = closed.partition_point(|closed| closed.end_offset <= to);
                 let dropped: Vec<_> = closed.drain(..kept).collect();
                 quarantined.retain(|range| !holds(&dropped, range));
                 dropped
             }
-            Shortening::Cut { to, kept, .. } => {
+            DropPlan::Truncate { to, kept, .. } => {
                 let keeps = |closed: &ClosedSegment| {
                     closed.end_offset <= to
                         && (closed.base_offset < closed.end_offset || closed.end_offset < to)
@@ -66,31 +67,31 @@ impl Shortening {
         }
     }
 
-    /// Drops from the history what wrote nothing that is left.
+    /// Drops the epochs that have no entries left.
     pub(crate) fn drop_epochs(&self, epochs: &mut EpochHistory) {
         match *self {
-            Shortening::Reset(Reset { to, .. }) => *epochs = EpochHistory::starting_at(to),
-            Shortening::Trim(to) => epochs.trim(to),
-            Shortening::Cut { at: Some(at), .. } => epochs.cut(at),
-            Shortening::Cut { to, at: None, .. } => epochs.truncate(to),
+            DropPlan::Reset(Reset { to, .. }) => *epochs = EpochHistory::starting_at(to),
+            DropPlan::Trim(to) => epochs.trim(to),
+            DropPlan::Truncate { at: Some(at), .. } => epochs.cut(at),
+            DropPlan::Truncate { to, at: None, .. } => epochs.truncate(to),
         }
     }
 
-    /// The checkpoint of the log without that part.
+    /// Applies the change to a checkpoint.
     pub(crate) fn shorten(&self, mut checkpoint: Checkpoint) -> Checkpoint {
         self.drop_segments(&mut checkpoint.closed, &mut checkpoint.quarantined);
         let mut epochs = EpochHistory::from_entries(checkpoint.epochs);
         self.drop_epochs(&mut epochs);
         checkpoint.epochs = epochs.entries().to_vec();
         match self {
-            Shortening::Reset(Reset { to, producers }) => {
+            DropPlan::Reset(Reset { to, producers }) => {
                 checkpoint.log_start = to.end;
                 checkpoint.next_offset = to.end;
                 checkpoint.committed = to.end;
                 checkpoint.producers.clone_from(producers);
             }
-            Shortening::Trim(to) => checkpoint.log_start = checkpoint.log_start.max(*to),
-            Shortening::Cut { to, producers, .. } => {
+            DropPlan::Trim(to) => checkpoint.log_start = checkpoint.log_start.max(*to),
+            DropPlan::Truncate { to, producers, .. } => {
                 checkpoint.next_offset = *to;
                 checkpoint.committed = checkpoint.committed.min(*to);
                 checkpoint.producers.clone_from(producers);
@@ -104,7 +105,7 @@ fn holds(segments: &[ClosedSegment], range: &QuarantinedRange) -> bool {
     segments.iter().any(|closed| closed.segment == range.segment)
 }
 
-/// A segment to put in the place of another one that holds the same records.
+/// A rebuilt segment that replaces a damaged one with the same records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Replacement {
     pub(crate) old: SegmentId,
@@ -118,7 +119,7 @@ impl Replacement {
         quarantined: &mut Vec<QuarantinedRange>,
     ) {
         let old = closed.iter_mut().find(|closed| closed.segment == self.old);
-        *old.expect("whoever replaces it has just seen it") = self.new;
+        *old.expect("the damaged segment is in the log") = self.new;
         quarantined.retain(|range| range.segment != self.old);
     }
 }

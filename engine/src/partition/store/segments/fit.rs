@@ -1,10 +1,12 @@
 //! Extends a segment that is too short for its first group.
 //!
-//! A batch may be longer than the preallocated segment: at the start of a small partition, or when the disk was filling up. Its write would extend the file, and a full disk would then stop the partition.
+//! A batch may be longer than the preallocated segment: at the start of a small partition, or when
+//! the disk was filling up. Its write would extend the file, and a full disk would then stop the
+//! partition.
 
 use std::rc::Rc;
 
-use super::disk_space::{WantedSegment, choose_bytes};
+use super::disk_space::{SegmentPlan, choose_bytes};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use crate::io::zeros::{write_zeros, zeros};
 use crate::partition::log::PartitionLog;
@@ -12,16 +14,19 @@ use crate::partition::store::log_store::ShortSegment;
 use crate::segment::segment_path;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Writes zeros behind a segment that is too short, as far as its first group will reach.
+    /// Extends a segment with zeros up to the end of its first group.
     ///
     /// # Errors
     ///
-    /// A full disk, the reserve left alone: the segment is as usable as it was.
-    pub(super) async fn lengthen(self: &Rc<Self>, short: ShortSegment) -> Result<(), DiskError> {
-        let ShortSegment { segment, room_end, needed_end } = short;
-        let missing_bytes = needed_end.0 - room_end.0;
-        let wanted = WantedSegment {
-            due_bytes: missing_bytes,
+    /// A full disk, not counting the reserve. The segment stays as usable as before.
+    pub(super) async fn extend_segment(
+        self: &Rc<Self>,
+        short: ShortSegment,
+    ) -> Result<(), DiskError> {
+        let ShortSegment { segment, allocated_end, needed_end } = short;
+        let missing_bytes = needed_end.0 - allocated_end.0;
+        let wanted = SegmentPlan {
+            planned_bytes: missing_bytes,
             needed_bytes: missing_bytes,
             is_refusing: false,
             has_marker: false,
@@ -42,9 +47,9 @@ impl<D: Disk> PartitionLog<D> {
                 None => self.context.memory.wait_for_memory().await,
             }
         };
-        write_zeros(&file, &zeros, room_end, needed_end).await?;
+        write_zeros(&file, &zeros, allocated_end, needed_end).await?;
         file.sync().await?;
-        self.state.borrow_mut().store.segments.note_room(segment, needed_end);
+        self.state.borrow_mut().store.segments.set_allocated_end(segment, needed_end);
         Ok(())
     }
 }

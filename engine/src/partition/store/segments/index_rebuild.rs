@@ -1,5 +1,5 @@
-//! Finds the index of what an earlier run wrote to the segment that this one goes on with. That run had it in memory; a closed segment
-//! has it in its footer.
+//! Rebuilds the index of the part of the active segment that an earlier incarnation wrote. That
+//! index existed only in memory; only closed segments store theirs, in the footer.
 
 use std::rc::Rc;
 
@@ -7,28 +7,30 @@ use crate::format::{ClosedSegment, IndexEntry};
 use crate::id::SegmentId;
 use crate::io::disk::Disk;
 use crate::partition::log::PartitionLog;
-use crate::partition::store::write::buffer::GATHER_BYTES_MAX;
-use crate::resources::Urgency;
+use crate::partition::store::write::buffer::GROUP_BUFFER_BYTES_MAX;
+use crate::resources::ReadPriority;
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
-    SparseIndex, piece_bytes_for,
+    SparseIndex, chunk_bytes_for,
 };
 
-/// What is read at a time, and the least distance between two entries found so.
-const PIECE_BYTES: usize = 256 << 10;
+/// The size of one read, and the minimum distance between two rebuilt index entries.
+const CHUNK_BYTES: usize = 256 << 10;
 
-// A piece holds the first batch of a group and what is gathered with it: so each read comes to another group.
-const _: () = assert!(PIECE_BYTES >= GATHER_BYTES_MAX);
+// A chunk holds a group's first batch and everything buffered with it, so each read reaches a new
+// group.
+const _: () = assert!(CHUNK_BYTES >= GROUP_BUFFER_BYTES_MAX);
 
-/// Segments of a shard whose index is found at a time: each keeps a file open.
+/// The most indexes that a shard rebuilds at once. Each rebuild keeps a file open.
 const INDEXED_AT_ONCE: usize = 4;
 
-/// The share of a segment that is filled before its index is found for its footer: one in this many. Most of what a restart goes on
-/// with is never filled.
+/// The fraction (1/n) of a segment that must be full before its index is rebuilt for the footer.
+/// Most segments that are resumed after a restart never fill up.
 const INDEX_AT: u64 = 2;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Has the index of the active segment found if it lacks some and will soon be closed.
+    /// Starts an index rebuild if the active segment's index is incomplete and the segment is half
+    /// full.
     pub(super) fn index_if_due(self: &Rc<Self>) {
         let file = {
             let state = self.state.borrow();
@@ -45,10 +47,11 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Has the index found in the background if a segment that is being written lacks it. Until then readers walk from its first group;
-    /// if it is closed before, its footer leads only to what this run wrote.
+    /// Starts a background rebuild if the index of an open segment is incomplete. Until it
+    /// finishes, readers scan from the first group. If the segment is closed first, its footer
+    /// indexes only this incarnation's writes.
     ///
-    /// What cannot be read is not tried again in this run.
+    /// A failed rebuild is not retried until the partition is reopened.
     pub(in crate::partition::store) fn index_if_missing(
         self: &Rc<Self>,
         segment: SegmentId,
@@ -70,7 +73,8 @@ impl<D: Disk> PartitionLog<D> {
                     log.files.read_segments.end_indexing();
                 }
                 Err(error) => {
-                    tracing::warn!(partition = %log.id, %segment, %error, "a segment stays without its index");
+                    tracing::warn!(partition = %log.id, %segment, %error,
+                        "cannot rebuild the index of a segment");
                 }
             }
             drop(hold);
@@ -78,13 +82,13 @@ impl<D: Disk> PartitionLog<D> {
         }));
     }
 
-    /// What the index of a segment that is being written does not cover.
+    /// The part of an open segment that its index does not cover.
     fn unindexed(&self, segment: SegmentId) -> Option<ClosedSegment> {
         let state = self.state.borrow();
         state.store.segments.find_written(segment)?.writer.unindexed().copied()
     }
 
-    /// Notes where groups start, a piece at a time so that other readers have their turn.
+    /// Scans the segment for group starts, one chunk at a time so that other reads can interleave.
     async fn find_index(
         &self,
         reader: &SegmentReader<D>,
@@ -95,16 +99,19 @@ impl<D: Disk> PartitionLog<D> {
             from: unindexed.base_offset,
             cursor: SegmentCursor::first(unindexed.base_offset),
             end: SegmentEnd { position: unindexed.end_position, offset: unindexed.end_offset },
-            bytes_max: PIECE_BYTES,
+            bytes_max: CHUNK_BYTES,
             markers: true,
             payloads: PayloadCheck::Later,
             sharing: Sharing::Lend,
         };
         while read.from < unindexed.end_offset && !self.context.is_closing() {
-            let passage =
-                self.context.cold_lane.enter(piece_bytes_for(&read), Urgency::Ahead).await;
+            let permit = self
+                .context
+                .read_queue
+                .acquire(chunk_bytes_for(&read), ReadPriority::Background)
+                .await;
             let answer = reader.read(read).await;
-            drop(passage);
+            drop(permit);
             let answer = match answer {
                 Err(SegmentReadError::ArenaFull { bytes })
                     if self.context.disk.arena().could_lend(bytes) =>
@@ -119,7 +126,7 @@ impl<D: Disk> PartitionLog<D> {
             if read.from == offset {
                 index.note(IndexEntry { offset, position, time: first.append_time() });
             }
-            // The next piece begins with a group, too, unless this one is longer than a piece.
+            // The next chunk also starts at a group, unless this group is larger than a chunk.
             read.from = match answer.cursor.position > position {
                 true => answer.cursor.offset,
                 false => answer.next_offset,

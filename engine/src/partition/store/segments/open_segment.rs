@@ -6,44 +6,45 @@ use crate::io::disk::DiskFile;
 use crate::io::disk::{Disk, WriteMode};
 use crate::segment::SegmentWriter;
 
-/// The longest segment whose file is closed between being made and being needed. Ten thousand small partitions
-/// then hold little more than ten thousand files open.
+/// Next segments up to this size are closed between preallocation and first use. 10,000 small
+/// partitions then keep little more than 10,000 files open.
 const CLOSED_NEXT_BYTES_MAX: u64 = 1 << 20;
 
-/// A segment that has groups in it, written or on their way.
+/// An open segment: the active one, or a full one that is being closed.
 #[derive(Debug)]
-pub(crate) struct WrittenSegment<D: Disk> {
-    /// Opened by the first change of the run.
+pub(crate) struct WritableSegment<D: Disk> {
+    /// `None` until the log needs the file open.
     pub(crate) file: Option<D::File>,
     pub(crate) writer: SegmentWriter,
     pub(crate) durable: SegmentPoint,
-    /// How far its file has room on the disk for its first group, which may be longer than the segment was made.
-    pub(crate) room_end: Position,
+    /// The end of the space allocated on disk. It exceeds the planned size if the file was extended
+    /// for a large first group.
+    pub(crate) allocated_end: Position,
 }
 
-impl<D: Disk> WrittenSegment<D> {
-    pub(crate) fn resumed(active: &ActiveSegment) -> WrittenSegment<D> {
-        WrittenSegment {
+impl<D: Disk> WritableSegment<D> {
+    pub(crate) fn resumed(active: &ActiveSegment) -> WritableSegment<D> {
+        WritableSegment {
             file: None,
             writer: SegmentWriter::resume(active),
             durable: active.durable,
-            room_end: Position(active.file_bytes),
+            allocated_end: Position(active.file_bytes),
         }
     }
 
-    /// One that begins where the log ends.
+    /// Turns a preallocated segment into an empty active one that starts at `base_offset`.
     pub(crate) fn begun(
-        prepared: PreparedSegment<D>,
+        prepared: PreallocatedSegment<D>,
         base_offset: Offset,
         before: Chain,
-    ) -> WrittenSegment<D> {
-        let PreparedSegment { file, made, room_end, .. } = prepared;
+    ) -> WritableSegment<D> {
+        let PreallocatedSegment { file, made, allocated_end, .. } = prepared;
         let writer = SegmentWriter::begin(made, base_offset, before);
         let durable = writer.point();
-        WrittenSegment { file, writer, durable, room_end }
+        WritableSegment { file, writer, durable, allocated_end }
     }
 
-    /// The segment as a checkpoint names it while it is written.
+    /// The checkpoint's entry for this segment while it is active.
     pub(crate) fn as_active(&self) -> ActiveSegment {
         ActiveSegment {
             segment: self.writer.segment(),
@@ -60,23 +61,23 @@ impl<D: Disk> WrittenSegment<D> {
         NextSegment { segment: self.writer.segment(), file_bytes: self.writer.file_bytes() }
     }
 
-    /// Tells whether every group framed for it is durable.
+    /// Returns whether every group assigned to the segment is durable.
     pub(crate) fn is_durable(&self) -> bool {
         self.durable == self.writer.point()
     }
 
-    /// How long its groups are on average.
+    /// The average size of the segment's groups.
     pub(crate) fn group_bytes(&self) -> u64 {
         let end = self.writer.point();
         end.position.0 / end.group.max(1)
     }
 
-    /// Tells whether its file has blocks that are only allocated.
+    /// Returns whether the file has blocks that are allocated but not zero-filled.
     pub(crate) fn is_allocated(&self) -> bool {
         self.file.as_ref().is_some_and(|file| !file.is_prewritten())
     }
 
-    /// The segment as a checkpoint names it once it is written no more.
+    /// The checkpoint's entry for this segment once it is closed.
     pub(crate) fn as_closed(&self) -> ClosedSegment {
         assert!(self.is_durable(), "a segment is closed when all of it is durable");
         ClosedSegment {
@@ -91,50 +92,56 @@ impl<D: Disk> WrittenSegment<D> {
         }
     }
 
-    /// How a group of `bytes` that may share a sync is written next. A write that extends the file, as the first group of a segment may, must be durable by itself.
+    /// How a group of `bytes` that may share a sync is written next. A write that extends the file,
+    /// as the first group of a segment may, must be durable by itself.
     pub(crate) fn shared_sync_mode(&self, bytes: usize) -> WriteMode {
         let file = self.file.as_ref().expect("a running log has opened its segment");
         let end = self.writer.point().position.plus(bytes.next_multiple_of(BLOCK_BYTES) as u64);
-        match end <= self.room_end && file.shares_syncs() {
+        match end <= self.allocated_end && file.shares_syncs() {
             true => WriteMode::Written,
             false => WriteMode::Durable,
         }
     }
 }
 
-/// The segment made in advance.
+/// The preallocated next segment.
 #[derive(Debug)]
-pub(crate) struct PreparedSegment<D: Disk> {
-    /// Opened by the first change of the run.
+pub(crate) struct PreallocatedSegment<D: Disk> {
+    /// `None` until the log needs the file open.
     pub(crate) file: Option<D::File>,
     pub(crate) made: NextSegment,
-    /// Whether a checkpoint names it: only then may a group go there.
+    /// Whether a checkpoint names the segment. No group may be written to it before that.
     pub(crate) is_checkpointed: bool,
-    /// As in [`WrittenSegment`].
-    pub(crate) room_end: Position,
+    /// As in [`WritableSegment`].
+    pub(crate) allocated_end: Position,
 }
 
-impl<D: Disk> PreparedSegment<D> {
-    /// One that no checkpoint names yet.
-    pub(crate) fn new(file: Option<D::File>, made: NextSegment) -> PreparedSegment<D> {
-        PreparedSegment { file, made, is_checkpointed: false, room_end: Position(made.file_bytes) }
+impl<D: Disk> PreallocatedSegment<D> {
+    /// Creates a next segment that no checkpoint names yet.
+    pub(crate) fn new(file: Option<D::File>, made: NextSegment) -> PreallocatedSegment<D> {
+        PreallocatedSegment {
+            file,
+            made,
+            is_checkpointed: false,
+            allocated_end: Position(made.file_bytes),
+        }
     }
 
-    pub(crate) fn stored(made: NextSegment) -> PreparedSegment<D> {
-        PreparedSegment { is_checkpointed: true, ..PreparedSegment::new(None, made) }
+    pub(crate) fn stored(made: NextSegment) -> PreallocatedSegment<D> {
+        PreallocatedSegment { is_checkpointed: true, ..PreallocatedSegment::new(None, made) }
     }
 
-    /// Tells whether its file is closed between being made and being needed.
+    /// Returns whether the file is closed between preallocation and first use.
     pub(crate) fn is_opened_late(&self) -> bool {
         self.made.file_bytes <= CLOSED_NEXT_BYTES_MAX
     }
 
-    /// Tells whether groups may go there once its file is open.
+    /// Returns whether the segment is usable as soon as its file is opened.
     pub(crate) fn is_closed(&self) -> bool {
         self.is_checkpointed && self.file.is_none()
     }
 
-    /// Tells whether groups may go there.
+    /// Returns whether groups may be written to the segment.
     pub(crate) fn is_ready(&self) -> bool {
         self.is_checkpointed && self.file.is_some()
     }

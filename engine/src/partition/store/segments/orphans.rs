@@ -11,20 +11,21 @@ use crate::partition::api::open_report::{SetAside, SetAsideReason};
 use crate::partition::log::LogContext;
 use crate::segment::segment_path;
 
-/// The directory, in the data directory, of files that were put aside.
+/// The subdirectory of the data directory for orphaned and damaged files, which the engine never
+/// deletes.
 pub(crate) const SET_ASIDE: &str = "set-aside";
 
-/// When a file is removed.
+/// When a file is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Removal {
-    /// Before the call returns: somebody waits for the room.
+    /// Before the call returns, because the space is needed.
     Now,
-    /// Soon.
+    /// In the background.
     Later,
 }
 
-/// Removes a segment file that nothing names any more. One whose header cannot be believed is put aside instead:
-/// it is never deleted (SCENARIOS L24).
+/// Deletes a segment file that no checkpoint names. If its header is invalid or foreign, moves it
+/// to `set-aside/` instead (scenario L24 in `docs/TESTING.md`).
 pub(crate) async fn remove_or_set_aside<D: Disk>(
     context: &LogContext<D>,
     directory: &Path,
@@ -50,7 +51,8 @@ pub(crate) async fn remove_or_set_aside<D: Disk>(
     let kept = aside.join(format!("{}-{}-{segment}.segment", partition.stream, partition.index));
     disk.rename(&path, &kept).await?;
     context.with_descriptor(async || disk.sync_directory(&aside).await).await?;
-    tracing::error!(from = %path.display(), to = %kept.display(), ?reason, "set aside");
+    tracing::error!(from = %path.display(), to = %kept.display(), ?reason,
+        "an orphaned segment file was set aside");
     Ok(Some(SetAside { path: kept, partition: None, reason }))
 }
 
@@ -61,8 +63,9 @@ async fn read_head<D: Disk>(context: &LogContext<D>, path: &Path) -> Result<Exte
     file.read(two_blocks, Position::ZERO).await
 }
 
-/// Why a file that begins like this must not be removed; `None` for one of ours. Judges by one look: a killed process may
-/// still be writing the header, and a second one would see more than the first.
+/// Returns why a file that starts with `head` must not be deleted, or `None` if it is the expected
+/// segment. It uses a single read, because a killed process may still be writing the header, and
+/// two reads could disagree.
 fn reason_to_keep(
     head: &[u8],
     partition: PartitionId,
@@ -71,7 +74,7 @@ fn reason_to_keep(
     match SegmentHeader::decode(&head[..head.len().min(BLOCK_BYTES)]) {
         Ok(found) if found.partition == partition && found.segment == segment => None,
         Ok(_) => Some(SetAsideReason::UnknownFile),
-        // Nothing is in a segment before its header is: without one, zeros are a file that never held anything.
+        // The header is written first, so a file that starts with zeros never held any records.
         Err(FormatError::Magic { found: 0, .. } | FormatError::Truncated { .. })
             if head.iter().all(|byte| *byte == 0) =>
         {

@@ -1,5 +1,5 @@
-//! Counts what is taken on the disk and holds no record yet: what is left of active segments, segments made ahead,
-//! files that wait to be recycled, the journal's file. Now and then, by the watchdog.
+//! Accounts for preallocated disk space that holds no records yet: the rest of active segments, and
+//! next segments. The watchdog updates the totals periodically.
 
 use std::rc::Rc;
 
@@ -7,8 +7,8 @@ use crate::io::disk::Disk;
 use crate::partition::log::{LogContext, PartitionLog};
 
 impl<D: Disk> LogContext<D> {
-    /// Adds up what the partitions of the shard have taken in advance.
-    pub(crate) fn note_preallocated<'a>(
+    /// Sums and publishes the preallocated bytes of the shard's partitions.
+    pub(crate) fn publish_preallocated<'a>(
         &self,
         logs: impl Iterator<Item = &'a Rc<PartitionLog<D>>>,
     ) {

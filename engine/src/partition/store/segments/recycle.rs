@@ -1,10 +1,11 @@
-//! Keeps the files of segments that a trim, retention or a cut has removed, and writes the next segments over them:
-//! their blocks are written already, so nothing has to be filled with zeros. Source: ADR-0013.
+//! Recycles the files of trimmed or truncated segments as next segments. Their blocks are already
+//! written, so they need no zero-fill. Source: `docs/design/segment-allocation.md`.
 //!
-//! A file comes here once the checkpoint without its segment is durable, if this run made it: a killed run may
-//! still be writing into its own. It is written again once nobody reads it or has it mapped.
+//! A file enters the pool once a durable checkpoint has dropped its segment, and only if this
+//! incarnation created it: a killed process may still have writes in flight to its files. It is
+//! reused once no reader or memory map pins it.
 
-use super::recycled_files::{RecycledFile, does_suit, has_room};
+use super::recycled_files::{RecycledFile, fits_in_pool, is_suitable_size};
 use crate::format::{ClosedSegment, SegmentHeader, SegmentState};
 use crate::id::SegmentId;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
@@ -14,7 +15,7 @@ use crate::segment::{
 };
 
 impl<D: Disk> LogContext<D> {
-    /// Removes every recycled file of the shard: the disk is short of room. Returns their bytes.
+    /// Empties all recycling pools of the shard to free disk space. Returns the bytes freed.
     pub(in crate::partition::store) async fn release_recycled(&self) -> u64 {
         let mut released_bytes = 0;
         for log in self.members.all() {
@@ -29,24 +30,24 @@ impl<D: Disk> LogContext<D> {
 
     fn drop_recycled(&self, bytes: u64) {
         let held_bytes = self.counters.recycled_bytes.get();
-        assert!(held_bytes >= bytes, "what is dropped was added");
+        assert!(held_bytes >= bytes, "the pool's size includes this file");
         self.counters.recycled_bytes.set(held_bytes - bytes);
     }
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Keeps those of the files that may be written again; returns the segments whose files are to be removed. The
-    /// checkpoint without all of them is durable.
+    /// Moves reusable files into the pool, and returns the segments whose files must be deleted
+    /// instead. A durable checkpoint has already dropped all of them.
     pub(super) async fn recycle(&self, removed: &[ClosedSegment]) -> Vec<SegmentId> {
         let mut left = Vec::new();
         let mut renamed = Vec::new();
         for closed in removed {
             self.files.read_segments.forget(closed.segment);
-            match self.set_free(closed).await {
+            match self.move_to_pool(closed).await {
                 Ok(Some(file)) => renamed.push(file),
                 Ok(None) => left.push(closed.segment),
                 Err(error) => {
-                    tracing::warn!(%error, "a segment's file was not kept for the next one");
+                    tracing::warn!(%error, "cannot recycle a segment's file");
                     left.push(closed.segment);
                 }
             }
@@ -54,19 +55,24 @@ impl<D: Disk> PartitionLog<D> {
         if renamed.is_empty() {
             return left;
         }
-        // Before the header is written over: under its segment's name the file would be taken for a foreign one.
+        // The rename must be durable before the header is overwritten. Under its old name, the file
+        // would look foreign.
         match self.context.disk.sync_directory(&self.directory).await {
             Ok(()) => self.files.recycled.extend(renamed),
             Err(error) => {
-                tracing::warn!(%error, "recycled files are left to the next open");
+                tracing::warn!(%error,
+                    "cannot fsync the directory; the next open will delete the recycled files");
                 self.context.drop_recycled(renamed.iter().map(|file| file.bytes).sum());
             }
         }
         left
     }
 
-    /// Gives a segment's file the name of a recycled one; `None` if it is not to be kept.
-    async fn set_free(&self, closed: &ClosedSegment) -> Result<Option<RecycledFile>, DiskError> {
+    /// Renames a segment's file into the pool. Returns `None` if it should be deleted instead.
+    async fn move_to_pool(
+        &self,
+        closed: &ClosedSegment,
+    ) -> Result<Option<RecycledFile>, DiskError> {
         let was_made = self.files.recycled.forget_made(closed.segment);
         if !was_made || closed.state != SegmentState::Healthy {
             return Ok(None);
@@ -81,15 +87,15 @@ impl<D: Disk> PartitionLog<D> {
                     self.context.memory.wait_for_memory().await;
                 }
                 Err(OpenSegmentError::Disk(error)) => return Err(error),
-                // Whoever removes it sets it aside.
+                // The deletion path moves a file with a bad header to `set-aside/`.
                 Err(_) => return Ok(None),
             }
         };
         let bytes = file.length().await?;
         drop(file);
         let held_bytes = self.context.counters.recycled_bytes.get();
-        let is_worth = does_suit(bytes, self.wanted_segment().due_bytes)
-            && has_room(held_bytes, bytes, self.context.limits.recycled_bytes_max);
+        let is_worth = is_suitable_size(bytes, self.plan_segment().planned_bytes)
+            && fits_in_pool(held_bytes, bytes, self.context.limits.recycled_bytes_max);
         if !is_worth {
             return Ok(None);
         }
@@ -103,15 +109,16 @@ impl<D: Disk> PartitionLog<D> {
         Ok(Some(RecycledFile { former: closed.segment, bytes }))
     }
 
-    /// Makes the segment of `header` out of a recycled file; `None` if there is none for it.
-    pub(super) async fn make_of_recycled(
+    /// Creates the segment of `header` from a recycled file. Returns `None` if the pool has no
+    /// suitable file.
+    pub(super) async fn create_from_recycled(
         &self,
         header: &SegmentHeader,
     ) -> Result<Option<D::File>, MakeError> {
         if !self.files.recycled.has_files() {
             return Ok(None);
         }
-        // A rename would replace whatever has the name.
+        // Check that the name is free, because a rename would replace an existing file.
         let path = segment_path(&self.directory, header.segment);
         match self.context.disk.open(&path, OpenMode::Read).await {
             Err(error) if error.is_missing() => {}
@@ -128,7 +135,7 @@ impl<D: Disk> PartitionLog<D> {
         Ok(Some(made))
     }
 
-    /// Removes the recycled files. Returns their bytes.
+    /// Deletes the files in the pool. Returns the bytes freed.
     pub(in crate::partition::store) async fn release_recycled(&self) -> u64 {
         let mut released_bytes = 0;
         let files = self.files.recycled.take_all();
@@ -137,7 +144,8 @@ impl<D: Disk> PartitionLog<D> {
             let path = recycled_path(&self.directory, file.former);
             match self.context.disk.remove(&path).await {
                 Ok(()) => released_bytes += file.bytes,
-                Err(error) => tracing::warn!(%error, "a recycled file is left to the next open"),
+                Err(error) => tracing::warn!(%error,
+                    "cannot delete a recycled file; the next open will retry"),
             }
         }
         released_bytes

@@ -5,29 +5,29 @@ use std::collections::BTreeSet;
 
 use crate::id::SegmentId;
 
-/// A file without a segment.
+/// A file in the recycling pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RecycledFile {
-    /// The segment it was.
+    /// The segment that the file used to hold.
     pub(crate) former: SegmentId,
     pub(crate) bytes: u64,
 }
 
-/// The files of one partition that wait to become segments again.
+/// One partition's recycling pool.
 #[derive(Debug, Default)]
 pub(crate) struct RecycledFiles {
-    /// The segments whose files this run has made: only those may be written again.
+    /// The segments that this incarnation created. Only their files may be recycled.
     made: RefCell<BTreeSet<SegmentId>>,
     files: RefCell<Vec<RecycledFile>>,
 }
 
 impl RecycledFiles {
-    /// Notes a file that this run has made.
-    pub(crate) fn note_made(&self, segment: SegmentId) {
+    /// Records that this incarnation created the segment.
+    pub(crate) fn record_created(&self, segment: SegmentId) {
         self.made.borrow_mut().insert(segment);
     }
 
-    /// Tells whether any wait.
+    /// Returns whether the pool has any file.
     pub(crate) fn has_files(&self) -> bool {
         !self.files.borrow().is_empty()
     }
@@ -45,15 +45,17 @@ impl RecycledFiles {
         self.files.take()
     }
 
-    /// Takes out the file that suits a segment of `wanted_bytes` best, of those that `is_free`.
+    /// Removes and returns the file whose size is closest to `wanted_bytes`, among those that pass
+    /// `is_free`.
     pub(crate) fn take(
         &self,
         wanted_bytes: u64,
         is_free: impl Fn(SegmentId) -> bool,
     ) -> Option<RecycledFile> {
         let mut files = self.files.borrow_mut();
-        let suits =
-            |file: &RecycledFile| does_suit(file.bytes, wanted_bytes) && is_free(file.former);
+        let suits = |file: &RecycledFile| {
+            is_suitable_size(file.bytes, wanted_bytes) && is_free(file.former)
+        };
         let candidates = files.iter().enumerate().filter(|(_, file)| suits(file));
         let best = candidates.min_by_key(|(_, file)| file.bytes.abs_diff(wanted_bytes));
         let place = best.map(|(place, _)| place)?;
@@ -61,14 +63,14 @@ impl RecycledFiles {
     }
 }
 
-/// Tells whether a file of `file_bytes` is worth being written again as a segment of `wanted_bytes`: a shorter one is
-/// filled up with zeros, of a longer one the rest lies idle.
-pub(crate) fn does_suit(file_bytes: u64, wanted_bytes: u64) -> bool {
+/// Returns whether a file of `file_bytes` is worth reusing for a segment of `wanted_bytes`. A
+/// smaller file has to be extended with zeros, and a larger one wastes space.
+pub(crate) fn is_suitable_size(file_bytes: u64, wanted_bytes: u64) -> bool {
     file_bytes >= wanted_bytes / 2 && file_bytes <= wanted_bytes.saturating_mul(2)
 }
 
-/// Tells whether a file of `file_bytes` may be kept beside `held_bytes`.
-pub(crate) fn has_room(held_bytes: u64, file_bytes: u64, bytes_max: u64) -> bool {
+/// Returns whether a pool of `held_bytes` can take a file of `file_bytes`.
+pub(crate) fn fits_in_pool(held_bytes: u64, file_bytes: u64, bytes_max: u64) -> bool {
     held_bytes.checked_add(file_bytes).is_some_and(|bytes| bytes <= bytes_max)
 }
 
@@ -98,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn file_that_somebody_reads_is_not_taken() {
+    fn pinned_file_is_not_reused() {
         let recycled = files(&[1_000, 800]);
 
         let taken = recycled.take(1_000, |former| former != SegmentId(1));
@@ -109,9 +111,9 @@ mod tests {
 
     #[test]
     fn files_are_kept_up_to_the_limit() {
-        assert!(has_room(900, 100, 1_000));
-        assert!(!has_room(901, 100, 1_000));
-        assert!(!has_room(u64::MAX, 1, u64::MAX), "an overflow is no room");
-        assert!(!has_room(0, 1, 0));
+        assert!(fits_in_pool(900, 100, 1_000));
+        assert!(!fits_in_pool(901, 100, 1_000));
+        assert!(!fits_in_pool(u64::MAX, 1, u64::MAX), "an overflow does not fit");
+        assert!(!fits_in_pool(0, 1, 0));
     }
 }

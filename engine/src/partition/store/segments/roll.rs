@@ -1,7 +1,8 @@
-//! Keeps the next segment ready before the active one is full, and closes the full one behind it.
+//! Rolls segments: preallocates the next segment before the active one is full, switches to it, and
+//! closes the full one.
 //!
-//! At most one roll is not in a checkpoint: recovery walks the segment the checkpoint names active, then the
-//! one it names next.
+//! At most one roll is missing from the checkpoint, so recovery scans only the checkpoint's active
+//! and next segments.
 
 use std::future::Future;
 use std::rc::Rc;
@@ -9,28 +10,30 @@ use std::rc::Rc;
 use crate::id::{BLOCK_BYTES, Offset};
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::change::ChangeError;
-use crate::partition::lifecycle::start::ROOM_RETRY_AFTER;
+use crate::partition::lifecycle::start::DISK_SPACE_RETRY_AFTER;
 use crate::partition::log::{LogState, PartitionLog};
-use crate::partition::store::checkpoint::snapshot::Intent;
+use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
 use crate::partition::store::log_store::{Purpose, ShortSegment};
 use crate::resources::DESCRIPTOR_RETRY_AFTER;
 use crate::segment::{CloseSegmentError, close_segment, segment_path};
 
-/// The share of the active segment that is filled before the next one is made: one in this many. In an epoch without
-/// records it is the share that is left: else the markers of one election have thousands of idle partitions make segments.
-const MAKE_NEXT_AT: u64 = 4;
+/// The next segment is preallocated when this fraction (1/n) of the active one is full. In an epoch
+/// without records, it waits until only this fraction is free. Otherwise the markers of one
+/// failover would make thousands of idle partitions preallocate.
+const PREALLOCATE_NEXT_AT: u64 = 4;
 
-/// The share of the active segment that is left when the next one's file is opened: one in this many.
+/// The next segment's file is opened when this fraction (1/n) of the active one is free.
 const OPEN_NEXT_AT: u64 = 16;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Starts making the next segment when the active one fills up or something waits for it.
+    /// Starts preallocating the next segment if the active one is filling up or appends are
+    /// waiting.
     pub(crate) fn allocate_if_due(self: &Rc<Self>) {
         self.open_next_if_due();
         self.index_if_due();
         {
             let mut state = self.state.borrow_mut();
-            let is_free = state.lifecycle.no_room().is_none()
+            let is_free = state.lifecycle.no_space().is_none()
                 && !state.store.segments.is_allocating()
                 && (state.store.segments.next().is_none()
                     || state.short_segment().is_some()
@@ -43,12 +46,12 @@ impl<D: Disk> PartitionLog<D> {
                     .epochs()
                     .last()
                     .is_none_or(|last| last.start < state.sequencer.watermarks().log_end);
-                let due_bytes = match has_records {
-                    true => file_bytes / MAKE_NEXT_AT,
-                    false => file_bytes - file_bytes / MAKE_NEXT_AT,
+                let planned_bytes = match has_records {
+                    true => file_bytes / PREALLOCATE_NEXT_AT,
+                    false => file_bytes - file_bytes / PREALLOCATE_NEXT_AT,
                 };
-                // A recycled file takes no room that is not taken already.
-                state.store.filled_bytes(active) >= due_bytes
+                // Reusing a recycled file takes no additional disk space, so it can start early.
+                state.store.filled_bytes(active) >= planned_bytes
                     || state.has_waiting()
                     || self.files.recycled.has_files()
             });
@@ -59,14 +62,14 @@ impl<D: Disk> PartitionLog<D> {
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            log.make_next().await;
+            log.preallocate_next().await;
             log.state.borrow_mut().store.segments.end_allocation();
             log.resume();
         }));
     }
 
-    /// Opens the next segment's file when the active one is nearly full: those of many small partitions are not
-    /// kept open until then, and not while the segment before the active one is still open.
+    /// Opens the next segment's file when the active one is nearly full and the previous one is
+    /// closed. Small segments are opened this late to save file descriptors.
     fn open_next_if_due(self: &Rc<Self>) {
         let segment = {
             let mut state = self.state.borrow_mut();
@@ -94,8 +97,8 @@ impl<D: Disk> PartitionLog<D> {
             let open = async || log.context.disk.open(&path, OpenMode::Write).await;
             match log.context.with_descriptor(open).await {
                 Ok(file) => log.state.borrow_mut().store.segments.open_next(file),
-                // The next submission tries again.
-                Err(error) if log.context.is_shortage(&error) => log.answer_shortage(error),
+                // The next submit retries.
+                Err(error) if log.context.is_shortage(&error) => log.fail_for_descriptors(error),
                 Err(error) => log.stop(std::sync::Arc::new(error)),
             }
             log.state.borrow_mut().store.segments.end_allocation();
@@ -103,44 +106,47 @@ impl<D: Disk> PartitionLog<D> {
         }));
     }
 
-    /// Makes the next segment and has a checkpoint name it. A full disk is tried again until there is room.
-    async fn make_next(self: &Rc<Self>) {
+    /// Preallocates the next segment and records it in a checkpoint. On a full disk, rejects
+    /// appends and retries until there is space.
+    async fn preallocate_next(self: &Rc<Self>) {
         loop {
-            // Thousands may be before it, and an election would wait for all of them.
-            let maker = self.rest_maker(self.context.store.allocator.acquire()).await;
+            // Thousands of partitions may be queued for a permit, and an election's drain must not
+            // wait for all of them.
+            let maker = self.wait_outside_roll(self.context.store.allocator.acquire()).await;
             let is_needed = self.state.borrow().needs_next();
             let prepared = if is_needed { self.prepare_next().await } else { Ok(()) };
             drop(maker);
             let error = match prepared {
                 Ok(()) => {
-                    if self.state.borrow().lifecycle.no_room().is_some() {
-                        self.clear_no_room();
+                    if self.state.borrow().lifecycle.no_space().is_some() {
+                        self.clear_disk_full();
                     }
                     return;
                 }
                 Err(error) => error,
             };
             if self.context.is_shortage(&error) {
-                self.answer_shortage(error);
-                self.rest_maker(self.context.runtime.sleep(DESCRIPTOR_RETRY_AFTER)).await;
+                self.fail_for_descriptors(error);
+                self.wait_outside_roll(self.context.runtime.sleep(DESCRIPTOR_RETRY_AFTER)).await;
                 continue;
             }
             if !error.is_full() {
                 self.stop(std::sync::Arc::new(error));
                 return;
             }
-            let no_room = self.room_for_next().await;
-            self.refuse_for_room(no_room);
-            self.rest_maker(self.context.runtime.sleep(ROOM_RETRY_AFTER)).await;
+            let no_space = self.space_for_next().await;
+            self.reject_for_disk_full(no_space);
+            self.wait_outside_roll(self.context.runtime.sleep(DISK_SPACE_RETRY_AFTER)).await;
             if !self.state.borrow().lifecycle.is_admitting() {
-                self.clear_no_room();
+                self.clear_disk_full();
                 return;
             }
         }
     }
 
-    /// Waits, and lets the log be changed meanwhile.
-    async fn rest_maker<T>(&self, until: impl Future<Output = T>) -> T {
+    /// Awaits `until` with the preallocation marked as waiting, so that a drain does not wait for
+    /// it.
+    async fn wait_outside_roll<T>(&self, until: impl Future<Output = T>) -> T {
         self.state.borrow_mut().store.segments.set_allocation_waiting(true);
         self.progress.notify_waiters();
         let outcome = until.await;
@@ -151,37 +157,39 @@ impl<D: Disk> PartitionLog<D> {
     async fn prepare_next(self: &Rc<Self>) -> Result<(), DiskError> {
         let short = self.state.borrow().short_segment();
         if let Some(short) = short {
-            return self.lengthen(short).await;
+            return self.extend_segment(short).await;
         }
         let is_made = self.state.borrow().store.segments.next().is_some();
         if !is_made {
-            let mut prepared = self.make_prepared(Purpose::Appends).await?;
+            let mut prepared = self.preallocate_segment(Purpose::Appends).await?;
             if prepared.is_opened_late() {
-                // Before the checkpoint, which needs a descriptor, too.
+                // Close the file first, because the checkpoint needs a descriptor too.
                 prepared.file = None;
             }
             let mut state = self.state.borrow_mut();
             state.store.segments.set_next(Some(prepared));
-            state.store.segments.forget_wanted_room();
+            state.store.segments.forget_wanted_space();
             if state.store.segments.retiring().is_some() {
-                // A checkpoint has no word for a third segment. The one that closes the full segment names this one.
+                // A checkpoint cannot name a third open segment. The checkpoint that closes the
+                // full segment will name this one.
                 return Ok(());
             }
         }
-        self.write_checkpoint(Intent::default()).await
+        self.write_checkpoint(CheckpointIntent::default()).await
     }
 
-    /// Begins the next segment with the next group, chained to the active one. No write is needed before.
+    /// Makes the next segment active, chained to the current one. This needs no I/O.
     ///
-    /// Returns `false` when no checkpoint names a next segment yet: the appends gather until one does.
+    /// Returns `false` if the next segment is not ready or the previous roll has not finished.
+    /// Appends stay in the write buffer until then.
     pub(in crate::partition::store) fn roll_now(&self, state: &mut LogState<D>) -> bool {
         let has_rolled = state.store.segments.roll();
         self.context.counters.rolls.add(u64::from(has_rolled));
         has_rolled
     }
 
-    /// Closes the full segment once all of its groups are durable.
-    pub(in crate::partition::store) fn retire_if_due(self: &Rc<Self>) {
+    /// Starts closing the full segment once all its groups are durable.
+    pub(in crate::partition::store) fn close_full_segment_if_due(self: &Rc<Self>) {
         {
             let mut state = self.state.borrow_mut();
             if state.lifecycle.is_stopped() || !state.store.segments.begin_retiring() {
@@ -190,7 +198,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            if let Err(error) = log.retire().await {
+            if let Err(error) = log.close_full_segment().await {
                 log.stop(std::sync::Arc::new(error));
             }
             log.state.borrow_mut().store.segments.end_retiring();
@@ -220,12 +228,12 @@ impl<D: Disk> PartitionLog<D> {
             state.lifecycle.make_idle();
             state.sequencer.watermarks().log_end
         };
-        self.checkpoint_change(Intent::default()).await?;
+        self.checkpoint_change(CheckpointIntent::default()).await?;
         Ok(log_end)
     }
 
-    /// Waits until nobody makes or closes a segment any more: of a log that has stopped nobody else does. The next partition of
-    /// this name has the same directory.
+    /// Waits until no task is preallocating or closing a segment. A stopped log's drain does not
+    /// wait for those tasks, and the next log of this partition uses the same directory.
     pub(in crate::partition::store) async fn wait_for_rolls(&self) {
         loop {
             let progress = self.progress.notified();
@@ -236,48 +244,49 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    async fn retire(&self) -> Result<(), DiskError> {
+    async fn close_full_segment(&self) -> Result<(), DiskError> {
         let (file, footer) = {
             let state = self.state.borrow();
-            let retiring = state.store.segments.retiring().expect("it was due");
-            (retiring.file.clone().expect("it was written"), retiring.writer.footer())
+            let retiring = state.store.segments.retiring().expect("a full segment is waiting");
+            (retiring.file.clone().expect("the segment's file is open"), retiring.writer.footer())
         };
         self.write_footer(&file, &footer).await?;
-        // The checkpoint may need its descriptor.
+        // The checkpoint may need this file's descriptor.
         drop(file);
         self.state.borrow_mut().store.segments.close_retiring();
         self.write_closing_checkpoint().await
     }
 
-    /// A closed segment may fill the checkpoint's slot, and the larger file may find no room: that waits, and so do the next
-    /// segment and whoever needs it.
+    /// Writes the checkpoint that closes the full segment. It may outgrow its slot and need a
+    /// larger file. On a full disk it rejects appends and retries, which also delays the next roll.
     async fn write_closing_checkpoint(&self) -> Result<(), DiskError> {
         let mut is_refusing = false;
         let written = loop {
-            match self.write_checkpoint(Intent::default()).await {
-                // Nobody needs it any more.
+            match self.write_checkpoint(CheckpointIntent::default()).await {
+                // The partition is being deleted, so the checkpoint is not needed.
                 Err(error) if error.is_full() && self.state.borrow().lifecycle.is_deleting() => {
                     break Ok(());
                 }
-                // A reopening waits for this task, and recovers the log without the checkpoint.
+                // A reopen waits for this task, and can recover the log without the checkpoint.
                 Err(error) if self.state.borrow().lifecycle.is_stopped() => break Err(error),
-                Err(error) if self.context.is_shortage(&error) => self.answer_shortage(error),
+                Err(error) if self.context.is_shortage(&error) => self.fail_for_descriptors(error),
                 Err(error) if error.is_full() && self.context.may_wait() => {
-                    let no_room = self.measure_room(BLOCK_BYTES as u64).await;
-                    self.refuse_for_room(no_room);
+                    let no_space = self.measure_space(BLOCK_BYTES as u64).await;
+                    self.reject_for_disk_full(no_space);
                     is_refusing = true;
-                    self.context.runtime.sleep(ROOM_RETRY_AFTER).await;
+                    self.context.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
                 }
                 written => break written,
             }
         };
         if is_refusing {
-            self.clear_no_room();
+            self.clear_disk_full();
         }
         written
     }
 
-    /// Closes a segment's file. On a full disk it goes without a footer: that is a cache, and rebuilt when it is missed.
+    /// Writes a segment's footer and fsyncs the file. On a full disk the footer is skipped: it is
+    /// only a cache, and is rebuilt on demand.
     async fn write_footer(
         &self,
         file: &D::File,
@@ -288,7 +297,8 @@ impl<D: Disk> PartitionLog<D> {
             match close_segment(&self.context.disk, file, footer, sync).await {
                 Ok(()) => return Ok(()),
                 Err(CloseSegmentError::Disk(error)) if error.is_full() => {
-                    tracing::warn!(partition = %self.id, %error, "a segment is closed without its footer");
+                    tracing::warn!(partition = %self.id, %error,
+                        "the disk is full; closing a segment without its footer");
                     return Ok(());
                 }
                 Err(CloseSegmentError::Disk(error)) => return Err(error),
@@ -299,11 +309,12 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> LogState<D> {
-    /// Tells whether a next segment may be needed. A paused log whose groups are all in flight needs none.
+    /// Tells whether a next segment may be needed. A paused log whose groups are all in flight
+    /// needs none.
     fn needs_next(&self) -> bool {
         let is_used = !self.lifecycle.is_paused()
-            || !self.store.gather.is_empty()
-            || self.store.journaled.has_unstored();
+            || !self.store.buffer.is_empty()
+            || self.store.journaled.has_journal_only();
         is_used && self.lifecycle.is_running()
     }
 

@@ -6,8 +6,8 @@
 //!
 //! At most one roll is missing from the checkpoint, so there is at most one retiring segment.
 
-use super::drop_plan::{Replacement, Shortening};
-use super::open_segment::{PreparedSegment, WrittenSegment};
+use super::drop_plan::{DropPlan, Replacement};
+use super::open_segment::{PreallocatedSegment, WritableSegment};
 use crate::format::{
     ActiveSegment, Chain, ClosedSegment, DurableMark, NextSegment, QuarantinedRange, SegmentPoint,
 };
@@ -31,11 +31,12 @@ pub(crate) struct SegmentSet<D: Disk> {
     closed: Vec<ClosedSegment>,
     quarantined: Vec<QuarantinedRange>,
     /// A full segment that waits for its last groups to become durable.
-    retiring: Option<WrittenSegment<D>>,
-    active: Option<WrittenSegment<D>>,
-    next: Option<PreparedSegment<D>>,
+    retiring: Option<WritableSegment<D>>,
+    active: Option<WritableSegment<D>>,
+    next: Option<PreallocatedSegment<D>>,
     allocation: Allocation,
-    /// A task is writing the footer of the retiring segment, or the checkpoint that names it closed.
+    /// A task is writing the footer of the retiring segment, or the checkpoint that names it
+    /// closed.
     is_retiring: bool,
     /// A group did not fit into the active segment, and no roll was possible.
     needs_roll: bool,
@@ -54,8 +55,8 @@ impl<D: Disk> SegmentSet<D> {
             closed,
             quarantined,
             retiring: None,
-            active: active.map(WrittenSegment::resumed),
-            next: next.map(PreparedSegment::stored),
+            active: active.map(WritableSegment::resumed),
+            next: next.map(PreallocatedSegment::stored),
             allocation: Allocation::None,
             is_retiring: false,
             needs_roll: false,
@@ -71,28 +72,28 @@ impl<D: Disk> SegmentSet<D> {
         &self.quarantined
     }
 
-    pub(crate) fn retiring(&self) -> Option<&WrittenSegment<D>> {
+    pub(crate) fn retiring(&self) -> Option<&WritableSegment<D>> {
         self.retiring.as_ref()
     }
 
-    pub(crate) fn active(&self) -> Option<&WrittenSegment<D>> {
+    pub(crate) fn active(&self) -> Option<&WritableSegment<D>> {
         self.active.as_ref()
     }
 
-    pub(crate) fn next(&self) -> Option<&PreparedSegment<D>> {
+    pub(crate) fn next(&self) -> Option<&PreallocatedSegment<D>> {
         self.next.as_ref()
     }
 
     /// The active and the retiring segment.
-    pub(crate) fn written(&self) -> impl Iterator<Item = &WrittenSegment<D>> {
+    pub(crate) fn written(&self) -> impl Iterator<Item = &WritableSegment<D>> {
         self.active.iter().chain(&self.retiring)
     }
 
-    fn written_mut(&mut self) -> impl Iterator<Item = &mut WrittenSegment<D>> {
+    fn written_mut(&mut self) -> impl Iterator<Item = &mut WritableSegment<D>> {
         self.active.iter_mut().chain(&mut self.retiring)
     }
 
-    pub(crate) fn find_written(&self, segment: SegmentId) -> Option<&WrittenSegment<D>> {
+    pub(crate) fn find_written(&self, segment: SegmentId) -> Option<&WritableSegment<D>> {
         self.written().find(|written| written.writer.segment() == segment)
     }
 
@@ -118,31 +119,34 @@ impl<D: Disk> SegmentSet<D> {
         self.retiring.is_some() || self.is_retiring
     }
 
-    /// Tells whether a task is preallocating, opening or closing a segment, and will write a checkpoint.
+    /// Tells whether a task is preallocating, opening or closing a segment, and will write a
+    /// checkpoint.
     pub(crate) fn is_rolling(&self) -> bool {
         self.allocation == Allocation::Working || self.is_retiring
     }
 
-    /// The active and the next segment as a checkpoint names them. Until the full segment is closed, it still counts as active.
+    /// The active and the next segment as a checkpoint names them. Until the full segment is
+    /// closed, it still counts as active.
     pub(crate) fn for_checkpoint(&self) -> (Option<ActiveSegment>, Option<NextSegment>) {
         match (&self.retiring, &self.active) {
             (Some(retiring), Some(active)) => (Some(retiring.as_active()), Some(active.as_next())),
             (_, active) => (
-                active.as_ref().map(WrittenSegment::as_active),
+                active.as_ref().map(WritableSegment::as_active),
                 self.next.as_ref().map(|next| next.made),
             ),
         }
     }
 
-    pub(crate) fn want_room(&mut self, batch_bytes: usize) {
+    pub(crate) fn want_space(&mut self, batch_bytes: usize) {
         self.wanted_bytes = self.wanted_bytes.max(batch_bytes);
     }
 
-    pub(crate) fn forget_wanted_room(&mut self) {
+    pub(crate) fn forget_wanted_space(&mut self) {
         self.wanted_bytes = 0;
     }
 
-    /// Gives a group its place in the active segment and writes its header. Everything below `stored` is durable in segments.
+    /// Gives a group its place in the active segment and writes its header. Everything below
+    /// `stored` is durable in segments.
     pub(crate) fn frame(
         &mut self,
         extent: &mut Extent,
@@ -150,7 +154,7 @@ impl<D: Disk> SegmentSet<D> {
         stored: Offset,
     ) -> ReservedWrite {
         let active = self.active.as_mut().expect("a running log has an active segment");
-        // While nothing of this segment is durable its marks say 0.
+        // The durable mark's position is 0 until the segment has a durable group.
         let position = match active.durable.group {
             0 => Position::ZERO,
             _ => active.durable.position,
@@ -159,7 +163,7 @@ impl<D: Disk> SegmentSet<D> {
         active
             .writer
             .frame(extent, filled_bytes, durable)
-            .expect("a group that fits, or the first of its segment")
+            .expect("the group fits, or is the first of its segment")
     }
 
     pub(crate) fn mark_durable(&mut self, segment: SegmentId, point: SegmentPoint) {
@@ -169,9 +173,10 @@ impl<D: Disk> SegmentSet<D> {
         }
     }
 
-    /// Makes the next segment active, chained to the full one. Returns `false` until the next segment is open and a checkpoint names it.
+    /// Makes the next segment active, chained to the full one. Returns `false` until the next
+    /// segment is open and a checkpoint names it.
     pub(crate) fn roll(&mut self) -> bool {
-        let is_ready = self.next.as_ref().is_some_and(PreparedSegment::is_ready);
+        let is_ready = self.next.as_ref().is_some_and(PreallocatedSegment::is_ready);
         self.needs_roll = !is_ready || self.has_open_roll();
         if self.needs_roll {
             return false;
@@ -179,14 +184,14 @@ impl<D: Disk> SegmentSet<D> {
         let next = self.next.take().expect("the next segment is ready");
         let full = self.active.take().expect("a running log has an active segment");
         let before = full.writer.point();
-        self.active = Some(WrittenSegment::begun(next, before.offset, before.chain));
+        self.active = Some(WritableSegment::begun(next, before.offset, before.chain));
         self.retiring = Some(full);
         true
     }
 
     /// Claims the closing of the retiring segment once all its groups are durable.
     pub(crate) fn begin_retiring(&mut self) -> bool {
-        let is_due = !self.is_retiring && self.retiring().is_some_and(WrittenSegment::is_durable);
+        let is_due = !self.is_retiring && self.retiring().is_some_and(WritableSegment::is_durable);
         self.is_retiring |= is_due;
         is_due
     }
@@ -208,21 +213,23 @@ impl<D: Disk> SegmentSet<D> {
     }
 
     /// Makes a new segment active at `base_offset`, behind the closed ones.
-    pub(crate) fn activate(&mut self, prepared: PreparedSegment<D>, base_offset: Offset) {
+    pub(crate) fn activate(&mut self, prepared: PreallocatedSegment<D>, base_offset: Offset) {
         assert!(self.active.is_none(), "only one segment is active");
         let before = self.closed.last().map_or(Chain::default(), |closed| closed.last_chain);
-        self.active = Some(WrittenSegment::begun(prepared, base_offset, before));
+        self.active = Some(WritableSegment::begun(prepared, base_offset, before));
     }
 
-    /// Deactivates an active segment without groups, because the log may be truncated before the segment is needed. It becomes the next one. If there is one already, it is returned, to be removed once no checkpoint names it.
+    /// Deactivates an active segment without groups, because the log may be truncated before the
+    /// segment is needed. It becomes the next one. If there is one already, it is returned, to be
+    /// removed once no checkpoint names it.
     #[must_use]
-    pub(crate) fn put_back_unused(&mut self) -> Option<ClosedSegment> {
+    pub(crate) fn demote_empty_active(&mut self) -> Option<ClosedSegment> {
         let unused = self.active.take_if(|active| active.writer.point().group == 0)?;
         if self.next.is_some() {
             return Some(unused.as_closed());
         }
         let made = unused.as_next();
-        self.next = Some(PreparedSegment::new(unused.file, made));
+        self.next = Some(PreallocatedSegment::new(unused.file, made));
         None
     }
 
@@ -240,33 +247,35 @@ impl<D: Disk> SegmentSet<D> {
         self.allocation = Allocation::None;
     }
 
-    pub(crate) fn set_next(&mut self, next: Option<PreparedSegment<D>>) {
+    pub(crate) fn set_next(&mut self, next: Option<PreallocatedSegment<D>>) {
         self.next = next;
     }
 
-    pub(crate) fn take_next(&mut self) -> Option<PreparedSegment<D>> {
+    pub(crate) fn take_next(&mut self) -> Option<PreallocatedSegment<D>> {
         self.next.take()
     }
 
     /// Records that a durable checkpoint names `named` as the next segment.
-    pub(crate) fn note_next_named(&mut self, named: Option<NextSegment>) {
+    pub(crate) fn mark_next_checkpointed(&mut self, named: Option<NextSegment>) {
         if let Some(next) = self.next.as_mut().filter(|next| named == Some(next.made)) {
             next.is_checkpointed = true;
         }
     }
 
-    /// Records the open file of the active segment, which has space for groups up to `room_end`.
-    pub(crate) fn open_active(&mut self, file: D::File, room_end: Position) {
+    /// Records the open file of the active segment, which has space for groups up to
+    /// `allocated_end`.
+    pub(crate) fn open_active(&mut self, file: D::File, allocated_end: Position) {
         if let Some(active) = &mut self.active {
-            active.room_end = active.room_end.min(room_end);
+            active.allocated_end = active.allocated_end.min(allocated_end);
             active.file = Some(file);
         }
     }
 
-    /// The same for the next segment that an earlier run left. A small file stays closed until it is needed.
-    pub(crate) fn open_stored_next(&mut self, file: D::File, room_end: Position) {
+    /// The same for the next segment that an earlier run left. A small file stays closed until it
+    /// is needed.
+    pub(crate) fn open_stored_next(&mut self, file: D::File, allocated_end: Position) {
         let Some(next) = &mut self.next else { return };
-        next.room_end = next.room_end.min(room_end);
+        next.allocated_end = next.allocated_end.min(allocated_end);
         if self.active.is_none() || !next.is_opened_late() {
             next.file = Some(file);
         }
@@ -294,17 +303,18 @@ impl<D: Disk> SegmentSet<D> {
         self.next.iter_mut().for_each(|next| next.file = None);
     }
 
-    /// Records that a segment without groups was extended to `room_end`.
-    pub(crate) fn note_room(&mut self, segment: SegmentId, room_end: Position) {
+    /// Records that a segment without groups was extended to `allocated_end`.
+    pub(crate) fn set_allocated_end(&mut self, segment: SegmentId, allocated_end: Position) {
         if let Some(active) = self.active.as_mut().filter(|it| it.writer.segment() == segment) {
-            active.room_end = room_end;
+            active.allocated_end = allocated_end;
         }
         if let Some(next) = self.next.as_mut().filter(|it| it.made.segment == segment) {
-            next.room_end = room_end;
+            next.allocated_end = allocated_end;
         }
     }
 
-    /// Adds the rebuilt index of `unindexed`, unless its segment was closed or truncated in the meantime.
+    /// Adds the rebuilt index of `unindexed`, unless its segment was closed or truncated in the
+    /// meantime.
     pub(crate) fn add_index(&mut self, unindexed: &ClosedSegment, index: &SparseIndex) {
         let found =
             self.written_mut().find(|written| written.writer.unindexed() == Some(unindexed));
@@ -313,8 +323,9 @@ impl<D: Disk> SegmentSet<D> {
         }
     }
 
-    /// Applies a durable trim, truncation or reset to the first `count` closed segments, and returns those that it drops.
-    pub(crate) fn shorten(&mut self, plan: &Shortening, count: usize) -> Vec<ClosedSegment> {
+    /// Applies a durable trim, truncation or reset to the first `count` closed segments, and
+    /// returns those that it drops.
+    pub(crate) fn shorten(&mut self, plan: &DropPlan, count: usize) -> Vec<ClosedSegment> {
         let later = self.closed.split_off(count);
         let dropped = plan.drop_segments(&mut self.closed, &mut self.quarantined);
         self.closed.extend(later);
@@ -339,18 +350,18 @@ mod tests {
 
     fn with_active() -> Segments {
         let mut segments = Segments::new(Vec::new(), Vec::new(), None, None);
-        segments.activate(PreparedSegment::new(None, made(1)), Offset(5));
+        segments.activate(PreallocatedSegment::new(None, made(1)), Offset(5));
         segments
     }
 
     #[test]
     fn roll_waits_for_a_next_segment_that_is_named_and_open() {
         let mut segments = with_active();
-        segments.set_next(Some(PreparedSegment::new(None, made(2))));
+        segments.set_next(Some(PreallocatedSegment::new(None, made(2))));
 
-        segments.note_next_named(Some(made(3)));
+        segments.mark_next_checkpointed(Some(made(3)));
         assert!(!segments.next().unwrap().is_checkpointed);
-        segments.note_next_named(Some(made(2)));
+        segments.mark_next_checkpointed(Some(made(2)));
 
         assert!(segments.next().unwrap().is_closed());
         assert!(!segments.roll());
@@ -361,10 +372,10 @@ mod tests {
     fn unused_active_segment_becomes_the_next_one_or_is_given_up() {
         let mut segments = with_active();
 
-        assert_eq!(segments.put_back_unused(), None);
+        assert_eq!(segments.demote_empty_active(), None);
         assert_eq!(segments.for_checkpoint(), (None, Some(made(1))));
-        segments.activate(PreparedSegment::new(None, made(2)), Offset(5));
-        assert_eq!(segments.put_back_unused().unwrap().segment, SegmentId(2));
+        segments.activate(PreallocatedSegment::new(None, made(2)), Offset(5));
+        assert_eq!(segments.demote_empty_active().unwrap().segment, SegmentId(2));
     }
 
     #[test]
@@ -372,8 +383,8 @@ mod tests {
         let mut segments = with_active();
         segments.close_active();
 
-        assert!(segments.shorten(&Shortening::Trim(Offset(5)), 0).is_empty());
-        assert_eq!(segments.shorten(&Shortening::Trim(Offset(5)), 1).len(), 1);
+        assert!(segments.shorten(&DropPlan::Trim(Offset(5)), 0).is_empty());
+        assert_eq!(segments.shorten(&DropPlan::Trim(Offset(5)), 1).len(), 1);
     }
 
     #[test]

@@ -1,10 +1,10 @@
-//! Copies records to `set-aside/` before a replica drops them after an accepted loss: they may have
-//! been acknowledged, and no other replica may have them (`PROTOCOL.md` 34). Never lets the drop go
-//! ahead before the copy is durable. The file is never read or removed by the engine.
+//! Saves records to `set-aside/` before a replica drops them after an unclean election. They may
+//! have been acknowledged, and no other replica may have them (`PROTOCOL.md` 34). The drop never
+//! proceeds before the file is durable. The engine never reads or deletes the file.
 //!
 //! | bytes | content |
 //! |---|---|
-//! | any | the batches of records as the log stores them, back to back, without markers |
+//! | any | the record batches as the log stores them, back to back, without markers |
 //! | below 4096 | zeros to the end of the block |
 
 use std::ops::Range;
@@ -18,20 +18,20 @@ use crate::id::{BLOCK_BYTES, Offset, PartitionName, Position, StreamId};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::ReadError;
-use crate::partition::lifecycle::state::NoRoom;
+use crate::partition::lifecycle::state::NoSpace;
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::replica::LogPoint;
 use crate::resources::LIMIT_RETRY_AFTER;
 
-/// What is read, and written, at a time.
-const PIECE_BYTES: usize = 64 << 10;
-const _: () = assert!(PIECE_BYTES.is_multiple_of(BLOCK_BYTES));
+/// The size of one read or write.
+const CHUNK_BYTES: usize = 64 << 10;
+const _: () = assert!(CHUNK_BYTES.is_multiple_of(BLOCK_BYTES));
 
-/// The pause after a failure. Callers try again at once, and each failure is logged.
+/// The backoff after a failure. Callers retry at once, and each failure is logged.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 
-/// Names a file `<stream>.<index>.<first offset>.<tag>.records`. The tag tells logs of one name
-/// apart, and is the same when a crash makes the replica copy the same records again.
+/// Returns the file name `<stream>.<index>.<first offset>.<tag>.records`. The tag distinguishes
+/// logs with the same name, and is stable if a crash makes the replica save the same records again.
 fn file_name(name: &PartitionName, stream: StreamId, start: Offset, last: LogPoint) -> String {
     let mut tag = crc32fast::Hasher::new();
     tag.update(&stream.0.to_le_bytes());
@@ -40,7 +40,7 @@ fn file_name(name: &PartitionName, stream: StreamId, start: Offset, last: LogPoi
     format!("{}.{}.{}.{:08x}.records", name.stream, name.index, start.0, tag.finalize())
 }
 
-/// Reads the partition and the first offset from the name of a file of kept records.
+/// Parses the partition and the first offset from the name of a file of saved records.
 pub(crate) fn parse_kept_name(file_name: &str) -> Option<(PartitionName, Offset)> {
     let (rest, _tag) = file_name.strip_suffix(".records")?.rsplit_once('.')?;
     let (rest, start) = rest.rsplit_once('.')?;
@@ -48,7 +48,8 @@ pub(crate) fn parse_kept_name(file_name: &str) -> Option<(PartitionName, Offset)
     Some((format!("{stream}/{index}").parse().ok()?, Offset(start.parse().ok()?)))
 }
 
-/// Estimates the bytes of the records from `start` on, as if a segment's records had one size.
+/// Estimates the bytes of the records from `start` on, assuming that the records in a segment have
+/// equal size.
 fn bytes_from(closed: &[ClosedSegment], start: Offset) -> u64 {
     let share = |segment: &ClosedSegment| {
         let records = (segment.end_offset.0 - segment.base_offset.0).max(1);
@@ -58,11 +59,15 @@ fn bytes_from(closed: &[ClosedSegment], start: Offset) -> u64 {
     closed.iter().map(share).sum()
 }
 
-/// Why records were not copied. The log is unchanged.
+/// Why the records were not saved. The log is unchanged.
 #[derive(Debug, thiserror::Error)]
-enum KeepError {
-    #[error("the disk has {} bytes free, and they take about {}", .0.available_bytes, .0.needed_bytes)]
-    NoRoom(NoRoom),
+enum SaveError {
+    #[error(
+        "the disk has {} bytes free, but the records need about {}",
+        .0.available_bytes,
+        .0.needed_bytes
+    )]
+    NoSpace(NoSpace),
     #[error(transparent)]
     Disk(#[from] DiskError),
     #[error(transparent)]
@@ -70,10 +75,15 @@ enum KeepError {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Copies the records from `from` on, if a loss has been accepted that this log has not caught
-    /// up with. Otherwise an election has proved that nobody acknowledged them, or they were
-    /// trimmed. The caller holds `changing`, and all of the log lies in closed segments.
-    pub(crate) async fn keep_aside(self: &Rc<Self>, from: Offset) -> Result<(), ChangeError> {
+    /// Saves the records from `from` on, if this log has not been matched since an unclean
+    /// election. In all other cases the records were never acknowledged, as the election proved, or
+    /// were trimmed.
+    ///
+    /// The caller holds `changing`, and all records are in closed segments.
+    pub(crate) async fn save_dropped_records(
+        self: &Rc<Self>,
+        from: Offset,
+    ) -> Result<(), ChangeError> {
         let (offsets, last) = {
             let state = self.state.borrow();
             let offsets = from.max(state.sequencer.watermarks().log_start)
@@ -89,40 +99,42 @@ impl<D: Disk> PartitionLog<D> {
         let error = match Box::pin(self.copy_records(offsets, &path)).await {
             Ok(()) => {
                 tracing::error!(%partition, %start, %end, path = %path.display(),
-                    "records that may have been acknowledged leave the log after an accepted loss; \
-                     they are kept aside, and `palisade log kept` prints them");
+                    "an unclean election is dropping records that may have been acknowledged; \
+                     they are saved in set-aside/, and `palisade log kept` prints them");
                 return Ok(());
             }
-            Err(KeepError::Read(ReadError::Closed)) => return Err(ChangeError::Closed),
+            Err(SaveError::Read(ReadError::Closed)) => return Err(ChangeError::Closed),
             Err(error) => error,
         };
         tracing::error!(%partition, %start, %end, %error,
-            "records cannot be kept aside; the replica keeps its log and follows no owner until they can");
+            "cannot save records to set-aside/; until that succeeds, the replica keeps its log \
+             and follows no owner");
         self.context.runtime.sleep(FAILURE_PAUSE).await;
         Err(match error {
-            KeepError::NoRoom(NoRoom { path, available_bytes, needed_bytes }) => {
+            SaveError::NoSpace(NoSpace { path, available_bytes, needed_bytes }) => {
                 ChangeError::DiskFull { path, available_bytes, needed_bytes }
             }
-            KeepError::Disk(error) => self.failed(error).await,
-            KeepError::Read(_) => ChangeError::Busy { retry_after: LIMIT_RETRY_AFTER },
+            SaveError::Disk(error) => self.failed(error).await,
+            SaveError::Read(_) => ChangeError::Busy { retry_after: LIMIT_RETRY_AFTER },
         })
     }
 
-    /// Makes the records durable under `path`, all of them or none.
+    /// Atomically and durably writes the records to `path`.
     async fn copy_records(
         self: &Rc<Self>,
         offsets: Range<Offset>,
         path: &Path,
-    ) -> Result<(), KeepError> {
-        // A copy that fails half way would have taken the last room from the other partitions.
+    ) -> Result<(), SaveError> {
+        // Check first: a write that failed halfway would have used up the other partitions' last
+        // free space.
         let needed_bytes = bytes_from(self.state.borrow().store.segments.closed(), offsets.start);
-        let room = self.measure_room(needed_bytes).await;
+        let room = self.measure_space(needed_bytes).await;
         if room.available_bytes < needed_bytes {
-            return Err(KeepError::NoRoom(room));
+            return Err(SaveError::NoSpace(room));
         }
-        let mut writer = KeptWriter::create(&self.context, path).await?;
+        let mut writer = SavedRecordsWriter::create(&self.context, path).await?;
         let copied = match self.read_into(offsets, &mut writer).await {
-            Ok(()) => writer.finish().await.map_err(KeepError::from),
+            Ok(()) => writer.finish().await.map_err(SaveError::from),
             unread => unread,
         };
         if copied.is_err() {
@@ -134,14 +146,14 @@ impl<D: Disk> PartitionLog<D> {
     async fn read_into(
         self: &Rc<Self>,
         Range { start: mut from, end }: Range<Offset>,
-        writer: &mut KeptWriter<'_, D>,
-    ) -> Result<(), KeepError> {
+        writer: &mut SavedRecordsWriter<'_, D>,
+    ) -> Result<(), SaveError> {
         while from < end {
             if self.context.is_closing() {
                 return Err(ReadError::Closed.into());
             }
             let before = from;
-            match self.read_for_replica(from, PIECE_BYTES).await {
+            match self.read_for_replica(from, CHUNK_BYTES).await {
                 Ok(batches) => {
                     for batch in batches.into_iter().filter(|batch| !batch.is_marker()) {
                         writer.pending.extend_from_slice(batch.bytes());
@@ -149,8 +161,9 @@ impl<D: Disk> PartitionLog<D> {
                     }
                 }
                 Err(ReadError::Corrupt { offsets, .. }) => {
-                    tracing::error!(partition = %self.name, start = %offsets.start, end = %offsets.end,
-                        "damaged records cannot be kept aside");
+                    tracing::error!(partition = %self.name,
+                        start = %offsets.start, end = %offsets.end,
+                        "cannot save damaged records to set-aside/");
                     from = offsets.end;
                 }
                 Err(error) => return Err(error.into()),
@@ -164,17 +177,17 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-/// A file of kept records on its way. Until it is finished its name ends in `.new`.
-struct KeptWriter<'a, D: Disk> {
+/// Writes a file of saved records. Its name ends in `.new` until it is complete.
+struct SavedRecordsWriter<'a, D: Disk> {
     context: &'a LogContext<D>,
     path: PathBuf,
     file: D::File,
     position: Position,
-    /// The bytes from `position` on.
+    /// The unwritten bytes, which belong at `position`.
     pending: Vec<u8>,
 }
 
-impl<'a, D: Disk> KeptWriter<'a, D> {
+impl<'a, D: Disk> SavedRecordsWriter<'a, D> {
     async fn create(context: &'a LogContext<D>, path: &Path) -> Result<Self, DiskError> {
         let (disk, unfinished) = (&context.disk, path.with_extension("new"));
         disk.create_directory(&context.directory.join(SET_ASIDE)).await?;
@@ -182,16 +195,16 @@ impl<'a, D: Disk> KeptWriter<'a, D> {
         let open = async || disk.open(&unfinished, OpenMode::CreateNew).await;
         let file = context.with_descriptor(open).await?;
         let (path, position) = (path.to_owned(), Position::ZERO);
-        Ok(KeptWriter { context, path, file, position, pending: Vec::new() })
+        Ok(SavedRecordsWriter { context, path, file, position, pending: Vec::new() })
     }
 
     async fn write_whole_blocks(&mut self) -> Result<(), DiskError> {
         let whole_bytes = self.pending.len() / BLOCK_BYTES * BLOCK_BYTES;
-        for piece in self.pending[..whole_bytes].chunks(PIECE_BYTES) {
-            let mut extent = self.context.memory.allocate_waiting(piece.len()).await;
-            extent.as_mut_slice().copy_from_slice(piece);
+        for chunk in self.pending[..whole_bytes].chunks(CHUNK_BYTES) {
+            let mut extent = self.context.memory.allocate_waiting(chunk.len()).await;
+            extent.as_mut_slice().copy_from_slice(chunk);
             self.file.write(extent.freeze(), self.position, WriteMode::Written).await?;
-            self.position = self.position.plus(piece.len() as u64);
+            self.position = self.position.plus(chunk.len() as u64);
         }
         self.pending.drain(..whole_bytes);
         Ok(())
@@ -201,10 +214,10 @@ impl<'a, D: Disk> KeptWriter<'a, D> {
         self.pending.resize(self.pending.len().next_multiple_of(BLOCK_BYTES), 0);
         self.write_whole_blocks().await?;
         self.file.sync().await?;
-        let KeptWriter { context, path, file, .. } = self;
+        let SavedRecordsWriter { context, path, file, .. } = self;
         drop(file);
         context.disk.rename(&path.with_extension("new"), &path).await?;
-        // The file's name, and that of its directory, which may be new.
+        // Fsync the file's directory entry, and that of its directory, which may be new.
         for directory in path.ancestors().skip(1).take(2) {
             context.with_descriptor(async || context.disk.sync_directory(directory).await).await?;
         }

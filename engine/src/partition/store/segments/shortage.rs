@@ -1,6 +1,5 @@
-//! What a partition does when the process runs short of file descriptors: it answers its callers
-//! with an error and goes on later. A shortage never stops a log, because nothing was asked of the
-//! device.
+//! Handles a shortage of file descriptors: the partition fails the waiting requests and retries
+//! later. A shortage never stops a log, because no I/O was attempted.
 
 use std::io;
 use std::sync::Arc;
@@ -11,9 +10,9 @@ use crate::partition::log::PartitionLog;
 use crate::partition::write::pipeline::AckAt;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Takes a place in the budget before the first segment is opened. Without one the error is the
-    /// system's own for a process at its limit.
-    pub(super) fn take_file_place(&self) -> Result<(), DiskError> {
+    /// Takes a slot in the budget before the first segment is opened. Fails with `EMFILE` if none
+    /// is free.
+    pub(super) fn take_file_slot(&self) -> Result<(), DiskError> {
         let Some(budget) = self.context.waits.file_budget() else { return Ok(()) };
         if self.files.acquire_permit(budget) {
             return Ok(());
@@ -24,7 +23,7 @@ impl<D: Disk> PartitionLog<D> {
         Err(error)
     }
 
-    /// Closes the segments of a log that is not running, and gives its place back.
+    /// Closes the segment files of a log that is not running, and releases its slot.
     pub(crate) fn release_files(&self) {
         self.state.borrow_mut().store.segments.close_files();
         self.files.release_permit();
@@ -36,13 +35,14 @@ impl<D: Disk> PartitionLog<D> {
         self.release_recycled().await;
     }
 
-    /// Answers every caller that waits for work which has found no descriptor in time. The work is
-    /// tried again.
-    pub(crate) fn answer_shortage(&self, error: DiskError) {
+    /// Fails every request that is waiting for work that timed out without a descriptor. The work
+    /// itself is retried.
+    pub(crate) fn fail_for_descriptors(&self, error: DiskError) {
         let error = Arc::new(error);
-        self.refuse_waiting(&AppendError::TooFewFiles { error: error.clone() });
+        self.reject_queued(&AppendError::TooFewFiles { error: error.clone() });
         if self.state.borrow().store.segments.needs_roll() {
-            // These have offsets, and are written once the roll succeeds.
+            // These batches have offsets and are written once the roll succeeds, so their outcome
+            // is unknown.
             let reason = UnknownReason::TooFewFiles(error.clone());
             self.fail_acks(&[AckAt::Accepted, AckAt::Durable, AckAt::Quorum], &reason);
         }

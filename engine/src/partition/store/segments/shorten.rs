@@ -1,8 +1,10 @@
-//! The store's side of a trim, truncation or reset: one checkpoint makes it durable, then the files go.
+//! The store's side of a trim, truncation or reset: one checkpoint makes it durable, then the files
+//! go.
 //!
-//! A truncation closes the segment that holds the new end, so the bytes behind it can never be read again. The next append begins a new segment.
+//! A truncation closes the segment that holds the new end, so the bytes behind it can never be read
+//! again. The next append begins a new segment.
 
-use super::drop_plan::Shortening;
+use super::drop_plan::DropPlan;
 use super::orphans::{Removal, remove_or_set_aside};
 use crate::format::{ClosedSegment, GroupHeader, ProducerEntry, SegmentState};
 use crate::id::{BLOCK_BYTES, Offset};
@@ -10,7 +12,7 @@ use crate::io::disk::DiskFile;
 use crate::io::disk::{Disk, OpenMode};
 use crate::partition::api::change::ChangeError;
 use crate::partition::log::PartitionLog;
-use crate::partition::store::checkpoint::snapshot::Intent;
+use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
 use crate::replica::LogPoint;
 use crate::replica::message::Reset;
 use crate::segment::{SegmentCursor, load_index, segment_path};
@@ -23,23 +25,25 @@ pub(crate) struct Dropped(Vec<ClosedSegment>);
 impl<D: Disk> PartitionLog<D> {
     /// Makes `start` the durable log start.
     pub(crate) async fn persist_trim(&self, start: Offset) -> Result<Dropped, ChangeError> {
-        let plan = Shortening::Trim(start);
-        // The checkpoint may name a segment as active that is closed while it is written. The next trim drops that one.
+        let plan = DropPlan::Trim(start);
+        // The checkpoint may name a segment as active that is closed while it is written. The next
+        // trim drops that one.
         let closed = self.state.borrow().store.segments.closed().len();
         self.persist_plan(&plan).await?;
         Ok(Dropped(self.state.borrow_mut().store.segments.shorten(&plan, closed)))
     }
 
-    /// Makes `to` the durable end of a drained and rolled log. `last` is the last entry that stays, if an epoch names it.
+    /// Makes `to` the durable end of a drained and rolled log. `last` is the last entry that stays,
+    /// if an epoch names it.
     pub(crate) async fn persist_truncation(
         &self,
         to: Offset,
         last: Option<LogPoint>,
         producers: &[ProducerEntry],
     ) -> Result<Dropped, ChangeError> {
-        let unused = self.state.borrow_mut().store.segments.put_back_unused();
-        let kept = self.find_cut(to).await?;
-        let plan = Shortening::Cut { to, kept, at: last, producers: producers.to_vec() };
+        let unused = self.state.borrow_mut().store.segments.demote_empty_active();
+        let kept = self.find_truncated_segment(to).await?;
+        let plan = DropPlan::Truncate { to, kept, at: last, producers: producers.to_vec() };
         self.persist_plan(&plan).await?;
         let mut dropped = self.state.borrow_mut().store.drop_suffix(&plan, to);
         kept.iter().for_each(|kept| self.files.read_segments.forget(kept.segment));
@@ -49,16 +53,20 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Durably drops all of a drained and rolled log, which then continues at `reset`.
     pub(crate) async fn persist_reset(&self, reset: Reset) -> Result<Dropped, ChangeError> {
-        let unused = self.state.borrow_mut().store.segments.put_back_unused();
-        let (end, plan) = (reset.to.end, Shortening::Reset(reset));
+        let unused = self.state.borrow_mut().store.segments.demote_empty_active();
+        let (end, plan) = (reset.to.end, DropPlan::Reset(reset));
         self.persist_plan(&plan).await?;
         let mut dropped = self.state.borrow_mut().store.drop_suffix(&plan, end);
         dropped.extend(unused);
         Ok(Dropped(dropped))
     }
 
-    async fn persist_plan(&self, plan: &Shortening) -> Result<(), ChangeError> {
-        self.checkpoint_change(Intent { shortening: Some(plan.clone()), ..Intent::default() }).await
+    async fn persist_plan(&self, plan: &DropPlan) -> Result<(), ChangeError> {
+        self.checkpoint_change(CheckpointIntent {
+            shortening: Some(plan.clone()),
+            ..CheckpointIntent::default()
+        })
+        .await
     }
 
     /// Frees the disk space of dropped data. The caller has applied the change to the sequencer.
@@ -69,9 +77,10 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Frees the space that was allocated for future appends to an empty log.
     pub(crate) async fn free_preallocated(&self) -> Result<(), ChangeError> {
-        // What was made ahead is of no use here either. Until a checkpoint names it no more it stays.
+        // The preallocated segment is not needed either. It is deleted once a checkpoint no longer
+        // names it.
         let made_ahead = self.state.borrow_mut().store.segments.take_next();
-        if let Err(error) = self.checkpoint_change(Intent::default()).await {
+        if let Err(error) = self.checkpoint_change(CheckpointIntent::default()).await {
             self.state.borrow_mut().store.segments.set_next(made_ahead);
             return Err(error);
         }
@@ -81,15 +90,16 @@ impl<D: Disk> PartitionLog<D> {
             let removed =
                 remove_or_set_aside(&self.context, &self.directory, self.id, segment, Removal::Now);
             if let Err(error) = removed.await {
-                tracing::warn!(%error, "a segment made ahead is left to the next open");
+                tracing::warn!(%error,
+                    "cannot delete a preallocated segment; the next open will retry");
             }
         }
         self.release_recycled().await;
         Ok(())
     }
 
-    /// Recycles files that no durable checkpoint names any more, and removes those that are not kept. One that cannot
-    /// be removed now is left to the next open, which knows that nothing names it.
+    /// Recycles or deletes the files of segments that no durable checkpoint names any more. A file
+    /// that cannot be deleted now is deleted by the next open.
     pub(in crate::partition::store) async fn remove_segments(&self, segments: &[ClosedSegment]) {
         self.forget_damage(segments);
         let left = self.recycle(segments).await;
@@ -102,20 +112,24 @@ impl<D: Disk> PartitionLog<D> {
                 Removal::Now,
             );
             if let Err(error) = removed.await {
-                tracing::warn!(%error, "a segment that is not needed any more could not be removed");
+                tracing::warn!(%error, "cannot delete an obsolete segment");
             }
         }
-        // A file system gives room back once the names are durably gone.
+        // The file system frees the space only once the unlinks are durable.
         if !left.is_empty()
             && let Err(error) = self.context.disk.sync_directory(&self.directory).await
         {
-            tracing::warn!(%error, "the room of removed segments may come back later");
+            tracing::warn!(%error,
+                "cannot fsync the directory; the space of deleted segments may be freed late");
         }
     }
 
-    /// Finds what is kept of the closed segment that holds the last record before `to`; `None` when the cut
-    /// falls between two segments.
-    async fn find_cut(&self, to: Offset) -> Result<Option<ClosedSegment>, ChangeError> {
+    /// Returns the closed segment that contains `to`, shortened to end there. Returns `None` if
+    /// `to` is a segment boundary.
+    async fn find_truncated_segment(
+        &self,
+        to: Offset,
+    ) -> Result<Option<ClosedSegment>, ChangeError> {
         let holder = {
             let state = self.state.borrow();
             let place =
@@ -137,7 +151,8 @@ impl<D: Disk> PartitionLog<D> {
         let first = SegmentCursor::first(closed.base_offset);
         let mut position = entry.map_or(first, SegmentCursor::from).position;
         let mut kept = ClosedSegment { end_offset: to, ..closed };
-        // Hops from header to header; the next header carries the chain behind the last group kept.
+        // Follow the group headers. The header after the last kept group holds the chain value at
+        // the new end.
         let mut is_behind = false;
         while position < closed.end_position {
             let block = self.context.memory.allocate_waiting(BLOCK_BYTES).await;
@@ -148,7 +163,8 @@ impl<D: Disk> PartitionLog<D> {
             let header = GroupHeader::decode(block.as_slice()).ok();
             let header = header.filter(|(header, _)| header.segment == closed.segment);
             let Some((header, _)) = header else {
-                // Damage around the cut: keep the bytes, end the log by the offset alone.
+                // The file is damaged near the truncation point. Keep its bytes, and end the
+                // segment by offset only.
                 return Ok(Some(ClosedSegment { state: SegmentState::Quarantined, ..kept }));
             };
             if is_behind {

@@ -1,77 +1,83 @@
-//! How long the making of a next segment rests after a piece of zeros, so that appends find the device free. Pure.
+//! Throttles the zero-fill of the next segment, so that appends find the device idle. No I/O and no
+//! clock.
 //!
-//! Zeros go to the device in pieces, one after the other. While there are appends and time is left, the maker rests as
-//! long as its last piece took; when the active segment fills up faster than the next one is made, it does not rest.
-//! Where large groups fill it that fast, zeros would take half of the device: it writes no more of them (ADR-0035).
+//! Zeros are written one chunk at a time. While there are appends, each chunk is followed by a
+//! pause as long as its write, unless the active segment is filling up faster than the next one is
+//! zeroed. If large groups fill it that fast, zeros would take half of the bandwidth, so the rest
+//! is only allocated. Source: `docs/design/segment-allocation.md`.
 
 use std::time::Duration;
 
-use crate::segment::NextPiece;
+use crate::segment::FillStep;
 
-/// The longest rest: a maker that always rests makes 64 MiB in half a second all the same, and others wait for it.
-const REST_MAX: Duration = Duration::from_millis(1);
+/// The longest pause. Other preallocations queue behind this one, and with this limit 64 MiB still
+/// take only half a second.
+const PAUSE_MAX: Duration = Duration::from_millis(1);
 
-/// Zeros written at once while appends share the device: they wait behind that.
-const PIECE_BYTES_BESIDE_APPENDS: u64 = 256 << 10;
+/// The chunk size while there are appends, which queue behind each chunk.
+const CHUNK_BYTES_DURING_APPENDS: u64 = 256 << 10;
 
-/// The same when the segment is wanted sooner.
-const PIECE_BYTES: u64 = 1 << 20;
+/// The chunk size when the shard is idle or the segment is needed soon.
+const CHUNK_BYTES: u64 = 1 << 20;
 
-/// The share of the active segment that may be filled by the time the next one is made, in percent.
+/// How full the active segment may be when the next one is ready, in percent.
 const FILLED_PERCENT_MAX: u64 = 75;
 
-/// Groups of this length lose less by blocks that are only allocated than by waiting for as many zeros. Source: ADR-0035.
+/// From this group size on, writing to blocks that are only allocated is cheaper than zeroing them
+/// first. Source: `docs/design/segment-allocation.md`.
 const LARGE_GROUP_BYTES: u64 = 128 << 10;
 
-/// Where the making of a segment stands.
+/// The progress of a zero-fill: the inputs of the throttle.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Making {
-    /// How much of the next segment's file is written, and its length.
-    pub(crate) made_bytes: u64,
+pub(crate) struct ZeroFill {
+    /// The bytes of the next segment that are zeroed. The next field is its total size.
+    pub(crate) zeroed_bytes: u64,
     pub(crate) file_bytes: u64,
-    /// How much of the active segment is filled, how much was when the making began, and its length. 0 without one.
+    /// The active segment's fill level now. The next fields are its level when the zero-fill began,
+    /// and its size. All are 0 without an active segment.
     pub(crate) filled_bytes: u64,
     pub(crate) filled_before: u64,
     pub(crate) active_bytes: u64,
-    /// How long the groups in the active segment are on average.
+    /// The average size of the groups in the active segment.
     pub(crate) group_bytes: u64,
-    /// Whether the shard has taken appends a moment ago, of callers or of owners.
+    /// Whether the shard has had appends recently, as an owner or as a follower.
     pub(crate) is_appending: bool,
-    /// Whether an append waits for this very segment.
+    /// Whether an append or a change is waiting for this segment.
     pub(crate) is_awaited: bool,
-    /// How long the last piece took.
-    pub(crate) last_piece: Duration,
+    /// How long the last chunk's write took.
+    pub(crate) last_chunk_time: Duration,
 }
 
-/// Returns how long to rest before the next piece.
-pub(crate) fn rest_after(making: Making) -> Duration {
-    match making.is_appending && !is_hurried(making) {
-        true => making.last_piece.min(REST_MAX),
+/// Returns the pause before the next chunk.
+pub(crate) fn pause_after_chunk(zero_fill: ZeroFill) -> Duration {
+    match zero_fill.is_appending && !is_urgent(zero_fill) {
+        true => zero_fill.last_chunk_time.min(PAUSE_MAX),
         false => Duration::ZERO,
     }
 }
 
-/// Returns what comes behind that rest.
-pub(crate) fn next_piece(making: Making) -> NextPiece {
-    match (making.is_appending, is_hurried(making)) {
-        (true, false) => NextPiece::Zeros(PIECE_BYTES_BESIDE_APPENDS),
-        (true, true) if making.group_bytes >= LARGE_GROUP_BYTES => NextPiece::Allocated,
-        _ => NextPiece::Zeros(PIECE_BYTES),
+/// Returns the size of the next chunk, or that the rest is only allocated.
+pub(crate) fn next_zero_fill(zero_fill: ZeroFill) -> FillStep {
+    match (zero_fill.is_appending, is_urgent(zero_fill)) {
+        (true, false) => FillStep::Zeros(CHUNK_BYTES_DURING_APPENDS),
+        (true, true) if zero_fill.group_bytes >= LARGE_GROUP_BYTES => FillStep::Allocated,
+        _ => FillStep::Zeros(CHUNK_BYTES),
     }
 }
 
-fn is_hurried(making: Making) -> bool {
-    making.is_awaited || is_behind(making)
+fn is_urgent(zero_fill: ZeroFill) -> bool {
+    zero_fill.is_awaited || is_behind(zero_fill)
 }
 
-/// Tells whether the active segment is on its way to being full before the next one is made.
-fn is_behind(making: Making) -> bool {
-    let limit = making.active_bytes / 100 * FILLED_PERCENT_MAX;
-    let left = limit.saturating_sub(making.filled_before);
-    let filled = making.filled_bytes.saturating_sub(making.filled_before);
+/// Returns whether, at the current rates, the active segment reaches its fill limit before the next
+/// one is ready.
+fn is_behind(zero_fill: ZeroFill) -> bool {
+    let limit = zero_fill.active_bytes / 100 * FILLED_PERCENT_MAX;
+    let left = limit.saturating_sub(zero_fill.filled_before);
+    let filled = zero_fill.filled_bytes.saturating_sub(zero_fill.filled_before);
     // made / file < filled / left, without fractions.
-    let made = u128::from(making.made_bytes) * u128::from(left);
-    made <= u128::from(filled) * u128::from(making.file_bytes)
+    let made = u128::from(zero_fill.zeroed_bytes) * u128::from(left);
+    made <= u128::from(filled) * u128::from(zero_fill.file_bytes)
 }
 
 #[cfg(test)]
@@ -81,10 +87,11 @@ mod tests {
     const MIB: u64 = 1 << 20;
     const PIECE: Duration = Duration::from_millis(1);
 
-    /// A quarter of 64 MiB was filled when the making began, half is now, and half of the next one is made.
-    fn on_time() -> Making {
-        Making {
-            made_bytes: 33 * MIB,
+    /// The 64 MiB active segment was a quarter full at the start and is half full now. Half of the
+    /// next one is zeroed.
+    fn on_time() -> ZeroFill {
+        ZeroFill {
+            zeroed_bytes: 33 * MIB,
             file_bytes: 64 * MIB,
             filled_bytes: 31 * MIB,
             filled_before: 16 * MIB,
@@ -92,56 +99,59 @@ mod tests {
             group_bytes: 4096,
             is_appending: true,
             is_awaited: false,
-            last_piece: PIECE,
+            last_chunk_time: PIECE,
         }
     }
 
     #[test]
-    fn maker_on_time_rests_as_long_as_it_works() {
-        assert_eq!(rest_after(on_time()), PIECE);
-        assert_eq!(next_piece(on_time()), NextPiece::Zeros(PIECE_BYTES_BESIDE_APPENDS));
+    fn zero_fill_on_schedule_pauses_as_long_as_it_writes() {
+        assert_eq!(pause_after_chunk(on_time()), PIECE);
+        assert_eq!(next_zero_fill(on_time()), FillStep::Zeros(CHUNK_BYTES_DURING_APPENDS));
     }
 
     #[test]
-    fn zeros_are_left_out_only_where_large_groups_outrun_them() {
-        let large = Making { group_bytes: LARGE_GROUP_BYTES, ..on_time() };
-        let behind = |making| Making { made_bytes: MIB, ..making };
+    fn zero_fill_is_skipped_only_if_large_groups_outpace_it() {
+        let large = ZeroFill { group_bytes: LARGE_GROUP_BYTES, ..on_time() };
+        let behind = |zero_fill| ZeroFill { zeroed_bytes: MIB, ..zero_fill };
 
-        assert_eq!(next_piece(behind(large)), NextPiece::Allocated);
-        assert_eq!(next_piece(Making { is_awaited: true, ..large }), NextPiece::Allocated);
-        assert_eq!(next_piece(large), NextPiece::Zeros(PIECE_BYTES_BESIDE_APPENDS));
-        assert_eq!(next_piece(behind(on_time())), NextPiece::Zeros(PIECE_BYTES));
-        let quiet = Making { is_appending: false, ..behind(large) };
-        assert_eq!(next_piece(quiet), NextPiece::Zeros(PIECE_BYTES));
+        assert_eq!(next_zero_fill(behind(large)), FillStep::Allocated);
+        assert_eq!(next_zero_fill(ZeroFill { is_awaited: true, ..large }), FillStep::Allocated);
+        assert_eq!(next_zero_fill(large), FillStep::Zeros(CHUNK_BYTES_DURING_APPENDS));
+        assert_eq!(next_zero_fill(behind(on_time())), FillStep::Zeros(CHUNK_BYTES));
+        let quiet = ZeroFill { is_appending: false, ..behind(large) };
+        assert_eq!(next_zero_fill(quiet), FillStep::Zeros(CHUNK_BYTES));
     }
 
     #[test]
-    fn slow_device_makes_no_rest_longer_than_the_limit() {
-        let making = Making { last_piece: Duration::from_secs(1), ..on_time() };
+    fn pause_is_capped_on_a_slow_device() {
+        let zero_fill = ZeroFill { last_chunk_time: Duration::from_secs(1), ..on_time() };
 
-        assert_eq!(rest_after(making), REST_MAX);
+        assert_eq!(pause_after_chunk(zero_fill), PAUSE_MAX);
     }
 
     #[test]
-    fn maker_that_is_behind_does_not_rest() {
-        let behind = Making { made_bytes: 10 * MIB, ..on_time() };
-        let nearly_full = Making { filled_bytes: 60 * MIB, made_bytes: 60 * MIB, ..on_time() };
-        let full_before = Making { filled_before: 50 * MIB, filled_bytes: 50 * MIB, ..on_time() };
+    fn late_zero_fill_does_not_pause() {
+        let behind = ZeroFill { zeroed_bytes: 10 * MIB, ..on_time() };
+        let nearly_full = ZeroFill { filled_bytes: 60 * MIB, zeroed_bytes: 60 * MIB, ..on_time() };
+        let full_before = ZeroFill { filled_before: 50 * MIB, filled_bytes: 50 * MIB, ..on_time() };
 
-        assert_eq!(rest_after(behind), Duration::ZERO);
-        assert_eq!(rest_after(nearly_full), Duration::ZERO);
-        assert_eq!(rest_after(full_before), Duration::ZERO);
+        assert_eq!(pause_after_chunk(behind), Duration::ZERO);
+        assert_eq!(pause_after_chunk(nearly_full), Duration::ZERO);
+        assert_eq!(pause_after_chunk(full_before), Duration::ZERO);
     }
 
     #[test]
-    fn nobody_to_stall_means_no_rest() {
-        assert_eq!(rest_after(Making { is_appending: false, ..on_time() }), Duration::ZERO);
+    fn idle_shard_does_not_pause() {
+        assert_eq!(
+            pause_after_chunk(ZeroFill { is_appending: false, ..on_time() }),
+            Duration::ZERO
+        );
     }
 
     #[test]
-    fn awaited_segment_is_made_at_once() {
-        assert_eq!(rest_after(Making { is_awaited: true, ..on_time() }), Duration::ZERO);
-        let first = Making { active_bytes: 0, filled_bytes: 0, filled_before: 0, ..on_time() };
-        assert_eq!(rest_after(first), Duration::ZERO);
+    fn awaited_segment_is_not_throttled() {
+        assert_eq!(pause_after_chunk(ZeroFill { is_awaited: true, ..on_time() }), Duration::ZERO);
+        let first = ZeroFill { active_bytes: 0, filled_bytes: 0, filled_before: 0, ..on_time() };
+        assert_eq!(pause_after_chunk(first), Duration::ZERO);
     }
 }

@@ -1,5 +1,5 @@
-//! Syncs the groups that were written without being made durable: large ones that nobody waits for. When, says
-//! `group_commit.rs`.
+//! Deferred fsyncs of large groups that were written without one because nothing was waiting for
+//! them. Group commit decides when.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -7,14 +7,15 @@ use std::sync::Arc;
 use super::group_commit::{
     UNDURABLE_SYNCS_MAX, UNSYNCED_ARENA_SHARE, UNSYNCED_BYTES_MAX, Unsynced, is_sync_due,
 };
-use super::work::Work;
+use super::work::WriteWork;
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::log::{LogContext, LogState, PartitionLog};
-use crate::partition::replication::follower::Following;
+use crate::partition::replication::follower::Follower;
 use crate::partition::write::pipeline::AckAt;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Begins a sync of the oldest segment that has such groups, if one is due and none is on its way.
+    /// Starts an fsync of the oldest segment with unsynced groups, if one is due and none is in
+    /// flight.
     pub(super) fn sync_if_due(self: &Rc<Self>) {
         let file = {
             let mut state = self.state.borrow_mut();
@@ -39,13 +40,15 @@ impl<D: Disk> PartitionLog<D> {
             }
             state.store.in_flight.begin_sync(|end| end.segment == segment);
             let written = state.store.segments.find_written(segment);
-            written.and_then(|written| written.file.clone()).expect("it was written in this run")
+            written
+                .and_then(|written| written.file.clone())
+                .expect("a written segment's file is open")
         };
         self.context.counters.group_syncs.add(1);
-        self.context.carry_out(Work::Sync { log: self.clone(), file });
+        self.context.run_write(WriteWork::Sync { log: self.clone(), file });
     }
 
-    /// Tells whether so much is not synced yet that more must not be written. Completions bring the next decision.
+    /// Returns whether so much is unsynced that further writes must wait for an fsync.
     pub(super) fn is_sync_behind(&self, state: &LogState<D>) -> bool {
         state.store.in_flight.undurable_bytes() >= UNDURABLE_SYNCS_MAX * self.unsynced_bytes_max()
     }
@@ -56,7 +59,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     pub(super) fn complete_sync(self: &Rc<Self>, synced: Result<(), DiskError>) {
-        match self.context.failure_of(synced) {
+        match self.context.sync_failure(synced) {
             None => {
                 self.state.borrow_mut().store.in_flight.complete_sync();
                 self.advance();
@@ -68,8 +71,9 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> LogContext<D> {
-    /// Why a sync proves nothing, if so: it failed, or [one before it](crate::io::FailedSyncs) did, on whichever shard and whatever for.
-    pub(in crate::partition::store) fn failure_of(
+    /// Returns the error that invalidates an fsync: its own, or that of [any earlier
+    /// fsync](crate::io::FailedSyncs) on any shard.
+    pub(in crate::partition::store) fn sync_failure(
         &self,
         synced: Result<(), DiskError>,
     ) -> Option<Arc<DiskError>> {
@@ -79,17 +83,17 @@ impl<D: Disk> LogContext<D> {
         }
     }
 
-    /// Tells whether groups may be written now and synced later.
+    /// Returns whether fsyncs may be deferred, which they may not after any has failed.
     pub(in crate::partition::store) fn may_sync_later(&self) -> bool {
         self.disk.failed_syncs().first().is_none()
     }
 }
 
 impl<D: Disk> LogState<D> {
-    /// Tells whether somebody waits for what was admitted to be durable: an append, a change, or a group in the journal
-    /// that counts only behind what lies before it.
+    /// Returns whether anything is waiting for admitted batches to be durable: an append, a change,
+    /// replication, or a journaled group that counts as durable only after its predecessors.
     pub(super) fn awaits_durable(&self) -> bool {
-        let is_leader_waiting = |own: &Following| own.is_awaited(self.sequencer.points().last());
+        let is_leader_waiting = |own: &Follower| own.is_awaited(self.sequencer.points().last());
         self.lifecycle.is_paused()
             || self.pipeline.acks(AckAt::Durable) > 0
             || !self.store.journaled.is_empty()

@@ -1,6 +1,7 @@
-//! The batches admitted and not yet handed to the device, in the buffers the device will read from.
+//! The write buffer: batches that are admitted but not yet submitted, in the extents that the
+//! device will read from.
 //!
-//! A batch is copied here once, from the caller's bytes. Groups are only cut between batches.
+//! Each batch is copied here once, from the caller's memory. A batch never spans two groups.
 
 use std::collections::VecDeque;
 
@@ -9,39 +10,41 @@ use crate::id::{BLOCK_BYTES, Epoch, Offset};
 use crate::io::arena::Extent;
 use crate::partition::write::batch::{AppendBatch, ReservedBatch};
 
-/// The least room lent for a group.
-const GATHER_BYTES_MIN: usize = 16 << 10;
+/// The smallest extent allocated for a group.
+const GROUP_BUFFER_BYTES_MIN: usize = 16 << 10;
 
-/// The most room lent for a group of small batches: four times the size from which it goes to the device.
-pub(crate) const GATHER_BYTES_MAX: usize = 256 << 10;
+/// The largest extent allocated for a group of small batches: four times the size at which a group
+/// is submitted.
+pub(crate) const GROUP_BUFFER_BYTES_MAX: usize = 256 << 10;
 
-const _: () = assert!(GATHER_BYTES_MIN.is_multiple_of(BLOCK_BYTES));
+const _: () = assert!(GROUP_BUFFER_BYTES_MIN.is_multiple_of(BLOCK_BYTES));
 
-/// A group being filled, or full and waiting for its turn.
+/// A group that is being filled, or is full and waiting to be submitted.
 #[derive(Debug)]
-pub(crate) struct GatheredGroup {
+pub(crate) struct BufferedGroup {
     pub(crate) extent: Extent,
-    /// Header and batches.
+    /// The bytes used by the group header and the batches.
     pub(crate) filled_bytes: usize,
     pub(crate) base_offset: Offset,
     pub(crate) next_offset: Offset,
     /// The epoch of its last entry.
     pub(crate) epoch: Epoch,
-    /// Whether the marker of an epoch is in it.
+    /// Whether the group contains an epoch marker.
     pub(crate) has_marker: bool,
 }
 
-/// The groups of one partition that wait, oldest first; only the last one takes more.
+/// One partition's unsubmitted groups, oldest first. Only the last group accepts more batches.
 #[derive(Debug, Default)]
-pub(crate) struct Gather {
-    groups: VecDeque<GatheredGroup>,
+pub(crate) struct WriteBuffer {
+    groups: VecDeque<BufferedGroup>,
     bytes: usize,
-    /// How large the last group became: the next one gets twice that, so idle partitions hold little.
+    /// The size of the last group. The next extent is twice that, so idle partitions hold little
+    /// memory.
     last_bytes: usize,
 }
 
-impl Gather {
-    /// The bytes waiting, headers included.
+impl WriteBuffer {
+    /// The buffered bytes, including headers.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -50,8 +53,9 @@ impl Gather {
         self.groups.is_empty()
     }
 
-    /// The room that must be lent before a batch of that length can be added; `None` if it fits as it is.
-    pub(crate) fn room_needed(&self, batch_bytes: usize) -> Option<usize> {
+    /// Returns the size of the extent to allocate before a batch of this size can be added, or
+    /// `None` if it fits in the open group.
+    pub(crate) fn extent_bytes_needed(&self, batch_bytes: usize) -> Option<usize> {
         let fits = self
             .groups
             .back()
@@ -59,32 +63,33 @@ impl Gather {
         if fits {
             return None;
         }
-        let needed = Gather::room_least(batch_bytes);
+        let needed = WriteBuffer::extent_bytes_min(batch_bytes);
         let usual = (2 * self.last_bytes).next_power_of_two();
-        Some(needed.max(usual.clamp(GATHER_BYTES_MIN, GATHER_BYTES_MAX)))
+        Some(needed.max(usual.clamp(GROUP_BUFFER_BYTES_MIN, GROUP_BUFFER_BYTES_MAX)))
     }
 
-    /// The least room a group with that batch takes.
-    pub(crate) fn room_least(batch_bytes: usize) -> usize {
+    /// The size of the smallest group that holds a batch of this size.
+    pub(crate) fn extent_bytes_min(batch_bytes: usize) -> usize {
         (GROUP_HEADER_BYTES + batch_bytes).next_multiple_of(BLOCK_BYTES)
     }
 
-    /// The longest batch for which that much is enough.
-    pub(crate) fn longest_in(room: usize) -> usize {
-        (room / BLOCK_BYTES * BLOCK_BYTES).saturating_sub(GROUP_HEADER_BYTES)
+    /// The size of the largest batch that fits in an extent of `buffer_bytes` bytes.
+    pub(crate) fn largest_batch_in(buffer_bytes: usize) -> usize {
+        (buffer_bytes / BLOCK_BYTES * BLOCK_BYTES).saturating_sub(GROUP_HEADER_BYTES)
     }
 
-    /// The most that everything here and one more batch can take in a segment, padding included.
+    /// An upper bound on the segment space, including padding, for the buffered groups plus one
+    /// more batch.
     pub(crate) fn padded_bytes_with(&self, batch_bytes: usize) -> usize {
         let groups = self.groups.len() + 1;
         self.bytes + batch_bytes + groups * (BLOCK_BYTES + GROUP_HEADER_BYTES)
     }
 
-    /// Opens a new group in `extent`, where the log ends.
+    /// Opens a new group in `extent`, starting at the log end `base_offset`.
     pub(crate) fn open(&mut self, extent: Extent, base_offset: Offset) {
         let filled_bytes = GROUP_HEADER_BYTES;
         self.bytes += filled_bytes;
-        self.groups.push_back(GatheredGroup {
+        self.groups.push_back(BufferedGroup {
             extent,
             filled_bytes,
             base_offset,
@@ -94,9 +99,10 @@ impl Gather {
         });
     }
 
-    /// Copies a batch to the end. There must be room; see [`room_needed`](Self::room_needed).
+    /// Copies a batch into the open group, which must have space; see
+    /// [`extent_bytes_needed`](Self::extent_bytes_needed).
     pub(crate) fn push(&mut self, batch: &AppendBatch, stamp: &BatchStamp) {
-        let group = self.groups.back_mut().expect("room was made");
+        let group = self.groups.back_mut().expect("the caller opened a group");
         let target = &mut group.extent.as_mut_slice()[group.filled_bytes..];
         let bytes = batch.write_into(target, stamp);
         group.filled_bytes += bytes;
@@ -106,12 +112,13 @@ impl Gather {
         self.bytes += bytes;
     }
 
-    /// Takes a batch in where it lies: as a new group, in which more may find room.
-    pub(crate) fn take_in(&mut self, batch: ReservedBatch, stamp: &BatchStamp) {
+    /// Turns a reserved batch into a new group without copying it. Later batches may fill the rest
+    /// of its extent.
+    pub(crate) fn push_in_place(&mut self, batch: ReservedBatch, stamp: &BatchStamp) {
         let records = u64::from(batch.records());
         let (extent, filled_bytes) = batch.into_group(stamp);
         self.bytes += filled_bytes;
-        self.groups.push_back(GatheredGroup {
+        self.groups.push_back(BufferedGroup {
             extent,
             filled_bytes,
             base_offset: stamp.base_offset,
@@ -121,9 +128,9 @@ impl Gather {
         });
     }
 
-    /// Copies an entry to the end as its owner made it. There must be room for it.
-    pub(crate) fn push_stored(&mut self, entry: &[u8], header: &BatchHeader) {
-        let group = self.groups.back_mut().expect("room was made");
+    /// Copies a replicated entry, unchanged, into the open group, which must have space.
+    pub(crate) fn push_replicated(&mut self, entry: &[u8], header: &BatchHeader) {
+        let group = self.groups.back_mut().expect("the caller opened a group");
         group.extent.as_mut_slice()[group.filled_bytes..][..entry.len()].copy_from_slice(entry);
         group.filled_bytes += entry.len();
         group.next_offset = header.next_offset();
@@ -132,9 +139,9 @@ impl Gather {
         self.bytes += entry.len();
     }
 
-    /// Writes a marker to the end. There must be room for it.
+    /// Writes an epoch marker into the open group, which must have space.
     pub(crate) fn push_marker(&mut self, descriptor: &[u8], stamp: &BatchStamp) {
-        let group = self.groups.back_mut().expect("room was made");
+        let group = self.groups.back_mut().expect("the caller opened a group");
         let bytes = BATCH_HEADER_BYTES + descriptor.len();
         let target = &mut group.extent.as_mut_slice()[group.filled_bytes..][..bytes];
         target[BATCH_HEADER_BYTES..].copy_from_slice(descriptor);
@@ -151,20 +158,20 @@ impl Gather {
         self.groups.front().map(|group| group.filled_bytes)
     }
 
-    /// Tells whether the marker of an epoch waits here.
+    /// Returns whether an epoch marker is buffered.
     pub(crate) fn has_marker(&self) -> bool {
         self.groups.iter().any(|group| group.has_marker)
     }
 
     /// Takes the oldest group.
-    pub(crate) fn take_oldest(&mut self) -> Option<GatheredGroup> {
+    pub(crate) fn take_oldest(&mut self) -> Option<BufferedGroup> {
         let group = self.groups.pop_front()?;
         self.bytes -= group.filled_bytes;
         self.last_bytes = group.filled_bytes;
         Some(group)
     }
 
-    /// Gives up everything.
+    /// Discards all buffered groups.
     pub(crate) fn clear(&mut self) {
         self.groups.clear();
         self.bytes = 0;

@@ -1,4 +1,5 @@
-//! Takes the completions of segment writes and journal frames, and reports to the log how far it is durable.
+//! Takes the completions of segment writes and journal frames, and reports to the log how far it is
+//! durable.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use crate::partition::write::pipeline::AckAt;
 use crate::replica::LogPoint;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Takes the completion of a group.
+    /// Handles the completion of a group's write.
     pub(in crate::partition::store) fn complete(
         self: &Rc<Self>,
         number: GroupNumber,
@@ -19,7 +20,7 @@ impl<D: Disk> PartitionLog<D> {
         written: Result<(), DiskError>,
     ) {
         let context = &self.context;
-        context.uncount_group(kind);
+        context.sub_group_in_flight(kind);
         match written {
             Ok(()) => {
                 self.state.borrow_mut().store.in_flight.complete(number);
@@ -30,14 +31,15 @@ impl<D: Disk> PartitionLog<D> {
         if kind.was_journaled {
             context.run_queue.push_journal();
         }
-        // What was gathered is smaller now: what waited for that may fit.
+        // The write buffer has shrunk, so queued appends may fit now.
         self.resume();
     }
 
-    /// Takes what has become durable out of flight, and answers whom that concerns.
+    /// Advances the durable end over the contiguous prefix of durable groups, then commits and
+    /// acknowledges.
     pub(in crate::partition::store) fn advance(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
-        // After the first error nothing counts any more (I9).
+        // Completions after the first I/O error are ignored (I9).
         if state.lifecycle.is_stopped() {
             return;
         }
@@ -48,26 +50,26 @@ impl<D: Disk> PartitionLog<D> {
             submitted = Some(end.submitted);
             let after = LogPoint::new(end.epoch, end.after.offset);
             self.note_durable(&mut state, after);
-            self.context.memory.note_cached(self, after, end.bytes);
+            self.context.memory.record_cached(self, after, end.bytes);
         }
         let Some(submitted) = submitted else { return };
-        self.answer(state, committed_before);
+        self.commit_and_acknowledge(state, committed_before);
         let mut state = self.state.borrow_mut();
         let answered = waiting_before - state.pipeline.acks(AckAt::Durable);
         let now = self.context.clock.now().boottime;
         state.pipeline.note_acknowledged(answered, now, now.saturating_sub(submitted));
     }
 
-    /// Takes note that a frame of the journal with groups of this log is durable.
-    pub(in crate::partition::store) fn advance_by_journal(self: &Rc<Self>) {
+    /// Commits and acknowledges after a journal frame with groups of this log has become durable.
+    pub(in crate::partition::store) fn complete_journal_frame(self: &Rc<Self>) {
         let state = self.state.borrow_mut();
-        let is_at_rest = state.is_at_rest();
+        let has_nothing_to_submit = state.has_nothing_to_submit();
         let committed_before = state.sequencer.watermarks().committed;
         match state.lifecycle.is_stopped() {
-            false => self.answer(state, committed_before),
+            false => self.commit_and_acknowledge(state, committed_before),
             true => drop(state),
         }
-        match is_at_rest {
+        match has_nothing_to_submit {
             true => self.progress.notify_waiters(),
             false => self.resume(),
         }
@@ -75,13 +77,13 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Drops the entries that are not durable, after a disk error has stopped the log.
     pub(crate) fn stop_store(&self, state: &mut LogState<D>) {
-        state.store.gather.clear();
+        state.store.buffer.clear();
         state.store.tail.truncate(state.sequencer.watermarks().durable);
         if !state.store.journaled.is_empty() {
-            // Nothing will take its groups to a segment in this run, so they must stay where they are; what
-            // lies in memory serves readers until then.
+            // This log will not write back its journaled groups, so the journal must not overwrite
+            // them before recovery. Until then readers are served from memory.
             let mut journal = self.context.store.journal.borrow_mut();
-            journal.note_stored(state.store.journaled.unstored_bytes());
+            journal.note_written_back(state.store.journaled.journal_only_bytes());
             journal.freeze();
             drop(journal);
             self.context.run_queue.push_journal();
@@ -90,7 +92,8 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> LogContext<D> {
-    /// Counts a stopped partition. The first one leaves a note for the next open that a write may be torn.
+    /// Counts a stopped partition. The first one leaves a note for the next open that a write may
+    /// be torn.
     pub(crate) fn count_stopped(self: &Rc<Self>) {
         self.counters.stopped.add(1);
         if self.counters.stopped.get() == 1 {
@@ -99,8 +102,8 @@ impl<D: Disk> LogContext<D> {
         }
     }
 
-    /// Notes that a group is not in flight any more.
-    pub(in crate::partition::store) fn uncount_group(&self, kind: GroupKind) {
+    /// Removes a group from the shard's in-flight counts.
+    pub(in crate::partition::store) fn sub_group_in_flight(&self, kind: GroupKind) {
         self.counters.groups_in_flight.set(self.counters.groups_in_flight.get() - 1);
         if kind.is_small {
             self.store.small_writes.subtract(1);

@@ -8,7 +8,7 @@ use crate::id::{Epoch, Position, SegmentId};
 use crate::io::arena::SharedExtent;
 use crate::io::disk::{Disk, WriteMode};
 
-/// A framed group on its way to the device.
+/// A framed group, ready to be written to its segment.
 pub(crate) struct GroupWrite<D: Disk> {
     pub(crate) file: D::File,
     pub(crate) extent: SharedExtent,
@@ -17,27 +17,28 @@ pub(crate) struct GroupWrite<D: Disk> {
     pub(crate) kind: GroupKind,
 }
 
-/// How a group is written, and what the shard counts it as while it is on its way.
+/// How a group is written, and how the shard accounts for it while it is in flight.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GroupKind {
     pub(crate) mode: WriteMode,
     pub(crate) is_small: bool,
     pub(crate) was_journaled: bool,
-    /// Whether it goes the way of `storing.rs`: it completes when it is durable, by whichever sync.
+    /// Whether the group goes through the shard's write-back queue. It then completes only when it
+    /// is durable, by its own write or by a shared fsync.
     pub(crate) may_share_sync: bool,
-    /// Of its last entry.
+    /// The epoch of the group's last entry.
     pub(crate) epoch: Epoch,
 }
 
-/// What is true once a group and all before it are durable.
+/// The state of the log once a group and all earlier ones are durable.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GroupEnd {
     pub(crate) segment: SegmentId,
     pub(crate) after: SegmentPoint,
     pub(crate) epoch: Epoch,
     pub(crate) submitted: Duration,
-    /// What the group takes in memory.
+    /// The group's size in memory.
     pub(crate) bytes: usize,
-    /// Whether it is smaller than what is worth a write of its own.
+    /// Whether the group is small enough for the journal route.
     pub(crate) is_small: bool,
 }

@@ -1,31 +1,30 @@
-//! Decides when gathered appends become a group, whether its write makes it durable, and when groups that are only
-//! written are synced.
+//! Group commit: decides when the write buffer is submitted as a group, whether that write is
+//! synchronous, and when deferred writes are fsynced.
 //!
-//! Pure: no I/O, no clock. Source of the rule: docs/ARCHITECTURE.md, "The path of an append".
+//! No I/O and no clock. Source: `docs/design/journal.md`.
 
 use crate::io::disk::WriteMode;
 
-/// Gathered bytes from which a group is worth submitting beside others in flight.
+/// The buffered bytes at which a group is submitted even though others are in flight.
 pub const GROUP_BYTES_TARGET: usize = 64 << 10;
 
-/// Groups of one partition that may be in flight at a time.
-///
-/// More depth gains nothing on the devices measured.
+/// The most groups that one partition has in flight. A deeper queue gained nothing on the devices
+/// measured.
 pub const GROUPS_IN_FLIGHT_MAX: usize = 16;
 
-/// What to do with what has been gathered, at the end of a turn.
+/// What to do with the write buffer at the end of a loop iteration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupDecision {
-    /// Hand the gathered group to the device now.
+    /// Submit the group now.
     Submit,
-    /// Keep gathering; a completion or more bytes will bring the next decision.
+    /// Keep buffering until a write completes or more bytes arrive.
     Gather,
 }
 
-/// Decides about `gathered_bytes` with `groups_in_flight` groups on their way to the device.
+/// Decides whether to submit the write buffer.
 ///
-/// With nothing in flight everything goes at once, so a lone append waits for nobody. With something in
-/// flight only a large enough group goes, so that the device is not filled with small writes.
+/// With nothing in flight it is submitted at once, so a single append has no added latency.
+/// Otherwise only a large group is submitted, so that small writes do not fill the device's queue.
 #[must_use]
 pub fn decide(gathered: GatheredBytes, in_flight: GroupsInFlight) -> GroupDecision {
     if gathered.0 == 0 || in_flight.0 >= GROUPS_IN_FLIGHT_MAX {
@@ -37,40 +36,41 @@ pub fn decide(gathered: GatheredBytes, in_flight: GroupsInFlight) -> GroupDecisi
     GroupDecision::Gather
 }
 
-/// Bytes gathered and not submitted.
+/// The bytes in the write buffer.
 #[derive(Clone, Copy, Debug)]
 pub struct GatheredBytes(pub usize);
 
-/// Groups submitted and not completed.
+/// The number of groups that are submitted but not complete.
 #[derive(Clone, Copy, Debug)]
 pub struct GroupsInFlight(pub usize);
 
-/// The most bytes that are written and not on their way to being synced: a sync costs the device about as much as
+/// The written bytes at which a deferred fsync starts. An fsync costs the device about as much as
 /// writing a megabyte.
 ///
-/// Source: docs/BENCHMARKS.md, "not synced".
+/// Source: `docs/design/journal.md`.
 pub const UNSYNCED_BYTES_MAX: usize = 8 << 20;
 
-/// How many times that may be on its way in all: one part in a sync, one written, one being written.
+/// How many times that amount may be non-durable in total: one part being fsynced, one written, and
+/// one being written.
 pub const UNDURABLE_SYNCS_MAX: usize = 3;
 
-/// The share of a shard's memory that such groups may hold, where that is less: they serve readers from memory until
-/// they are durable.
+/// Caps the unsynced bytes at this fraction (1/n) of the arena, because those groups stay in memory
+/// until they are durable.
 pub const UNSYNCED_ARENA_SHARE: usize = 8;
 
-/// What is known of a group and of its log when it goes to the device.
+/// The inputs for choosing a group's write mode.
 #[derive(Clone, Copy, Debug)]
 pub struct GroupToWrite {
-    /// Its bytes, header included.
+    /// The group's size, including its header.
     pub bytes: usize,
-    /// Whether something waits for it, or for a group before it, to be durable.
+    /// Whether anything is waiting for this group, or an earlier one, to be durable.
     pub is_awaited: bool,
 }
 
-/// Decides how a group is written.
+/// Decides whether a group is written synchronously.
 ///
-/// A large group that nobody waits for is only written; many of them then share one sync. A small one costs the device
-/// the same either way, and is durable at once.
+/// A large group that nothing waits for is written without a sync, and many such groups share one
+/// later fsync. A small group costs the device the same either way, so it is written synchronously.
 #[must_use]
 pub fn write_mode(group: GroupToWrite) -> WriteMode {
     match group.is_awaited || group.bytes < GROUP_BYTES_TARGET {
@@ -79,22 +79,22 @@ pub fn write_mode(group: GroupToWrite) -> WriteMode {
     }
 }
 
-/// What is known when groups are written and not synced.
+/// The inputs for deciding on a deferred fsync.
 #[derive(Clone, Copy, Debug)]
 pub struct Unsynced {
-    /// Their bytes.
+    /// The bytes that are written but not fsynced.
     pub bytes: usize,
-    /// The bytes from which a sync is due in any case.
+    /// The size at which an fsync is always due.
     pub bytes_max: usize,
-    /// Whether something waits for them to be durable.
+    /// Whether anything is waiting for those bytes to be durable.
     pub is_awaited: bool,
-    /// Whether more groups are on their way, whose completion brings the next decision.
+    /// Whether more writes are in flight. Their completion triggers the next decision.
     pub is_writing: bool,
 }
 
-/// Decides whether the groups that are written are to be synced now, with no sync on its way.
+/// Decides whether to fsync the written groups now, given that no fsync is in flight.
 ///
-/// A log that has gone quiet syncs at once, so what was accepted is durable and readable soon after.
+/// A log that has gone idle fsyncs at once, so accepted batches soon become durable and readable.
 #[must_use]
 pub fn is_sync_due(unsynced: Unsynced) -> bool {
     unsynced.bytes > 0
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn lone_append_goes_at_once() {
+    fn single_append_is_submitted_at_once() {
         assert_eq!(decided(1, 0), GroupDecision::Submit);
     }
 
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn large_group_goes_beside_others() {
+    fn large_group_is_submitted_while_others_are_in_flight() {
         assert_eq!(decided(GROUP_BYTES_TARGET, 1), GroupDecision::Submit);
         assert_eq!(decided(GROUP_BYTES_TARGET, GROUPS_IN_FLIGHT_MAX - 1), GroupDecision::Submit);
     }
@@ -131,12 +131,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_gathered_is_never_submitted() {
+    fn empty_buffer_is_never_submitted() {
         assert_eq!(decided(0, 0), GroupDecision::Gather);
     }
 
     #[test]
-    fn only_a_large_group_that_nobody_waits_for_goes_unsynced() {
+    fn only_a_large_unawaited_group_defers_its_sync() {
         let mode = |bytes, is_awaited| write_mode(GroupToWrite { bytes, is_awaited });
         assert_eq!(mode(GROUP_BYTES_TARGET, false), WriteMode::Written);
         assert_eq!(mode(GROUP_BYTES_TARGET, true), WriteMode::Durable);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn sync_waits_for_more_but_for_nobody_who_waits_for_it() {
+    fn sync_is_deferred_unless_awaited_idle_or_full() {
         let few = Unsynced { bytes: 1, bytes_max: 9, is_awaited: false, is_writing: true };
         assert!(!is_sync_due(few));
         assert!(is_sync_due(Unsynced { bytes: 9, ..few }));

@@ -1,26 +1,26 @@
-//! The groups a log has handed to the device, and how far each has come: turns completions in any order, and syncs that
-//! cover many groups, into one durable end.
+//! Tracks the groups submitted to the device. Turns out-of-order completions, and fsyncs that cover
+//! many groups, into one contiguous durable prefix.
 //!
-//! Pure: no I/O, no clock.
+//! No I/O and no clock.
 
 use std::collections::VecDeque;
 
 use crate::io::disk::WriteMode;
 
-/// The number of a submitted group in its partition's run, from 0.
+/// The sequence number of a submitted group, counted from 0 since the partition was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GroupNumber(pub u64);
 
-/// How far a group has come.
+/// A group's progress towards durability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Its write has not completed.
+    /// The write has not completed.
     Submitted,
-    /// Written, and durable only once a sync that begins from now on has succeeded.
+    /// Written, but durable only after an fsync that starts later.
     Written,
-    /// Written before the sync that is on its way began.
+    /// Covered by the fsync in flight.
     Syncing,
-    /// On the medium; others before it may not be.
+    /// Durable, although earlier groups may not be.
     Durable,
 }
 
@@ -32,19 +32,19 @@ struct Group<T> {
     stage: Stage,
 }
 
-/// The groups not yet durable, in the order they were submitted, and those behind them.
+/// The submitted groups beyond the durable prefix, in submission order.
 ///
-/// `T` is what becomes true once the group and all before it are durable.
+/// `T` describes the log once the group and all earlier ones are durable.
 #[derive(Debug)]
 pub struct InFlight<T> {
     first: u64,
     groups: VecDeque<Group<T>>,
-    /// Groups whose write has not completed.
+    /// The number of groups whose write has not completed.
     submitted: usize,
-    /// Groups written or being synced.
+    /// The number of groups that are waiting for an fsync or covered by the one in flight.
     unsynced: usize,
     written_bytes: usize,
-    /// The bytes of all groups that a sync makes durable, those on their way included.
+    /// The bytes of all groups that still need an fsync, including writes in flight.
     undurable_bytes: usize,
     is_syncing: bool,
 }
@@ -64,7 +64,7 @@ impl<T> Default for InFlight<T> {
 }
 
 impl<T> InFlight<T> {
-    /// Notes a submitted group of `bytes`, written as `mode` says.
+    /// Records a submitted group of `bytes`, and returns its number.
     pub fn submit(&mut self, after: T, bytes: usize, mode: WriteMode) -> GroupNumber {
         let number = self.first + self.groups.len() as u64;
         self.submitted += 1;
@@ -75,11 +75,12 @@ impl<T> InFlight<T> {
         GroupNumber(number)
     }
 
-    /// Notes that a group's write has completed. What is durable now comes from [`pop_durable`](Self::pop_durable).
+    /// Records that a group's write has completed. Call [`pop_durable`](Self::pop_durable) for the
+    /// groups that are now durable.
     ///
     /// # Panics
     ///
-    /// If the group was never submitted, or completed already.
+    /// If the group was never submitted, or has already completed.
     pub fn complete(&mut self, number: GroupNumber) {
         let place = number.0.checked_sub(self.first).expect("a group completed twice");
         let place = usize::try_from(place).expect("few groups are in flight");
@@ -96,11 +97,12 @@ impl<T> InFlight<T> {
         }
     }
 
-    /// Notes that a sync begins, which covers those of the written groups that `covers` tells of.
+    /// Records the start of an fsync that covers the written groups for which `covers` returns
+    /// true.
     ///
     /// # Panics
     ///
-    /// If one is on its way.
+    /// If an fsync is already in flight.
     pub fn begin_sync(&mut self, covers: impl Fn(&T) -> bool) {
         assert!(!self.is_syncing, "one sync at a time");
         self.is_syncing = true;
@@ -112,11 +114,11 @@ impl<T> InFlight<T> {
         }
     }
 
-    /// Notes that the sync has succeeded.
+    /// Records that the fsync succeeded.
     ///
     /// # Panics
     ///
-    /// If none was on its way.
+    /// If no fsync is in flight.
     pub fn complete_sync(&mut self) {
         assert!(self.is_syncing, "a sync that never began");
         self.is_syncing = false;
@@ -129,7 +131,7 @@ impl<T> InFlight<T> {
         }
     }
 
-    /// Takes the oldest group if it is durable: it and all before it are then.
+    /// Removes the oldest group if it is durable, which extends the durable prefix.
     pub fn pop_durable(&mut self) -> Option<T> {
         let group = self.groups.pop_front_if(|group| group.stage == Stage::Durable)?;
         self.first += 1;
@@ -142,7 +144,7 @@ impl<T> InFlight<T> {
         self.groups.front().map(|group| &group.after)
     }
 
-    /// The oldest group that waits for a sync to begin.
+    /// The oldest written group that no fsync covers yet.
     #[must_use]
     pub fn oldest_written(&self) -> Option<&T> {
         if self.written_bytes == 0 {
@@ -152,7 +154,7 @@ impl<T> InFlight<T> {
         written.map(|group| &group.after)
     }
 
-    /// The groups not yet durable, oldest first, and those behind them.
+    /// Iterates over the groups beyond the durable prefix, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.groups.iter().map(|group| &group.after)
     }
@@ -163,31 +165,32 @@ impl<T> InFlight<T> {
         self.submitted
     }
 
-    /// Counts the groups that take the device's depth: on their way, or durable behind such.
+    /// Counts the groups that use up the queue depth: writes in flight, and durable groups stuck
+    /// behind them.
     #[must_use]
     pub fn writing(&self) -> usize {
         self.groups.len() - self.unsynced
     }
 
-    /// The bytes of groups that wait for a sync to begin.
+    /// The bytes of written groups that no fsync covers yet.
     #[must_use]
     pub fn written_bytes(&self) -> usize {
         self.written_bytes
     }
 
-    /// The bytes of groups that are not made durable by their own write and are not durable.
+    /// The bytes of groups that still need an fsync, including writes in flight.
     #[must_use]
     pub fn undurable_bytes(&self) -> usize {
         self.undurable_bytes
     }
 
-    /// Tells whether a sync is on its way.
+    /// Returns whether an fsync is in flight.
     #[must_use]
     pub fn is_syncing(&self) -> bool {
         self.is_syncing
     }
 
-    /// Tells whether every group is durable.
+    /// Returns whether no group is left beyond the durable prefix.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.groups.is_empty()
@@ -219,14 +222,14 @@ mod tests {
         assert!(durable(&mut in_flight).is_empty());
         in_flight.complete(groups[0]);
         assert_eq!(durable(&mut in_flight), [1, 2]);
-        assert_eq!(in_flight.writing(), 2, "one on its way, one behind it");
+        assert_eq!(in_flight.writing(), 2, "one in flight, one durable after it");
         in_flight.complete(groups[2]);
         assert_eq!(durable(&mut in_flight), [3, 4]);
         assert!(in_flight.is_empty());
     }
 
     #[test]
-    fn written_group_is_durable_after_a_sync_that_began_behind_it() {
+    fn written_group_is_durable_only_after_a_later_sync() {
         let mut in_flight = InFlight::default();
         let before = submit(&mut in_flight, WriteMode::Written, 1);
         let late = submit(&mut in_flight, WriteMode::Written, 2);
@@ -264,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_go_on_after_the_queue_ran_empty() {
+    fn numbers_continue_after_the_queue_empties() {
         let mut in_flight = InFlight::default();
         let first = submit(&mut in_flight, WriteMode::Durable, 1);
         in_flight.complete(first);

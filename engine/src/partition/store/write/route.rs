@@ -1,39 +1,41 @@
-//! Decides how a partition's gathered appends become durable: in a segment of its own, or in the shard's journal
-//! together with the small groups of others.
+//! The write route: decides whether a partition's buffered appends are written to its own segment,
+//! or to the shard's journal together with other partitions' small groups.
 //!
-//! Pure: no I/O, no clock. Figures and alternatives: `docs/adr/0008-journal.md`.
+//! No I/O and no clock. Source: `docs/design/journal.md`.
 
 use super::group_commit::{
     GROUP_BYTES_TARGET, GatheredBytes, GroupDecision, GroupsInFlight, decide,
 };
 
-/// Gathered bytes from which a group goes to its segment by itself: the write costs the device little more than
-/// its bytes, and in the journal they would be written twice.
+/// The size from which a group goes directly to its segment. Its write then costs the device little
+/// more than its bytes, which the journal would write twice.
 pub const DIRECT_BYTES_MIN: usize = 32 << 10;
 
-/// What a shard and one of its partitions look like when the partition has something gathered.
+/// The inputs of the write route: the state of a partition and its shard.
 #[derive(Clone, Copy, Debug)]
 pub struct Situation {
-    /// What the partition has gathered.
+    /// The size of the partition's write buffer.
     pub gathered: GatheredBytes,
-    /// Groups of the partition on their way to its segments.
+    /// The partition's groups in flight to its segments.
     pub in_flight: GroupsInFlight,
-    /// Whether groups of the partition in the journal have no place in a segment yet.
+    /// Whether the partition has journal-only groups.
     pub has_journaled: bool,
-    /// Whether the marker of the last epoch is not durable yet, or a change waits for the log to be drained.
+    /// Whether the newest epoch's marker is not durable yet, or a change is draining the log.
     pub must_be_direct: bool,
-    /// Whether other partitions of the shard have something to write, or are writing.
+    /// Whether other partitions of the shard have writes pending or in flight.
     pub is_crowded: bool,
-    /// Whether the partition's segment is only allocated: a small write there takes twice as long as one to the journal.
+    /// Whether the active segment is allocated but not zero-filled. A small write there takes twice
+    /// as long as one to the journal.
     pub is_allocated: bool,
-    /// Whether the shard has a journal that takes groups.
+    /// Whether the shard has a usable journal.
     pub has_journal: bool,
-    /// Whether most of those whose appends were just acknowledged have not come back yet, and may be about to.
+    /// Whether to linger, because callers that were just acknowledged are likely to append again.
     pub is_expecting: bool,
 }
 
 impl Situation {
-    /// Whether a journal would be used if there were one, for longer than until a segment is full.
+    /// Returns whether the shard lacks a journal that this group would use. A segment without
+    /// zero-fill does not count, because it is temporary.
     #[must_use]
     pub fn wants_journal(self) -> bool {
         !self.has_journal
@@ -41,26 +43,29 @@ impl Situation {
     }
 }
 
-/// What to do with what has been gathered, at the end of a turn.
+/// What to do with the write buffer at the end of a loop iteration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// Write it to the partition's segment now.
+    /// Write the group to the partition's segment now.
     Direct,
-    /// Put it into the journal's next frame.
+    /// Put the group into the journal's next frame.
     Journal,
-    /// Keep gathering.
+    /// Keep buffering.
     Gather,
-    /// Keep gathering for one turn of the ring: callers on other threads take that long to come back, and the few that
-    /// are here would make a small write that all the others wait behind.
+    /// Linger for one loop iteration, which callers on other threads need to append again. Writing
+    /// now would make a small group that they all wait behind.
     Expect,
 }
 
-/// Decides about what a partition has gathered.
+/// Chooses the route for a partition's write buffer.
 ///
-/// A lone partition writes to its segment: one write, and the journal would add a second. Small groups of several
-/// share one durable write. A partition with groups in the journal stays there until it has a large one, because
-/// a segment takes groups in order. The journal takes no markers, and nothing behind one that is not durable: after a
-/// crash nobody would know where its epoch began.
+/// A partition that is alone on its shard writes directly to its segment, because the journal would
+/// add a second write. Small groups of several partitions share one journal write. A partition with
+/// journaled groups keeps using the journal until it has a large group, because a segment is
+/// written in order.
+///
+/// Markers, and groups after a marker that is not durable, never use the journal: recovery could
+/// not tell where their epoch began.
 #[must_use]
 pub fn choose(situation: Situation) -> Way {
     let direct = || match decide(situation.gathered, situation.in_flight) {
@@ -119,20 +124,20 @@ mod tests {
     }
 
     #[test]
-    fn lone_partition_gathers_behind_its_write() {
+    fn lone_partition_buffers_during_its_write() {
         assert_eq!(choose(Situation { in_flight: GroupsInFlight(1), ..LONE }), Way::Gather);
     }
 
     #[test]
-    fn few_of_many_callers_wait_for_the_others() {
+    fn small_group_lingers_for_returning_callers() {
         let expecting = Situation { is_expecting: true, ..LONE };
         assert_eq!(choose(expecting), Way::Expect);
         assert_eq!(choose(Situation { must_be_direct: true, ..expecting }), Way::Direct);
         let large = Situation { gathered: GatheredBytes(GROUP_BYTES_TARGET), ..expecting };
         assert_eq!(choose(large), Way::Direct);
-        // The write in flight brings the next decision.
+        // The completion of the write in flight triggers the next decision.
         assert_eq!(choose(Situation { in_flight: GroupsInFlight(1), ..expecting }), Way::Gather);
-        // Others of the shard have a write to share.
+        // Other partitions of the shard have a write to share.
         assert_eq!(choose(Situation { is_crowded: true, ..expecting }), Way::Journal);
     }
 
@@ -165,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_gathered_goes_nowhere() {
+    fn empty_buffer_takes_no_route() {
         assert_eq!(choose(Situation { gathered: GatheredBytes(0), ..CROWDED }), Way::Gather);
     }
 }

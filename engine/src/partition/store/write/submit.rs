@@ -1,11 +1,12 @@
-//! Submits the buffered groups of a partition at the end of a turn: to its active segment, or to the queue for the next journal frame.
+//! Submits the buffered groups of a partition at the end of a turn: to its active segment, or to
+//! the queue for the next journal frame.
 
 use std::rc::Rc;
 
 use super::group::{GroupEnd, GroupKind, GroupWrite};
 use super::group_commit::{GROUPS_IN_FLIGHT_MAX, GroupToWrite, write_mode};
 use super::route::{DIRECT_BYTES_MIN, Way, choose};
-use super::work::Work;
+use super::work::WriteWork;
 use crate::format::GROUP_HEADER_BYTES;
 use crate::io::arena::Extent;
 use crate::io::disk::DiskFile;
@@ -14,47 +15,52 @@ use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::replica::LogPoint;
 
-/// Small groups in flight on a shard from which on markers share syncs: an election has thousands written (`PROTOCOL.md` 16).
-const MARKERS_ALONE_MAX: usize = 8;
+/// With this many small groups in flight on the shard, epoch markers share an fsync. A failover
+/// writes thousands of markers at once (`PROTOCOL.md` 16).
+const UNSHARED_MARKERS_MAX: usize = 8;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Submits what may go now. Called at the end of a turn and after each completion.
+    /// Submits every group that is due, and starts any fsync or segment work that is due. Runs at
+    /// the end of a loop iteration, after appends and completions.
     pub(crate) fn submit(self: &Rc<Self>) {
         self.tasks.finish(Task::Submit);
         loop {
             let write = self.next_write(&mut self.state.borrow_mut());
             let Some(write) = write else { break };
-            self.context.carry_out(Work::Group { log: self.clone(), write });
+            self.context.run_write(WriteWork::Group { log: self.clone(), write });
         }
         self.acknowledge_accepted();
         self.sync_if_due();
         self.allocate_if_due();
-        self.retire_if_due();
+        self.close_full_segment_if_due();
     }
 
-    /// Frames the next group for a segment if one may go now and there is room for it.
+    /// Frames the next group for a segment, if one is due and a segment has space for it.
     fn next_write(self: &Rc<Self>, state: &mut LogState<D>) -> Option<GroupWrite<D>> {
         if !state.lifecycle.is_running() {
             return None;
         }
-        let situation = self.situation(state);
-        if situation.wants_journal() {
-            self.context.make_journal_if_wanted();
+        let route_inputs = self.route_inputs(state);
+        if route_inputs.wants_journal() {
+            self.context.create_journal_if_wanted();
         }
-        let way = choose(situation);
-        let has_unstored = state.store.journaled.has_unstored();
+        let way = choose(route_inputs);
+        let has_journal_only = state.store.journaled.has_journal_only();
         state.store.journaled.end_write_back_if_done();
-        let wants_store = state.wants_store() || way == Way::Direct;
-        if has_unstored && wants_store && state.store.in_flight.writing() < GROUPS_IN_FLIGHT_MAX {
+        let wants_write_back = state.wants_write_back() || way == Way::Direct;
+        if has_journal_only
+            && wants_write_back
+            && state.store.in_flight.writing() < GROUPS_IN_FLIGHT_MAX
+        {
             let is_awaited =
                 state.lifecycle.is_paused() || state.has_waiting() || way == Way::Direct;
-            return self.frame_journaled(state, is_awaited);
+            return self.frame_write_back(state, is_awaited);
         }
         match way {
             Way::Direct if self.is_sync_behind(state) => None,
-            Way::Direct if !has_unstored => self.frame_gathered(state),
+            Way::Direct if !has_journal_only => self.frame_buffered(state),
             Way::Journal => {
-                self.wait_for_frame(state.store.gather.bytes());
+                self.wait_for_frame(state.store.buffer.bytes());
                 None
             }
             Way::Expect => {
@@ -66,19 +72,19 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Frames the oldest gathered group.
-    fn frame_gathered(self: &Rc<Self>, state: &mut LogState<D>) -> Option<GroupWrite<D>> {
-        let filled_bytes = state.store.gather.oldest_bytes()?;
+    /// Frames the oldest group in the write buffer.
+    fn frame_buffered(self: &Rc<Self>, state: &mut LogState<D>) -> Option<GroupWrite<D>> {
+        let filled_bytes = state.store.buffer.oldest_bytes()?;
         let fits =
             state.store.segments.active().is_some_and(|active| active.writer.fits(filled_bytes));
         if !fits && !self.roll_now(state) {
             return None;
         }
-        let group = state.store.gather.take_oldest()?;
+        let group = state.store.buffer.take_oldest()?;
         let is_awaited =
             state.awaits_durable() || group.has_marker || !self.context.may_sync_later();
         let may_share_sync = group.has_marker
-            && self.context.store.small_writes.get() >= MARKERS_ALONE_MAX
+            && self.context.store.small_writes.get() >= UNSHARED_MARKERS_MAX
             && self.context.may_sync_later();
         let mode = match state.store.segments.active().filter(|_| may_share_sync) {
             Some(active) => active.shared_sync_mode(filled_bytes),
@@ -94,7 +100,8 @@ impl<D: Disk> PartitionLog<D> {
         Some(self.frame(state, group.extent, filled_bytes, kind))
     }
 
-    /// Gives a group its place in the active segment, where it fits.
+    /// Assigns a group its position in the active segment and records it as in flight. The caller
+    /// has checked that it fits.
     pub(in crate::partition::store) fn frame(
         self: &Rc<Self>,
         state: &mut LogState<D>,
@@ -117,7 +124,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         let after = LogPoint::new(kind.epoch, reserved.after.offset);
         if kind.may_share_sync {
-            self.context.store.storing.begin();
+            self.context.store.write_back.begin();
         }
         let mode = if kind.may_share_sync { WriteMode::Durable } else { kind.mode };
         let number = state.store.in_flight.submit(end, reserved.bytes, mode);
@@ -128,7 +135,7 @@ impl<D: Disk> PartitionLog<D> {
             false => state.store.tail.push(base_offset, after, batches),
         }
         if state.role.is_leader() {
-            self.context.note_news(self);
+            self.context.schedule_send(self);
         }
         if kind.is_small {
             self.context.store.small_writes.add(1);
@@ -138,18 +145,19 @@ impl<D: Disk> PartitionLog<D> {
         counters.groups.add(1);
         counters.group_bytes.add(reserved.bytes as u64);
         counters.groups_in_flight.add(1);
-        // As if the others were as long as this one.
-        let groups = usize::try_from(counters.groups_in_flight.get()).expect("each holds memory");
-        self.context.cold_lane.note_append(end.submitted, groups.saturating_mul(reserved.bytes));
+        // Estimates the bytes in flight by assuming that all groups have this size.
+        let groups = usize::try_from(counters.groups_in_flight.get())
+            .expect("memory bounds the groups in flight");
+        self.context.read_queue.note_append(end.submitted, groups.saturating_mul(reserved.bytes));
         GroupWrite { file, extent, position: reserved.position, number, kind }
     }
 
-    /// Writes a group, on one of the shard's tasks that wait for the device.
+    /// Writes a group and handles its completion. Runs on one of the shard's write tasks.
     pub(in crate::partition::store) async fn write(self: &Rc<Self>, write: GroupWrite<D>) {
         let GroupWrite { file, extent, position, number, kind } = write;
         let written = file.write(extent, position, kind.mode).await;
         match kind.may_share_sync {
-            true => self.complete_store(file, number, kind, written),
+            true => self.complete_write_back(file, number, kind, written),
             false => self.complete(number, kind, written),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::work::{FrameWrite, Work};
+use super::work::{FrameWrite, WriteWork};
 use crate::io::disk::DiskFile;
 use crate::io::disk::{Disk, WriteMode};
 use crate::partition::log::{LogContext, PartitionLog};
@@ -10,23 +10,26 @@ use crate::resources::TaskPool;
 
 impl<D: Disk> LogContext<D> {
     /// Starts a disk operation. Operations start in the order of these calls.
-    pub(in crate::partition::store) fn carry_out(self: &Rc<Self>, work: Work<D, PartitionLog<D>>) {
+    pub(in crate::partition::store) fn run_write(
+        self: &Rc<Self>,
+        work: WriteWork<D, PartitionLog<D>>,
+    ) {
         let runtime = self.runtime.as_ref();
         TaskPool::submit(self, |context| &context.store.tasks, runtime, work, Self::complete_work);
     }
 
-    async fn complete_work(self: &Rc<Self>, work: Work<D, PartitionLog<D>>) {
+    async fn complete_work(self: &Rc<Self>, work: WriteWork<D, PartitionLog<D>>) {
         match work {
-            Work::Group { log, write } => log.write(write).await,
-            Work::Sync { log, file } => {
+            WriteWork::Group { log, write } => log.write(write).await,
+            WriteWork::Sync { log, file } => {
                 let synced = file.sync().await;
                 log.complete_sync(synced);
             }
-            Work::Frame(FrameWrite { file, bytes, position, number }) => {
+            WriteWork::Frame(FrameWrite { file, bytes, position, number }) => {
                 let written = file.write(bytes, position, WriteMode::Durable).await;
                 self.complete_frame(number, written);
             }
-            Work::StoredSync(batch) => self.sync_stored(batch).await,
+            WriteWork::WriteBackSync(batch) => self.sync_write_back(batch).await,
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Creates, reopens and deletes partitions, and keeps the list of those that are here. A copy whose
-//! files are gone is missed: nothing takes its place that could be mistaken for it.
+//! Creates, reopens and deletes partitions, and maintains the replica list. A replica whose files
+//! are lost is reported as missing, and is never silently replaced by an empty one.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -16,39 +16,40 @@ use crate::partition::{
     PartitionSpec, partition_directory, remove_stream,
 };
 
-/// What a partition that is not there begins with.
+/// The initial state of a partition that is created.
 #[derive(Clone, Debug)]
-pub(super) enum Beginning {
-    /// Nothing. It must never have been here.
+pub(super) enum InitialState {
+    /// No promise. The partition must never have been on this storage.
     Nothing,
-    /// A promise. If it was here, its term must accept the loss.
+    /// A first promise. If the replica is missing, the term must come from an unclean election.
     Promise(Box<FirstPromise>),
-    /// The promise of a term that does without the copy that was here.
+    /// The promise of a term whose replica set excludes this replica.
     Removed(Box<FirstPromise>),
 }
 
-impl Beginning {
+impl InitialState {
     fn promise(self) -> Option<FirstPromise> {
         match self {
-            Beginning::Nothing => None,
-            Beginning::Promise(promise) | Beginning::Removed(promise) => Some(*promise),
+            InitialState::Nothing => None,
+            InitialState::Promise(promise) | InitialState::Removed(promise) => Some(*promise),
         }
     }
 
-    /// Tells whether an empty copy may take the place of one that is gone, and that may have accepted losses up to
+    /// Returns whether an empty replica may replace a missing one whose loss generation was at most
     /// `generation`.
     fn may_replace(&self, generation: u64) -> bool {
         match self {
-            Beginning::Nothing => false,
-            Beginning::Promise(promise) => promise.descriptor.loss_generation > generation,
-            Beginning::Removed(_) => true,
+            InitialState::Nothing => false,
+            InitialState::Promise(promise) => promise.descriptor.loss_generation > generation,
+            InitialState::Removed(_) => true,
         }
     }
 }
 
 impl<D: Disk> Shard<D> {
-    /// Compares what is here with what was. Returns the copies that are missing, and the lists that this one replaces.
-    pub(super) async fn take_stock(
+    /// Updates the replica list from the opened partitions. Returns the missing replicas, and the
+    /// old lists that can now be deleted.
+    pub(super) async fn update_replica_list(
         &self,
         mut stale: Vec<PathBuf>,
     ) -> Result<(Vec<PartitionId>, Vec<PathBuf>), OpenLogError> {
@@ -58,9 +59,10 @@ impl<D: Disk> Shard<D> {
         self.refused.borrow().iter().for_each(|id| self.copies.note_unreadable(*id));
         if !self.copies.is_written() || !stale.is_empty() {
             match self.copies.write(&self.context).await {
-                // Reads go on without room. Who needs the list tries again, and the next open has the old ones.
+                // A full disk must not prevent reads. Operations that need the list retry the
+                // write, and the old lists stay for the next open.
                 Err(error) if error.is_full() => {
-                    tracing::warn!(%error, "the list of copies stays as it was");
+                    tracing::warn!(%error, "the disk is full; cannot update the replica list");
                     stale.clear();
                 }
                 written => written?,
@@ -70,18 +72,18 @@ impl<D: Disk> Shard<D> {
         for id in &missing {
             let path = partition_directory(&self.context.directory, id);
             tracing::error!(partition = %id, path = %path.display(),
-                "ALARM: the copy that was here is gone; this node takes no part in the partition until it is back");
+                "ALARM: this node's replica is missing; it is offline until its directory is \
+                 restored");
         }
         Ok((missing, stale))
     }
 
-    /// Tells whether a partition is open, or was set aside.
+    /// Returns whether a partition exists here, open or offline.
     fn is_here(&self, id: &PartitionId) -> bool {
         self.slots.borrow().contains_key(id) || self.refused.borrow().contains(id)
     }
 
-    /// Runs the creation or reopening of a partition on a task of its own, and tells `done` how it
-    /// ended.
+    /// Creates or reopens a partition on its own task, and passes the result to `done`.
     pub(super) fn open_one(
         self: Rc<Self>,
         done: OnOpened,
@@ -91,46 +93,48 @@ impl<D: Disk> Shard<D> {
         runtime.spawn(Box::pin(async move { done(open(self).await) }));
     }
 
-    /// Replaces a log that has ended by one recovered from its files, under a new slot.
+    /// Replaces a closed or stopped log with one recovered from its files, in a new slot.
     pub(super) async fn reopen(
         &self,
         id: PartitionId,
     ) -> Result<Arc<PartitionRecord>, CreateError> {
-        let _creator = self.creators.acquire().await.expect("nobody closes it");
+        let _creator = self.creators.acquire().await.expect("the semaphore is never closed");
         let _claim = self.claims.claim(id).await;
         if self.is_closing.get() {
             return Err(CreateError::Closed);
         }
         if let Some(ended) = self.log_of(&id).filter(|log| log.has_ended()) {
             let log = ended.reopen().await.map_err(|error| CreateError::of_reopening(id, error))?;
-            self.take_out(id);
+            self.remove_partition(id);
             self.add(log);
         }
         self.record(&id).ok_or(CreateError::UnknownId { id })
     }
 
-    /// Creates a partition, or returns the one that has the id. It is in the list once this returns.
+    /// Creates a partition, or returns the existing one with that id, and durably adds it to the
+    /// replica list.
     pub(super) async fn create_listed(
         &self,
         spec: PartitionSpec,
     ) -> Result<Arc<PartitionRecord>, CreateError> {
         let id = spec.id;
-        let record = self.create(spec, Beginning::Nothing).await?;
+        let record = self.create(spec, InitialState::Nothing).await?;
         self.list(&[id]).await.map_err(|error| CreateError::of_disk(Arc::new(error)))?;
         Ok(record)
     }
 
-    /// The same, but nobody may count on the partition before it is [`list`](Self::list)ed.
+    /// Creates a partition, or returns the existing one. Nothing may rely on it until
+    /// [`list`](Self::list) has made its entry durable.
     pub(super) async fn create(
         &self,
         spec: PartitionSpec,
-        beginning: Beginning,
+        beginning: InitialState,
     ) -> Result<Arc<PartitionRecord>, CreateError> {
         let id = spec.id;
         if let Some(record) = self.record(&id) {
             return Ok(record);
         }
-        let _creator = self.creators.acquire().await.expect("nobody closes it");
+        let _creator = self.creators.acquire().await.expect("the semaphore is never closed");
         let _claim = self.claims.claim(id).await;
         if let Some(record) = self.record(&id) {
             return Ok(record);
@@ -144,34 +148,38 @@ impl<D: Disk> Shard<D> {
         if self.is_closing.get() {
             return Err(CreateError::Closed);
         }
-        self.check_names()?;
+        self.check_directory_syncs()?;
         let created = PartitionLog::create(self.context.clone(), spec, beginning.promise()).await;
         let created = created.map_err(Arc::new);
         if let Err(error) = &created
             && error.operation == DiskOperation::SyncDirectory
             && !error.is_out_of_files()
         {
-            self.names_in_doubt.borrow_mut().get_or_insert_with(|| error.clone());
+            self.failed_directory_sync.borrow_mut().get_or_insert_with(|| error.clone());
         }
-        self.check_names()?;
+        self.check_directory_syncs()?;
         let log = created.map_err(CreateError::of_disk)?;
         self.copies.note(id, log.loss_generation());
         Ok(self.add(log))
     }
 
-    /// Partitions lie beside each other: a failed sync of their directory may have lost the name of any that was being created,
-    /// and no later sync tells. None is created any more until the next open.
-    fn check_names(&self) -> Result<(), CreateError> {
-        self.names_in_doubt.borrow().clone().map_or(Ok(()), |error| Err(CreateError::Disk(error)))
+    /// Fails once a directory fsync has failed during a creation. Partitions share parent
+    /// directories, so any concurrent creation may have been lost, and a later fsync would not
+    /// reveal that. Creation stays disabled until the next open.
+    fn check_directory_syncs(&self) -> Result<(), CreateError> {
+        self.failed_directory_sync
+            .borrow()
+            .clone()
+            .map_or(Ok(()), |error| Err(CreateError::Disk(error)))
     }
 
-    /// Has the list on the disk say what is known of these partitions.
+    /// Makes the replica list entries of these partitions durable.
     pub(super) async fn list(&self, partitions: &[PartitionId]) -> Result<(), DiskError> {
         let is_done = || partitions.iter().all(|id| self.copies.is_listed(id));
         if is_done() {
             return Ok(());
         }
-        // Who is noted while another write goes on comes into the next one, with all others.
+        // Entries added during another write are batched into the next one.
         let _turn = self.listing.lock().await;
         if is_done() {
             return Ok(());
@@ -179,8 +187,8 @@ impl<D: Disk> Shard<D> {
         self.copies.write(&self.context).await
     }
 
-    /// Has the list say that a copy may accept a loss, before it does.
-    pub(super) async fn list_loss(
+    /// Durably records a replica's loss generation in the list, before the replica accepts it.
+    pub(super) async fn record_loss_generation(
         &self,
         id: PartitionId,
         loss_generation: u64,
@@ -195,7 +203,7 @@ impl<D: Disk> Shard<D> {
         })
     }
 
-    /// Deletes a partition; one that is missing is only struck off the list.
+    /// Deletes a partition. A missing one is only removed from the replica list.
     pub(super) async fn delete(
         &self,
         id: PartitionId,
@@ -205,7 +213,7 @@ impl<D: Disk> Shard<D> {
         if let Some(log) = self.log_of(&id) {
             log.delete().await?;
             log.status().set_deleted();
-            self.take_out(id);
+            self.remove_partition(id);
         }
         if !self.refused.borrow().contains(&id) {
             self.copies.forget(&id);
@@ -213,12 +221,15 @@ impl<D: Disk> Shard<D> {
         let is_stream_unused = forget();
         drop(claim);
         if let Err(error) = self.list(&[id]).await {
-            tracing::warn!(partition = %id, %error, "the next open will miss a copy that was deleted");
+            tracing::warn!(partition = %id, %error,
+                "cannot update the replica list; the next open will report the deleted replica \
+                 as missing");
         }
         let (disk, directory) = (&self.context.disk, &self.context.directory);
         let remove = async || remove_stream(disk, directory, id.stream).await;
         if is_stream_unused && let Err(error) = self.context.with_descriptor(remove).await {
-            tracing::warn!(%error, "the directory of a deleted stream is left to the next open");
+            tracing::warn!(%error,
+                "cannot remove a deleted stream's directory; the next open will retry");
         }
         Ok(())
     }

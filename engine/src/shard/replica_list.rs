@@ -1,7 +1,8 @@
-//! Remembers which copies this storage has, beside them: one whose files are gone must not come back as a copy that never
-//! had a record and has promised nothing (`PROTOCOL.md` 8).
+//! The replica list: records which replicas this storage holds, outside their own directories. A
+//! replica whose files are lost must not return as an empty one that has promised nothing
+//! (`PROTOCOL.md` 8).
 //!
-//! One file a shard, written anew when the list changes; a standalone engine keeps none.
+//! Each shard has one file, which it rewrites on every change. A standalone engine has none.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -14,64 +15,67 @@ use crate::id::PartitionId;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::partition::{LogContext, OpenLogError, replace_file};
 
-/// The directory of the lists, in the data directory.
-pub(crate) const COPIES: &str = "copies";
+/// The subdirectory of the data directory that holds the replica lists.
+pub(crate) const REPLICA_LISTS_DIRECTORY: &str = "copies";
 const EXTENSION: &str = "list";
 
-/// The copies of one shard.
+/// One shard's replica list.
 #[derive(Debug)]
-pub(super) struct Copies {
-    /// `None` where nobody counts on copies.
+pub(super) struct ReplicaList {
+    /// `None` in a standalone engine.
     path: Option<PathBuf>,
     known: RefCell<CopyList>,
-    /// What the file says.
+    /// The list as it is on disk.
     written: RefCell<CopyList>,
 }
 
-/// Why a list says nothing.
+/// Why a replica list could not be read.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CopyListError {
-    /// It is damaged, or a newer release wrote it.
+pub(crate) enum ReplicaListError {
+    /// The file is damaged, or a newer release wrote it.
     #[error("{}: {source}", path.display())]
     Unreadable { path: PathBuf, source: FormatError },
-    /// The disk refused.
+    /// An I/O error.
     #[error(transparent)]
     Disk(#[from] DiskError),
 }
 
-impl From<CopyListError> for OpenLogError {
-    fn from(error: CopyListError) -> OpenLogError {
+impl From<ReplicaListError> for OpenLogError {
+    fn from(error: ReplicaListError) -> OpenLogError {
         match error {
-            CopyListError::Unreadable { path, source } => OpenLogError::Copies { path, source },
-            CopyListError::Disk(error) => OpenLogError::Disk(error),
+            ReplicaListError::Unreadable { path, source } => {
+                OpenLogError::ReplicaList { path, source }
+            }
+            ReplicaListError::Disk(error) => OpenLogError::Disk(error),
         }
     }
 }
 
-/// What the lists of earlier runs said.
+/// The replica lists that earlier incarnations left.
 #[derive(Debug)]
-pub(super) struct FoundCopies {
-    pub(super) copies: Copies,
-    /// Lists of runs with another number of shards: not needed once all shards have written theirs.
+pub(super) struct FoundReplicas {
+    pub(super) copies: ReplicaList,
+    /// Lists written with a different shard count. They can be deleted once every shard has written
+    /// its own.
     pub(super) stale: Vec<PathBuf>,
 }
 
-impl Copies {
-    /// Reads the lists of a data directory, as far as `is_ours` holds.
+impl ReplicaList {
+    /// Reads the entries that match `is_ours` from a data directory's replica lists.
     ///
     /// # Errors
     ///
-    /// One that cannot be read may have named a copy that is missing.
+    /// If a list is unreadable, because it may name a missing replica.
     pub(super) async fn find<D: Disk>(
         context: &LogContext<D>,
         (index, shards): (usize, usize),
         is_ours: impl Fn(&PartitionId) -> bool,
-    ) -> Result<FoundCopies, CopyListError> {
-        let directory = context.directory.join(COPIES);
+    ) -> Result<FoundReplicas, ReplicaListError> {
+        let directory = context.directory.join(REPLICA_LISTS_DIRECTORY);
         let path = directory.join(format!("{index}-of-{shards}.{EXTENSION}"));
         let is_kept = !context.is_standalone();
-        let mut found = FoundCopies {
-            copies: Copies {
+        let mut found = FoundReplicas {
+            copies: ReplicaList {
                 path: is_kept.then(|| path.clone()),
                 known: RefCell::default(),
                 written: RefCell::default(),
@@ -101,7 +105,8 @@ impl Copies {
         Ok(found)
     }
 
-    /// Notes a copy, and a loss that it is about to accept. Nobody may count on it before it is [`list`](Self::list)ed.
+    /// Adds a replica in memory, or raises its loss generation before an unclean election. The
+    /// entry is durable only after the next [`write`](Self::write).
     pub(super) fn note(&self, id: PartitionId, loss_generation: u64) {
         if self.path.is_some() {
             let mut known = self.known.borrow_mut();
@@ -113,43 +118,43 @@ impl Copies {
         }
     }
 
-    /// Notes a copy whose checkpoint cannot be read.
+    /// Adds a replica whose checkpoint is unreadable.
     pub(super) fn note_unreadable(&self, id: PartitionId) {
         if self.path.is_some() {
             self.known.borrow_mut().entry(id).or_insert(GENERATION_UNKNOWN);
         }
     }
 
-    /// Forgets a copy that was deleted in order.
+    /// Removes a replica that was deleted on request.
     pub(super) fn forget(&self, id: &PartitionId) {
         self.known.borrow_mut().remove(id);
     }
 
-    /// The highest loss generation that a copy may have promised, if there is or was one.
+    /// Returns the highest loss generation that a listed replica may have promised.
     pub(super) fn generation(&self, id: &PartitionId) -> Option<u64> {
         self.known.borrow().get(id).copied()
     }
 
-    /// Every copy for which `is_there` does not hold.
+    /// Returns the listed replicas for which `is_there` is false.
     pub(super) fn missing(&self, is_there: impl Fn(&PartitionId) -> bool) -> Vec<PartitionId> {
         self.known.borrow().keys().filter(|id| !is_there(id)).copied().collect()
     }
 
-    /// Tells whether the file says of a copy what is known.
+    /// Returns whether the replica's entry on disk is up to date.
     pub(super) fn is_listed(&self, id: &PartitionId) -> bool {
         self.known.borrow().get(id) == self.written.borrow().get(id)
     }
 
-    /// Tells whether the file says all that is known.
+    /// Returns whether the whole list on disk is up to date.
     pub(super) fn is_written(&self) -> bool {
         *self.known.borrow() == *self.written.borrow()
     }
 
-    /// Writes the list. One at a time: the caller sees to that.
+    /// Durably writes the list. The caller ensures that writes do not overlap.
     pub(super) async fn write<D: Disk>(&self, context: &LogContext<D>) -> Result<(), DiskError> {
         let Some(path) = &self.path else { return Ok(()) };
         let copies = self.known.borrow().clone();
-        context.disk.create_directory(&context.directory.join(COPIES)).await?;
+        context.disk.create_directory(&context.directory.join(REPLICA_LISTS_DIRECTORY)).await?;
         context.disk.sync_directory(&context.directory).await?;
         replace_file(context, path, &encode_copy_list(&copies)).await?;
         self.written.replace(copies);
@@ -157,13 +162,13 @@ impl Copies {
     }
 }
 
-/// Every copy that the lists of a data directory name.
-pub(crate) async fn listed_copies<D: Disk>(
+/// Returns every replica in a data directory's replica lists.
+pub(crate) async fn listed_replicas<D: Disk>(
     disk: &D,
     data_directory: &Path,
-) -> Result<CopyList, CopyListError> {
+) -> Result<CopyList, ReplicaListError> {
     let mut copies = BTreeMap::new();
-    for list in lists_in(disk, &data_directory.join(COPIES)).await? {
+    for list in lists_in(disk, &data_directory.join(REPLICA_LISTS_DIRECTORY)).await? {
         copies.extend(read_list(disk, &list).await?);
     }
     Ok(copies)
@@ -178,10 +183,11 @@ async fn lists_in<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<PathBuf>, D
     Ok(paths.filter(|path| path.extension().is_some_and(|found| found == EXTENSION)).collect())
 }
 
-async fn read_list<D: Disk>(disk: &D, path: &Path) -> Result<CopyList, CopyListError> {
-    // A killed process may not have made it durable, and what it names must not be forgotten again.
+async fn read_list<D: Disk>(disk: &D, path: &Path) -> Result<CopyList, ReplicaListError> {
+    // A killed process may not have fsynced the file, and an entry that has been acted on must
+    // never be lost.
     disk.open(path, OpenMode::Read).await?.sync().await?;
     let bytes = disk.read_file(path).await?;
     decode_copy_list(&bytes)
-        .map_err(|source| CopyListError::Unreadable { path: path.to_owned(), source })
+        .map_err(|source| ReplicaListError::Unreadable { path: path.to_owned(), source })
 }

@@ -1,4 +1,5 @@
-//! Promises of many partitions at once; one that is not there is created first.
+//! Handles promise requests for many partitions at once, creating the partitions that do not exist
+//! yet.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -6,7 +7,7 @@ use std::sync::Arc;
 use futures_util::stream::{self, StreamExt};
 use tokio::task::coop::unconstrained;
 
-use super::creating::Beginning;
+use super::create::InitialState;
 use super::record::PartitionRecord;
 use super::report::CreateError;
 use super::request::PromiseAnswer;
@@ -14,26 +15,28 @@ use super::shard::{CREATED_AT_ONCE, Shard};
 use crate::id::{Epoch, PartitionId};
 use crate::io::disk::Disk;
 use crate::partition::{
-    DESCRIPTOR_RETRY_AFTER, FirstPromise, HeldTerm, PartitionLog, PromiseError, PromiseRequest,
-    SHARED_PROMISES_MIN, UnknownLog,
+    BATCHED_PROMISES_MIN, DESCRIPTOR_RETRY_AFTER, FirstPromise, HeldTerm, PartitionLog,
+    PromiseError, PromiseRequest, UnknownLog,
 };
 
-/// Promises given at the same time. Each takes some KiB of memory while it waits for the write they share.
+/// The most promises in progress at once. Each takes a few KiB of memory while it waits for its
+/// batch.
 const PROMISED_AT_ONCE: usize = 4096;
 
 impl<D: Disk> Shard<D> {
-    /// Gives promises, many of them with one durable write, and answers in the order of the requests.
+    /// Makes the promises, batched into shared durable writes if there are many. Returns the
+    /// results in request order.
     pub(super) async fn promise_all(
         self: &Rc<Self>,
         requests: Vec<PromiseRequest>,
     ) -> Vec<PromiseAnswer> {
-        // Those that are not there are made first, so that the rest comes together.
+        // Create the missing partitions first, so that all promises then land in the same batch.
         let found = stream::iter(&requests).map(|request| self.find_or_create(request));
         let found: Vec<_> = found.buffered(CREATED_AT_ONCE).collect().await;
         let partitions: Vec<_> = requests.iter().map(|request| request.partition).collect();
         let listed =
             self.list(&partitions).await.map_err(|error| CreateError::of_disk(error.into()));
-        let is_shared = requests.len() >= SHARED_PROMISES_MIN;
+        let is_shared = requests.len() >= BATCHED_PROMISES_MIN;
         let promises =
             stream::iter(requests.into_iter().zip(found)).map(async |(request, found)| {
                 let is_listed = self.copies.is_listed(&request.partition);
@@ -49,19 +52,20 @@ impl<D: Disk> Shard<D> {
                     record: Some(record),
                 }
             });
-        // Else the runtime lets 128 begin at a time, and the write they share starts with those.
+        // Without this, Tokio's cooperative budget starts only 128 promises at a time, and the
+        // first batch would have only those.
         unconstrained(promises.buffered(PROMISED_AT_ONCE).collect()).await
     }
 
-    /// Has a copy drop its records on the word of a term that does without it. One whose files are gone begins anew, with
-    /// the promise of that term.
+    /// Drops a replica's records for a term whose replica set excludes it. A missing replica is
+    /// recreated empty, with that term's promise.
     pub(super) async fn remove_copy(
         &self,
         request: PromiseRequest,
     ) -> Result<Arc<PartitionRecord>, PromiseError> {
         request.check_removal(self.context.identity.storage)?;
         let promise = Box::new(FirstPromise::of(&request));
-        let created = self.create(request.spec(), Beginning::Removed(promise)).await;
+        let created = self.create(request.spec(), InitialState::Removed(promise)).await;
         let record = created.map_err(create_error)?;
         let listed = self.list(&[request.partition]).await;
         listed.map_err(|error| create_error(CreateError::of_disk(error.into())))?;
@@ -70,7 +74,8 @@ impl<D: Disk> Shard<D> {
         Ok(record)
     }
 
-    /// Says what is promised for each partition; nothing of one that is being created, or was set aside.
+    /// Returns each partition's promise, or `None` if it is uncertain, as for a partition that is
+    /// being created, is offline or is missing.
     pub(super) fn terms(&self, partitions: &[PartitionId]) -> Vec<Option<HeldTerm>> {
         let term = |id: &PartitionId| {
             if let Some(log) = self.log_of(id) {
@@ -90,7 +95,7 @@ impl<D: Disk> Shard<D> {
         request: &PromiseRequest,
     ) -> Result<(Rc<PartitionLog<D>>, Arc<PartitionRecord>), CreateError> {
         let promise = Box::new(FirstPromise::of(request));
-        let record = self.create(request.spec(), Beginning::Promise(promise)).await?;
+        let record = self.create(request.spec(), InitialState::Promise(promise)).await?;
         self.copies.note(request.partition, request.descriptor.loss_generation);
         Ok((self.log(record.slot).ok_or(CreateError::Closed)?, record))
     }

@@ -1,4 +1,4 @@
-//! Hands what other replicas say to the partitions it is about.
+//! Dispatches replication messages from other nodes to their partitions.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::replica::message::{Body, Message, Unable};
 use crate::replica::outbox::Outbox;
 
 impl<D: Disk> Shard<D> {
-    /// Takes messages of one connection in order. Answers go to `outbox`.
+    /// Handles the messages of one connection in order. Replies go to `outbox`.
     pub(super) fn replicate(&self, messages: Vec<Message>, outbox: &Arc<Outbox>) {
         for Message { partition, epoch, body } in messages {
             let slot = self.slots.borrow().get(&partition).copied();
@@ -20,8 +20,9 @@ impl<D: Disk> Shard<D> {
             match body {
                 Body::Append(append) => log.follow_owner(epoch, append, outbox),
                 Body::Reset { number, reset } => log.reset(epoch, number, reset, outbox),
-                Body::Fetch { after, until } => log.supply(epoch, after, until, outbox),
-                other => tracing::debug!(%partition, ?other, "not what an owner says"),
+                Body::Fetch { after, until } => log.serve_fetch(epoch, after, until, outbox),
+                other => tracing::debug!(%partition, ?other,
+                    "ignoring an unexpected replication message"),
             }
         }
     }
