@@ -167,7 +167,7 @@ fn isolated_owner_reports_it_without_any_voter() {
     followers().for_each(|node| cluster.pause(node));
 
     cluster.until("it is not ready", || cluster.get(&owner, "/ready/data").status == 503);
-    let printed = format!("1 partition of orders: {owner} reaches too few copies");
+    let printed = format!("1 partition of orders: {owner} reaches too few replicas");
     assert!(cluster.get(&owner, "/ready/data").text.contains(&printed));
     assert!(lines(&cluster.status(&owner), "stops").contains(&printed));
     cluster.until("it makes no promise based on stale metadata", || {

@@ -82,7 +82,7 @@ fn voter_that_diverged_after_a_restore_halts_when_outvoted_and_is_replaced() {
     group.until("all know", || (1..=3).all(|number| group.finds(number, "voter_halted")));
     group.until_held(&[2, 3], 2);
     assert!(has_metric(&group, 1, "voter_halted 1") && has_metric(&group, 2, "voter_halted 0"));
-    assert!(group.log(1).contains("stops voting for good"));
+    assert!(group.log(1).contains("stops voting permanently"));
     assert!(group.status(2)["stops"].to_string().contains("v1 has stopped voting"));
     assert!(get(&group, 1, "/v1/config").starts_with("HTTP/1.1 503"));
     assert!(get(&group, 1, "/ready/voter").starts_with("HTTP/1.1 503"));

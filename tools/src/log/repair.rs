@@ -54,8 +54,8 @@ fn print(out: &mut impl Write, report: &OpenReport) -> io::Result<()> {
         if recovery.is_end_damaged {
             writeln!(
                 out,
-                "  LOST: the last write is damaged, and not by a power cut: records from offset \
-                 {log_end} on may be lost"
+                "  LOST: the last write is damaged although there was no power cut: records from \
+                 offset {log_end} on may be lost"
             )?;
         }
         for LostRecords { path, positions, start, end } in lost {
