@@ -214,7 +214,11 @@ mod tests {
     use super::*;
 
     fn status(live: usize) -> StatusReport {
-        let voter = |name: &str, live: bool| serde_json::json!({ "name": name, "address": "", "live": live, "last_contact_ms": 1 });
+        let voter = |name: &str, live: bool| {
+            serde_json::json!({
+                "name": name, "address": "", "live": live, "last_contact_ms": 1,
+            })
+        };
         let status = serde_json::json!({
             "majority": {
                 "held": live > 1, "live": live, "needed": 2, "margin": live as i64 - 2,
