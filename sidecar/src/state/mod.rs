@@ -20,6 +20,7 @@ pub(crate) mod name;
 mod node;
 mod outcome;
 mod placement;
+pub(crate) mod position;
 mod refusal;
 #[cfg(test)]
 mod replica_tests;

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::hello::{Hello, HelloAnswer};
 use super::session::{MetadataPoint, PartitionKey, StreamOwners};
 use super::{WIRE_VERSION, WireError};
+pub use crate::state::position::Watermarks;
 
 /// The maximum size of a frame's head.
 pub const HEAD_BYTES_MAX: usize = 4 << 20;
@@ -200,19 +201,6 @@ pub struct BatchHead {
     pub payload_bytes: u32,
     /// The CRC-32 of the batch's payload.
     pub payload_crc: u32,
-}
-
-/// The four watermarks of a partition. The ends are exclusive.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Watermarks {
-    /// The first offset that is still retained.
-    pub log_start: u64,
-    /// The end of the records that the owner has synced.
-    pub durable: u64,
-    /// The end of the records that readers can see: the high watermark.
-    pub committed: u64,
-    /// The end of the records that the owner has accepted.
-    pub log_end: u64,
 }
 
 /// A node's reason for refusing a request. Nothing was written, unless the variant says otherwise.

@@ -9,22 +9,12 @@ pub(crate) mod health;
 use serde::{Deserialize, Serialize};
 
 use crate::state::CopyFault;
+pub use crate::state::position::MetadataPoint;
 use crate::status::{NodeLoad, QuorumStatus};
 
 /// The maximum number of grants in one push. A larger set is split into pushes with the same
 /// metadata position.
 pub const GRANTS_PER_PUSH_MAX: usize = 8_192;
-
-/// A position in the history of the metadata, ordered by lineage and then by index.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-pub struct MetadataPoint {
-    /// The lineage, which increases only when an operator recovers from a permanent majority loss.
-    pub lineage: u64,
-    /// The index of the last applied log entry.
-    pub index: u64,
-}
 
 /// A partition, identified by ids that are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
