@@ -1,6 +1,6 @@
-//! A second process: this test binary again, running one test that does the child's part.
+//! A child process: the same test binary, running one test that plays the child's role.
 //!
-//! Waits for what the child says with a deadline, and kills it by its own id.
+//! The parent waits for the child's messages with a timeout, and kills the child by its pid.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
@@ -9,10 +9,10 @@ use std::sync::mpsc::{Receiver, channel};
 
 use crate::real::PATIENCE;
 
-/// Names the data directory to a child; a test without it is not a child.
+/// The environment variable that passes the data directory. It is set only in a child.
 const DIRECTORY: &str = "PALISADE_CHILD_DIRECTORY";
 
-/// What the child says to its parent starts with this; the test runner's own lines do not.
+/// The prefix that tells the child's messages apart from the test runner's output.
 const MARK: char = '@';
 
 /// A running child.
@@ -29,20 +29,21 @@ impl Child {
         Child::start_under(&[], test, directory)
     }
 
-    /// The same through a command that changes what the process may do and then becomes it.
+    /// Like [`Child::start`], through a wrapper command that restricts the process and then execs
+    /// it.
     #[must_use]
     pub fn start_under(wrapper: &[&str], test: &str, directory: impl AsRef<OsStr>) -> Child {
         let binary = std::env::current_exe().expect("this binary has a path");
         let mut words = wrapper.iter().map(OsStr::new).chain([binary.as_os_str()]);
-        let mut process = Command::new(words.next().expect("the binary at least"))
+        let mut process = Command::new(words.next().expect("the command includes the binary"))
             .args(words)
             .args([test, "--exact", "--nocapture", "--test-threads=1"])
             .env(DIRECTORY, directory)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("the system gives a process");
-        let output = process.stdout.take().expect("it is piped");
+            .expect("the child process starts");
+        let output = process.stdout.take().expect("stdout is piped");
         let (say, said) = channel();
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
@@ -56,17 +57,17 @@ impl Child {
         Child { process, said }
     }
 
-    /// The next thing it says.
+    /// Waits for the child's next message.
     #[must_use]
     pub fn next(&self) -> String {
-        self.said.recv_timeout(PATIENCE).expect("the child says something within the deadline")
+        self.said.recv_timeout(PATIENCE).expect("the child sends a message before the timeout")
     }
 
-    /// Sends SIGKILL and waits for its end. Returns what it had said and nobody had heard.
+    /// Sends SIGKILL and waits for the child to exit. Returns its unread messages.
     #[must_use]
     pub fn kill(mut self) -> Vec<String> {
-        self.process.kill().expect("it is our child");
-        self.process.wait().expect("it is our child");
+        self.process.kill().expect("the process is our child");
+        self.process.wait().expect("the process is our child");
         self.said.iter().collect()
     }
 
@@ -76,7 +77,7 @@ impl Child {
         std::env::var_os(DIRECTORY).map(Into::into)
     }
 
-    /// Tells the parent something, from the child.
+    /// Sends a message from the child to the parent.
     pub fn say(word: &str) {
         println!("\n{MARK}{word}");
     }
@@ -84,7 +85,7 @@ impl Child {
 
 impl Drop for Child {
     fn drop(&mut self) {
-        // Already gone after `kill`; after a failed test it must not stay behind.
+        // After `kill` the child has already exited. A failed test must not leave it running.
         drop(self.process.kill());
         drop(self.process.wait());
     }

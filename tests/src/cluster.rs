@@ -1,6 +1,8 @@
-//! A few simulated nodes that keep copies of one partition, and a stand-in for the metadata role that elects its owners.
+//! Simulated nodes that replicate one partition, and a stand-in for the metadata role that elects
+//! its owners.
 //!
-//! The stand-in talks to the engines directly: cuts of the network part the copies from each other, not from it.
+//! The stand-in calls the engines directly, so a network partition only separates the replicas from
+//! each other.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -28,21 +30,22 @@ use palisade_engine::replica::seal::{Answer, decide};
 use crate::workload::batch;
 use crate::world::{name, small_segments};
 
-/// The partition that every node has a copy of.
+/// The partition that every node replicates.
 pub const PARTITION: PartitionId = PartitionId { stream: StreamId(5), index: PartitionIndex(0) };
 
-/// Where replicas listen, on every node.
+/// The replica port of every node.
 const PORT: u16 = 7_000;
 
 const ARENA_BYTES: usize = 16 << 20;
 
-/// Short, so that it goes round.
+/// Small, so that the journal wraps around.
 const JOURNAL_BYTES: u64 = 4 << 20;
 
-/// Virtual time after which something is taken to hang.
+/// The virtual time after which a test counts as hung.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// How many partitions of its own a node of a crowded cluster has, and how long each pauses between two appends.
+/// The number of unreplicated partitions on each node of a crowded cluster, and the pause between
+/// their appends.
 const OWN_PARTITIONS: u32 = 3;
 const OWN_PAUSE: Duration = Duration::from_micros(100);
 
@@ -68,33 +71,35 @@ pub struct Cluster {
     decided: RefCell<Decided>,
 }
 
-/// What the metadata role would know.
+/// The state that the metadata role would keep.
 #[derive(Clone, Debug, Default)]
 struct Decided {
     /// The last term.
     term: u32,
-    /// The sets that its successor must seal.
+    /// The replica sets that the next term must seal.
     seal_sets: Vec<ReplicaSet>,
-    /// How often a loss was accepted.
+    /// The number of unclean elections.
     loss_generation: u64,
-    /// What the last term says.
+    /// The descriptor of the last term.
     last: Option<Descriptor>,
 }
 
 impl Cluster {
-    /// Makes `nodes` machines and starts them. Everything follows from the seed.
+    /// Creates and starts `nodes` machines. The seed determines the whole run.
     #[must_use]
     pub fn new(seed: u64, nodes: u8) -> Cluster {
         Cluster::with_rules(seed, nodes, Rules::default())
     }
 
-    /// The same, but the engines keep only these rules: to show that a test sees what breaks without one.
+    /// Like [`Cluster::new`], but the engines enforce only `rules`. Tests use it to show that they
+    /// detect a missing rule.
     #[must_use]
     pub fn with_rules(seed: u64, nodes: u8, rules: Rules) -> Cluster {
         Cluster::make(seed, nodes, rules, false)
     }
 
-    /// The same, and each node has partitions of its own that always append: its journal takes the small groups of all.
+    /// Like [`Cluster::with_rules`], but each node also has busy unreplicated partitions, so that
+    /// all small groups go through its journal.
     #[must_use]
     pub fn crowded(seed: u64, nodes: u8, rules: Rules) -> Cluster {
         Cluster::make(seed, nodes, rules, true)
@@ -119,54 +124,54 @@ impl Cluster {
         cluster
     }
 
-    /// Runs a future to its end, and fails if it takes far too long.
+    /// Runs a future to completion, and panics on a timeout.
     pub fn run<F: Future>(&self, work: F) -> F::Output {
         self.runtime.block_on(async {
             match select(pin!(work), self.runtime.sleep(PATIENCE)).await {
                 Either::Left((output, _)) => output,
                 Either::Right(_) => {
-                    panic!("seed {}: no end in {PATIENCE:?}: {:#?}", self.seed, self.copies())
+                    panic!("seed {}: timed out after {PATIENCE:?}: {:#?}", self.seed, self.copies())
                 }
             }
         })
     }
 
-    /// What every node that runs says of its copy.
+    /// The partition status of every running node.
     #[must_use]
     pub fn copies(&self) -> Vec<(NodeId, Vec<PartitionStatus>)> {
         let running = |node: &Node| Some((node.id, node.engine.borrow().as_ref()?.partitions()));
         self.nodes.iter().filter_map(running).collect()
     }
 
-    /// Virtual time since the cluster was made.
+    /// The virtual time since the cluster was created.
     #[must_use]
     pub fn now(&self) -> Duration {
         self.runtime.now()
     }
 
-    /// Lets virtual time pass.
+    /// Sleeps in virtual time.
     pub async fn sleep(&self, duration: Duration) {
         self.runtime.sleep(duration).await;
     }
 
-    /// Waits until something is true.
+    /// Waits until a condition holds.
     pub async fn until(&self, is_true: impl Fn() -> bool) {
         while !is_true() {
             self.sleep(Duration::from_millis(1)).await;
         }
     }
 
-    /// Starts a node that does not run.
+    /// Starts a stopped node.
     pub fn start(&self, node: usize) {
         self.start_as(node, |_| {});
     }
 
-    /// Gives a node another amount of memory from its next start on.
+    /// Sets a node's arena size, from its next start on.
     pub fn set_arena(&self, node: usize, arena_bytes: usize) {
         self.nodes[node].arena_bytes.set(arena_bytes);
     }
 
-    /// Starts a node after `change` has had its say about its settings.
+    /// Starts a node with a configuration that `change` has adjusted.
     pub fn start_as(&self, node: usize, change: impl FnOnce(&mut EngineConfig)) {
         let Node { id, machine, engine, runs, arena_bytes } = &self.nodes[node];
         runs.set(runs.get() + 1);
@@ -179,9 +184,9 @@ impl Cluster {
         change(&mut config);
         let opened = self.run(async {
             let environment = machine.environment(arena_bytes.get());
-            let engine = Engine::open_on(vec![environment], config).await.expect("it opens");
+            let engine = Engine::open_on(vec![environment], config).await.expect("the engine opens");
             let address = self.address(node);
-            engine.listen_for_replicas(address).await.expect("nobody else listens there");
+            engine.listen_for_replicas(address).await.expect("the replica port is free");
             engine
         });
         opened.gate().set_peers(self.addresses());
@@ -191,12 +196,12 @@ impl Cluster {
         }
     }
 
-    /// Appends to a partition that only this node has, for as long as it runs.
+    /// Keeps appending to an unreplicated partition for as long as the node runs.
     fn keep_busy(&self, node: usize, index: u32) {
         let (engine, set) = (self.engine(node), self.set(&[node], 1));
         let Node { id, machine, runs, .. } = &self.nodes[node];
         let (id, group) = (*id, machine.group());
-        let term = u32::try_from(runs.get()).expect("few runs");
+        let term = u32::try_from(runs.get()).expect("the incarnation fits in a term");
         let partition = PartitionId { stream: StreamId(6), index: PartitionIndex(index) };
         let descriptor = Descriptor {
             term,
@@ -219,21 +224,21 @@ impl Cluster {
         group.spawn(Box::pin(async move {
             let name = name(&format!("own/{index}"));
             let spec = PartitionSpec { id: partition, name, settings: small_segments() };
-            let own = engine.create_partition(spec).await.expect("there is room");
-            engine.gate().grant(grant).await.expect("nobody else owns it");
+            let own = engine.create_partition(spec).await.expect("the disk has space");
+            engine.gate().grant(grant).await.expect("the partition has no other owner");
             while own.append(batch(&["busy".into()]), AppendOptions::default()).await.is_ok() {
                 runtime.sleep(OWN_PAUSE).await;
             }
         }));
     }
 
-    /// Kills the process of a node; what it was writing may land later.
+    /// Kills a node's process. Its writes in flight may still land.
     pub fn kill(&self, node: usize) {
         self.nodes[node].machine.kill_process();
         self.nodes[node].engine.replace(None);
     }
 
-    /// Stops a node's process where it is, or lets it go on.
+    /// Pauses or resumes a node's process.
     pub fn pause(&self, node: usize, is_paused: bool) {
         let process = self.nodes[node].machine.group();
         match is_paused {
@@ -242,29 +247,29 @@ impl Cluster {
         }
     }
 
-    /// Cuts the power of a node; what it had not synced is gone.
+    /// Cuts a node's power. All unsynced writes are lost.
     pub fn lose_power(&self, node: usize) {
         self.nodes[node].machine.lose_power(PowerLoss::LoseUnsynced);
         self.nodes[node].engine.replace(None);
     }
 
-    /// Puts a new machine with an empty disk in the place of one.
+    /// Replaces a node's machine with one that has an empty disk.
     pub fn wipe(&mut self, node: usize) {
         self.kill(node);
         let host = self.host(node);
         self.nodes[node].machine = SimulatedMachine::new(&self.runtime, &self.network, host);
     }
 
-    /// The engine of a node that runs.
+    /// The engine of a running node.
     #[must_use]
     pub fn engine(&self, node: usize) -> Engine {
-        self.nodes[node].engine.borrow().clone().expect("the node runs")
+        self.nodes[node].engine.borrow().clone().expect("the node is running")
     }
 
-    /// The copy on a node that runs.
+    /// The replica on a running node.
     #[must_use]
     pub fn copy(&self, node: usize) -> Partition {
-        self.engine(node).partition(&PARTITION).expect("an election has made it")
+        self.engine(node).partition(&PARTITION).expect("an election has created the replica")
     }
 
     /// The disk of a node.
@@ -285,7 +290,7 @@ impl Cluster {
         self.nodes[node].machine.host()
     }
 
-    /// Cuts a node off from all others, or ends that.
+    /// Partitions a node from all others, or reconnects it.
     pub fn isolate(&self, node: usize, is_isolated: bool) {
         for other in (0..self.nodes.len()).filter(|other| *other != node) {
             match is_isolated {
@@ -298,7 +303,7 @@ impl Cluster {
         }
     }
 
-    /// A replica set of nodes that run.
+    /// Builds a replica set from running nodes.
     #[must_use]
     pub fn set(&self, members: &[usize], ack_quorum: u8) -> ReplicaSet {
         let member = |node: &usize| Member {
@@ -308,8 +313,8 @@ impl Cluster {
         ReplicaSet { members: members.iter().map(member).collect(), ack_quorum }
     }
 
-    /// Takes a new term with that set, has the nodes `asked` promise it, and grants it to `owner`, from the point that
-    /// wins. Does not wait for the epoch to be ready.
+    /// Starts a new term with `set`, collects promises from the nodes in `asked`, and grants the
+    /// term to `owner` at the winning log point. Does not wait for the epoch to be ready.
     ///
     /// # Errors
     ///
@@ -324,7 +329,8 @@ impl Cluster {
         self.grant(owner, descriptor, start).await
     }
 
-    /// The first half of an election: a new term, and the point that wins among the nodes `asked`.
+    /// Runs the first half of an election. Returns the new term's descriptor and the winning log
+    /// point among the nodes in `asked`.
     pub(crate) async fn seal(
         &self,
         set: &ReplicaSet,
@@ -343,12 +349,12 @@ impl Cluster {
             .collect();
         let start = decide(&seal_sets, &answers);
         assert!(start.is_some() || seal_sets.is_empty(), "too few answers to seal {seal_sets:?}");
-        // Every set is settled before the next change in these tests.
+        // In these tests, every set is settled before the next change.
         self.decided.borrow_mut().seal_sets = vec![set.clone()];
         (descriptor, start)
     }
 
-    /// Takes a new term with that set, and asks one node to promise it.
+    /// Starts a new term with `set`, and asks one node to promise it.
     ///
     /// # Errors
     ///
@@ -357,8 +363,8 @@ impl Cluster {
         self.promise(node, &self.next_term(set)).await
     }
 
-    /// Has the next owner start from the log of one node, whatever the others have: an operator has accepted that, or
-    /// whoever elects makes a mistake.
+    /// Makes the next owner start from one node's log, regardless of the other logs. With
+    /// `is_accepted` this is an unclean election. Without it, it models a faulty coordinator.
     pub fn start_from(&self, node: usize, is_accepted: bool) {
         let alone = self.set(&[node], 1);
         let mut decided = self.decided.borrow_mut();
@@ -381,10 +387,10 @@ impl Cluster {
         descriptor
     }
 
-    /// What the last term says.
+    /// The descriptor of the last term.
     #[must_use]
     pub fn last_term(&self) -> Descriptor {
-        self.decided.borrow().last.clone().expect("a term was taken")
+        self.decided.borrow().last.clone().expect("a term has started")
     }
 
     pub(crate) async fn grant(
@@ -419,7 +425,7 @@ impl Cluster {
         }
     }
 
-    /// Has a node drop the records of its copy, on the word of a term that does without it.
+    /// Makes a node drop its replica's records, on the authority of a term whose set excludes it.
     ///
     /// # Errors
     ///
@@ -428,19 +434,19 @@ impl Cluster {
         self.engine(node).gate().remove_copy(request(term)).await
     }
 
-    /// Elects `owner` among `set`, asking everybody in it who runs, and waits until it serves.
+    /// Elects `owner` for `set` with promises from all running nodes, and waits until it serves.
     pub async fn elect_and_wait(&self, owner: usize, set: &ReplicaSet) -> Epoch {
         let runs = |node: &usize| self.nodes[*node].engine.borrow().is_some();
         let asked: Vec<usize> = (0..self.nodes.len()).filter(runs).collect();
         let outcome = self.elect(owner, set, &asked).await.expect("the grant is the newest");
-        // A sole copy is ready at once.
+        // A sole replica is ready immediately.
         if !outcome.ready {
             self.ready(owner, outcome.epoch).await;
         }
         outcome.epoch
     }
 
-    /// Waits until a node says that its epoch is ready.
+    /// Waits until a node reports that its epoch is ready.
     pub async fn ready(&self, node: usize, expected: Epoch) {
         let events = self.engine(node).gate().events();
         loop {
@@ -448,13 +454,13 @@ impl Cluster {
                 GateEvent::Ready { epoch, .. } if epoch == expected => return,
                 GateEvent::NoSource { .. }
                 | GateEvent::NotBegun { .. }
-                | GateEvent::Halted { .. } => panic!("never ready"),
+                | GateEvent::Halted { .. } => panic!("the epoch did not become ready"),
                 _ => {}
             }
         }
     }
 
-    /// Waits until every one of `nodes` knows that everything up to `end` is committed.
+    /// Waits until the committed offset has reached `end` on all of `nodes`.
     pub async fn committed_on(&self, nodes: &[usize], end: u64) {
         let has_all = |node: &usize| self.copy(*node).watermarks().committed.0 >= end;
         self.until(|| nodes.iter().all(has_all)).await;

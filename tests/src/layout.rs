@@ -1,4 +1,4 @@
-//! Finds groups in segment files, so that a scenario can damage a place it can name.
+//! Locates the groups in segment files, so that a scenario can corrupt a specific place.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -10,11 +10,11 @@ use crate::world::World;
 /// One group of a segment file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSpan {
-    /// Its bytes, padding included.
+    /// The group's byte range, including padding.
     pub positions: Range<u64>,
-    /// Where its last batch ends and the padding begins.
+    /// The position where the last batch ends and the padding begins.
     pub filled_end: u64,
-    /// Its records.
+    /// The offsets of its records.
     pub offsets: Range<u64>,
 }
 
@@ -28,13 +28,13 @@ pub struct SegmentFile {
 }
 
 impl SegmentFile {
-    /// Where its last group ends; a closed segment has its footer there.
+    /// The position after the last group. A closed segment has its footer there.
     #[must_use]
     pub fn end_position(&self) -> u64 {
         self.groups.last().expect("only files with groups are listed").positions.end
     }
 
-    /// Its records.
+    /// The offsets of its records.
     #[must_use]
     pub fn offsets(&self) -> Range<u64> {
         let last = self.groups.last().expect("only files with groups are listed");

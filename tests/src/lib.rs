@@ -1,7 +1,7 @@
-//! The harness that scenario, simulation and end-to-end tests share.
+//! The harness shared by the scenario, simulation and end-to-end tests.
 //!
-//! A [`World`] is a machine with one data directory: simulated, or real files on the ring. A scenario written
-//! against it runs on both.
+//! A [`World`] is a machine with one data directory, either simulated or real. A scenario written
+//! against the trait runs on both.
 #![expect(clippy::missing_panics_doc, reason = "a harness fails its test by panicking")]
 
 use std::io::Write as _;
@@ -28,12 +28,12 @@ pub use simulated::{Crash, RunName, SimulatedWorld, crash_everywhere, crash_in};
 pub use workload::{Workload, batch};
 pub use world::World;
 
-/// Says that a test, or a part of one, has nothing to test here. `.ci/run` prints what was said.
+/// Reports that this machine cannot run a test, or a part of one. `.ci/run` prints the reasons.
 pub fn skipped(reason: &str) {
     eprintln!("skipped: {reason}");
     if let Some(path) = std::env::var_os("PALISADE_SKIPS") {
         let said = std::fs::File::options().create(true).append(true).open(path);
         said.and_then(|mut said| writeln!(said, "{reason}"))
-            .expect("the file of skips takes a line");
+            .expect("the skips file is writable");
     }
 }

@@ -1,4 +1,4 @@
-//! Reads a whole partition, damage included, and checks that nothing between its ends is missing in silence.
+//! Reads a whole partition, and checks that every offset is either readable or reported as damaged.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,18 +15,18 @@ use palisade_engine::partition::{Read, ReadError};
 pub struct Damage {
     /// The file.
     pub path: PathBuf,
-    /// The bytes of it.
+    /// The damaged byte range.
     pub positions: Range<Position>,
-    /// The records.
+    /// The offsets of the damaged records.
     pub offsets: Range<u64>,
 }
 
-/// Everything that reads say of a partition.
+/// The result of reading a whole partition.
 #[derive(Clone, Debug, Default)]
 pub struct ReadLog {
     /// The log start.
     pub log_start: u64,
-    /// The end of what may be read.
+    /// The committed offset, where reads stop.
     pub committed: u64,
     /// Its batches in order.
     pub batches: Vec<StoredBatch>,
@@ -46,7 +46,7 @@ impl ReadLog {
         records.filter(|(offset, _)| *offset >= self.log_start).collect()
     }
 
-    /// The records in order, of a log that starts at 0 and has no damage.
+    /// Returns all records in order. The log must start at 0 and have no damage.
     #[must_use]
     pub fn whole(&self) -> Vec<Bytes> {
         assert_eq!(self.log_start, 0);
@@ -54,7 +54,7 @@ impl ReadLog {
         self.records().into_values().collect()
     }
 
-    /// Every offset is either readable or reported as damaged.
+    /// Asserts that every offset is either readable or reported as damaged.
     fn assert_nothing_is_missing(&self) {
         let mut expected = self.log_start;
         let records = self.records();
@@ -71,11 +71,11 @@ impl ReadLog {
     }
 }
 
-/// Reads everything from the log start to the committed end, going on behind each damaged range.
+/// Reads from the log start to the committed offset, and continues after each damaged range.
 ///
 /// # Errors
 ///
-/// Whatever a read answers but damage.
+/// Any read error other than corruption.
 pub async fn read_log(partition: &Partition) -> Result<ReadLog, ReadError> {
     let start = partition.watermarks();
     let mut log = ReadLog {
@@ -87,11 +87,11 @@ pub async fn read_log(partition: &Partition) -> Result<ReadLog, ReadError> {
     while from < start.committed {
         match partition.read(Read::from(from)).await {
             Ok(answer) => {
-                assert!(answer.next_offset > from, "a read at {from} got nowhere");
-                // Copies: what is kept here must not hold the engine's memory.
+                assert!(answer.next_offset > from, "a read at {from} made no progress");
+                // Copy the batches, so that the result does not pin the engine's memory.
                 let copy = |batch: StoredBatch| {
                     let bytes = Bytes::copy_from_slice(batch.bytes());
-                    StoredBatch::decode(&bytes).expect("what a read returns is whole")
+                    StoredBatch::decode(&bytes).expect("a read returns valid batches")
                 };
                 log.batches.extend(answer.batches.into_iter().map(copy));
                 from = answer.next_offset;

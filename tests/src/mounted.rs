@@ -1,22 +1,23 @@
-//! A small file system in a file, mounted until dropped. Needs root; a test without it says so and ends.
+//! A small file system on a loop device, mounted until dropped. It needs root. Without root, the
+//! test is reported as skipped.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
 
-/// What is mounted.
+/// The file system to create and mount.
 #[derive(Clone, Copy, Debug)]
 pub struct FileSystem {
-    /// The command that makes it.
+    /// The `mkfs` command.
     pub make: &'static str,
     /// Its arguments.
     pub arguments: &'static [&'static str],
-    /// Options of the mount.
+    /// The mount options.
     pub options: &'static str,
-    /// How long the file is.
+    /// The size of the image file.
     pub bytes: u64,
-    /// The sectors of the device it lies on.
+    /// The sector size of the loop device.
     pub sector_bytes: u32,
 }
 
@@ -29,7 +30,7 @@ pub const EXT4: FileSystem = FileSystem {
     sector_bytes: 512,
 };
 
-/// The smallest XFS there is.
+/// The smallest possible XFS.
 pub const XFS: FileSystem = FileSystem {
     make: "mkfs.xfs",
     arguments: &["-q", "-f"],
@@ -43,31 +44,31 @@ pub const XFS: FileSystem = FileSystem {
 pub struct Mounted {
     at: PathBuf,
     device: String,
-    /// Goes after the file system is unmounted.
+    /// Deleted after the file system is unmounted.
     _scratch: TempDir,
 }
 
 impl Mounted {
-    /// Makes the file system in a file below `target` and mounts it there. `None` where that is not possible; the reason is
-    /// printed.
+    /// Creates the file system in an image under `target` and mounts it. If that fails, prints the
+    /// reason and returns `None`.
     #[must_use]
     pub fn make(kind: FileSystem, target: &str) -> Option<Mounted> {
-        let scratch = tempfile::tempdir_in(target).expect("the target directory takes files");
+        let scratch = tempfile::tempdir_in(target).expect("the target directory is writable");
         let (image, at) = (scratch.path().join("image"), scratch.path().join("mounted"));
-        std::fs::create_dir(&at).expect("the scratch directory takes directories");
-        let file = std::fs::File::create(&image).expect("the scratch directory takes files");
-        file.set_len(kind.bytes).expect("it can be long");
+        std::fs::create_dir(&at).expect("the scratch directory is writable");
+        let file = std::fs::File::create(&image).expect("the scratch directory is writable");
+        file.set_len(kind.bytes).expect("the image can be extended");
         let sector_bytes = kind.sector_bytes.to_string();
         let loops = ["--find", "--show", "--sector-size", &sector_bytes];
         let device = run(Command::new("losetup").args(loops).arg(&image))?;
-        // From here on dropping it gives the device back.
+        // From here on, dropping the value detaches the loop device.
         let mounted = Mounted { at, device: device.trim().to_owned(), _scratch: scratch };
         run(Command::new(kind.make).args(kind.arguments).arg(&mounted.device))?;
         run(Command::new("mount").args(["-o", kind.options, &mounted.device]).arg(&mounted.at))?;
         Some(mounted)
     }
 
-    /// Where it is mounted.
+    /// The mount point.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.at

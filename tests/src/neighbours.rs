@@ -1,4 +1,5 @@
-//! Partitions that append beside the one a scenario is about, on an engine with one shard: a lone one never uses the journal.
+//! Partitions that append alongside a scenario's partition, on an engine with one shard. A
+//! partition that appends alone never uses the journal.
 
 use std::cell::Cell;
 
@@ -9,24 +10,24 @@ use palisade_engine::partition::{AppendError, AppendOptions};
 use crate::workload::batch;
 use crate::world::name;
 
-/// Two busy partitions: enough to have the journal made before the scenario begins.
+/// Two busy partitions, enough for the shard to create its journal before the scenario begins.
 #[derive(Debug)]
 pub struct Neighbours {
     engine: Engine,
     partitions: Vec<Partition>,
-    /// No more groups of the journal than these are theirs.
+    /// An upper bound on the journal groups that the neighbours wrote.
     groups_max: Cell<u64>,
 }
 
 impl Neighbours {
-    /// A journal that is made in a moment, and goes round.
+    /// A journal size that is quick to create and soon wraps around.
     pub const JOURNAL_BYTES: u64 = 1 << 20;
 
-    /// Opens them, and appends until the journal has taken a frame.
+    /// Opens the partitions, and appends until the journal has written a frame.
     pub async fn start(engine: &Engine) -> Neighbours {
         let mut partitions = Vec::new();
         for text in ["s/1", "s/2"] {
-            partitions.push(engine.open_partition(&name(text)).await.expect("there is room"));
+            partitions.push(engine.open_partition(&name(text)).await.expect("the disk has space"));
         }
         let neighbours =
             Neighbours { engine: engine.clone(), partitions, groups_max: Cell::new(0) };
@@ -37,11 +38,11 @@ impl Neighbours {
         neighbours
     }
 
-    /// Keeps them appending until `work` is done.
+    /// Keeps the neighbours appending until `work` completes.
     ///
     /// # Panics
     ///
-    /// If the journal has taken no group but theirs.
+    /// If the journal contains only the neighbours' groups.
     pub async fn beside<T>(&self, work: impl Future<Output = T>) -> T {
         let is_done = Cell::new(false);
         let busy = async { while !is_done.get() && self.append().await {} };
@@ -52,11 +53,11 @@ impl Neighbours {
         };
         let ((), output) = join(busy, working).await;
         let shard = self.engine.metrics().shards[0];
-        assert!(shard.journal_groups > self.groups_max.get(), "not by the journal: {shard:?}");
+        assert!(shard.journal_groups > self.groups_max.get(), "the scenario did not use the journal: {shard:?}");
         output
     }
 
-    /// Returns whether any of them had room.
+    /// Appends once to each neighbour. Returns false if all appends failed with a full disk.
     async fn append(&self) -> bool {
         let append = |it: &Partition| it.append(batch(&["busy".into()]), AppendOptions::default());
         let before = self.groups_max.get();

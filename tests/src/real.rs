@@ -1,4 +1,4 @@
-//! Real files on this machine's ring.
+//! A [`World`] of real files and this machine's io_uring.
 
 use std::cell::{Cell, RefCell};
 use std::fs;
@@ -12,12 +12,12 @@ use tempfile::TempDir;
 
 use crate::world::{World, small_segments};
 
-/// Time after which something is taken to hang.
+/// The time after which a test counts as hung.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 const ARENA_BYTES: usize = 8 << 20;
 
-/// A data directory of its own on a real file system.
+/// A temporary data directory on a real file system.
 #[derive(Debug)]
 pub struct RealWorld {
     scratch: TempDir,
@@ -27,21 +27,21 @@ pub struct RealWorld {
 }
 
 impl RealWorld {
-    /// Makes one below `target`, which is `CARGO_TARGET_TMPDIR` of the test.
+    /// Creates a directory under `target`, the test's `CARGO_TARGET_TMPDIR`.
     #[must_use]
     pub fn new(target: &str) -> RealWorld {
         RealWorld::with_io(target, IoChoice::Auto)
     }
 
-    /// The same on the ring, or on blocking calls.
+    /// Like [`RealWorld::new`], with a choice between io_uring and blocking calls.
     #[must_use]
     pub fn with_io(target: &str, io: IoChoice) -> RealWorld {
-        let scratch = tempfile::tempdir_in(target).expect("the target directory takes files");
+        let scratch = tempfile::tempdir_in(target).expect("the target directory is writable");
         let directory = RefCell::new(scratch.path().join("data"));
         RealWorld { scratch, directory, kills: Cell::new(0), io }
     }
 
-    /// The data directory as it is now.
+    /// The current data directory. It changes with each kill.
     #[must_use]
     pub fn directory(&self) -> PathBuf {
         self.directory.borrow().clone()
@@ -75,8 +75,8 @@ impl World for RealWorld {
         run_real(work)
     }
 
-    /// A process cannot kill a part of itself: what a killed process would leave is copied, and the copy is
-    /// the data directory from then on.
+    /// A process cannot kill a part of itself. Instead, this copies the files that a killed process
+    /// would leave, and uses the copy as the data directory.
     fn kill(&self, engine: Engine) {
         self.kills.set(self.kills.get() + 1);
         let copy = self.scratch.path().join(format!("data-{}", self.kills.get()));
@@ -90,37 +90,37 @@ impl World for RealWorld {
     }
 
     fn read_file(&self, path: &Path) -> Vec<u8> {
-        fs::read(path).expect("the file is there")
+        fs::read(path).expect("the file exists")
     }
 
     fn overwrite(&self, path: &Path, position: u64, bytes: &[u8]) {
-        let file = fs::File::options().write(true).open(path).expect("the file is there");
-        file.write_all_at(bytes, position).expect("it takes bytes");
+        let file = fs::File::options().write(true).open(path).expect("the file exists");
+        file.write_all_at(bytes, position).expect("the file is writable");
     }
 
     fn set_length(&self, path: &Path, length_bytes: u64) {
-        let file = fs::File::options().write(true).open(path).expect("the file is there");
-        file.set_len(length_bytes).expect("it can be cut");
+        let file = fs::File::options().write(true).open(path).expect("the file exists");
+        file.set_len(length_bytes).expect("the file can be resized");
     }
 }
 
-/// Runs a future on this thread, and fails if it takes far too long.
+/// Runs a future on this thread, and panics on a timeout.
 pub fn run_real<F: Future>(work: F) -> F::Output {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
-    let runtime = runtime.expect("the system gives a runtime");
+    let runtime = runtime.expect("the runtime starts");
     runtime.block_on(async {
-        tokio::time::timeout(PATIENCE, work).await.expect("it ends within the deadline")
+        tokio::time::timeout(PATIENCE, work).await.expect("the future completes before the timeout")
     })
 }
 
-/// Every file below `directory`, in order of its path.
+/// Lists every file under `directory`, sorted by path.
 #[must_use]
 pub fn files_below(directory: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     let mut visit = vec![directory.to_path_buf()];
     while let Some(directory) = visit.pop() {
-        for entry in fs::read_dir(&directory).expect("the directory is there") {
-            let path = entry.expect("it can be listed").path();
+        for entry in fs::read_dir(&directory).expect("the directory exists") {
+            let path = entry.expect("the directory can be listed").path();
             if path.is_dir() { visit.push(path) } else { files.push(path) }
         }
     }
@@ -129,9 +129,9 @@ pub fn files_below(directory: &Path) -> Vec<PathBuf> {
 }
 
 fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir(to).expect("the scratch directory takes files");
-    for entry in fs::read_dir(from).expect("the directory is there") {
-        let entry = entry.expect("it can be listed");
+    fs::create_dir(to).expect("the scratch directory is writable");
+    for entry in fs::read_dir(from).expect("the directory exists") {
+        let entry = entry.expect("the directory can be listed");
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         if from.is_dir() {
             copy_directory(&from, &to);

@@ -1,4 +1,4 @@
-//! A simulated machine, and the sweep that crashes it at every operation of its device.
+//! A simulated machine, and a sweep that crashes it at every disk operation.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -21,7 +21,7 @@ pub const DIRECTORY: &str = "/data";
 
 const ARENA_BYTES: usize = 8 << 20;
 
-/// Virtual time after which something is taken to hang.
+/// The virtual time after which a test counts as hung.
 const PATIENCE: Duration = Duration::from_secs(600);
 
 /// How a machine goes down.
@@ -29,9 +29,9 @@ const PATIENCE: Duration = Duration::from_secs(600);
 pub enum Crash {
     /// The process is killed; its writes in flight may land later.
     Kill,
-    /// The power goes, and with it everything that was not synced.
+    /// Power fails, and all unsynced writes are lost.
     LoseUnsynced,
-    /// The power goes; what was not synced is there in part, torn, or not at all.
+    /// Power fails, and each unsynced write is kept, torn or lost.
     Mixed,
 }
 
@@ -50,7 +50,7 @@ pub struct SimulatedWorld {
 }
 
 impl SimulatedWorld {
-    /// An empty machine; everything about it follows from the seed.
+    /// Creates an empty machine. The seed determines the whole run.
     #[must_use]
     pub fn new(seed: u64) -> SimulatedWorld {
         let runtime = SimulatedRuntime::new(seed);
@@ -64,19 +64,20 @@ impl SimulatedWorld {
         &self.machine
     }
 
-    /// Its device.
+    /// The machine's disk.
     #[must_use]
     pub fn storage(&self) -> &SimulatedStorage {
         self.machine.storage()
     }
 
-    /// The simulation it runs in.
+    /// The simulated runtime.
     #[must_use]
     pub fn runtime(&self) -> &SimulatedRuntime {
         &self.runtime
     }
 
-    /// Opens the engine from inside a simulation that runs already; the device may stand still before it is open.
+    /// Opens the engine from inside a running simulation. A planned crash may freeze the disk
+    /// before the open completes.
     pub async fn run_open(&self) -> Engine {
         let config = self.next_config();
         let environment = self.machine.environment(config.arena_bytes);
@@ -87,13 +88,13 @@ impl SimulatedWorld {
         let mut config = EngineConfig::new(DIRECTORY);
         config.arena_bytes = ARENA_BYTES;
         self.runs.set(self.runs.get() + 1);
-        // Segment ids come from the seed, and are never used twice.
+        // Segment ids derive from the seed, and must never repeat.
         config.seed = Some(self.seed.wrapping_mul(1_000) + self.runs.get());
         config.settings = small_segments();
         config
     }
 
-    /// Runs `work` until the planned crash or to its end. Returns whether the crash came.
+    /// Runs `work` until it completes or the planned crash happens. Returns whether it crashed.
     pub fn run_to_crash(&self, work: impl Future<Output = ()>) -> bool {
         let crashed = self.storage().crashed();
         match self.run(async { matches!(select(crashed, pin!(work)).await, Either::Left(_)) }) {
@@ -105,7 +106,7 @@ impl SimulatedWorld {
         }
     }
 
-    /// Takes the machine down.
+    /// Crashes the machine.
     pub fn crash(&self, crash: Crash) {
         match crash {
             Crash::Kill => self.machine.kill_process(),
@@ -116,7 +117,7 @@ impl SimulatedWorld {
 }
 
 impl Drop for SimulatedWorld {
-    /// Tasks that are left hold the simulation they run in, and with it their memory.
+    /// Kills the remaining tasks, which would otherwise keep the runtime and its memory alive.
     fn drop(&mut self) {
         if !std::thread::panicking() {
             self.machine.kill_process();
@@ -135,7 +136,7 @@ impl World for SimulatedWorld {
         self.runtime.block_on(async {
             match select(pin!(work), self.runtime.sleep(PATIENCE)).await {
                 Either::Left((output, _)) => output,
-                Either::Right(_) => panic!("seed {}: no end in {PATIENCE:?}", self.seed),
+                Either::Right(_) => panic!("seed {}: timed out after {PATIENCE:?}", self.seed),
             }
         })
     }
@@ -143,7 +144,7 @@ impl World for SimulatedWorld {
     fn kill(&self, engine: Engine) {
         self.machine.kill_process();
         drop(engine);
-        // What may land late has landed: the next process meets files that stand still.
+        // Let late writes land, so that the next process sees files that no longer change.
         self.runtime.run_for(Duration::from_secs(1));
     }
 
@@ -152,19 +153,19 @@ impl World for SimulatedWorld {
     }
 
     fn read_file(&self, path: &Path) -> Vec<u8> {
-        self.storage().read_file(path).expect("the file is there")
+        self.storage().read_file(path).expect("the file exists")
     }
 
     fn overwrite(&self, path: &Path, position: u64, bytes: &[u8]) {
-        self.storage().corrupt(path, Position(position), bytes).expect("the file is there");
+        self.storage().corrupt(path, Position(position), bytes).expect("the file exists");
     }
 
     fn set_length(&self, path: &Path, length_bytes: u64) {
-        self.storage().cut(path, length_bytes).expect("the file is there");
+        self.storage().cut(path, length_bytes).expect("the file exists");
     }
 }
 
-/// Says on a panic which run it was.
+/// Prints the name of the current run if the test panics.
 #[derive(Debug)]
 pub struct RunName(String);
 
@@ -184,11 +185,11 @@ impl Drop for RunName {
     }
 }
 
-/// Runs `scenario` with a crash planned at each operation of the device that it asks for, in turn.
+/// Runs `scenario` once for each of its disk operations, with a crash at that operation.
 ///
-/// `scenario` gets a new machine, the number of the operation to crash at, counted from where it plans the
-/// crash with [`crash_in`], and the kind of crash. It returns whether the crash came; the first time it does
-/// not, every operation has had its turn.
+/// `scenario` receives a new machine, the number of the operation to crash at (counted from its
+/// call to [`crash_in`]), and the kind of crash. It returns whether the crash happened. The sweep
+/// ends at the first run without a crash.
 pub fn crash_everywhere(scenario: impl Fn(&SimulatedWorld, u64, Crash) -> bool) {
     for crash in Crash::ALL {
         let mut operation = 1;
@@ -204,7 +205,7 @@ pub fn crash_everywhere(scenario: impl Fn(&SimulatedWorld, u64, Crash) -> bool) 
     }
 }
 
-/// Plans a crash `operation` operations of the device from now.
+/// Plans a crash `operation` disk operations from now.
 pub fn crash_in(world: &SimulatedWorld, operation: u64) {
     world.storage().crash_at(world.storage().operations() + operation);
 }

@@ -1,9 +1,9 @@
-//! Seeded records that name themselves, so that a record in the wrong place is seen.
+//! Seeded records that carry a serial number, so that a misplaced record is detected.
 
 use bytes::Bytes;
 use palisade_engine::format::RecordBatch;
 
-/// Makes records, each unlike every other.
+/// A generator of unique records.
 #[derive(Clone, Debug)]
 pub struct Workload {
     random: fastrand::Rng,
@@ -11,13 +11,13 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// The same seed makes the same records.
+    /// Creates a generator. The same seed gives the same records.
     #[must_use]
     pub fn new(seed: u64) -> Workload {
         Workload { random: fastrand::Rng::with_seed(seed), next: 0 }
     }
 
-    /// One record of `record_bytes`, at least the 8 that name it.
+    /// Generates a record of `record_bytes`, but at least the 8 bytes of its serial number.
     pub fn record(&mut self, record_bytes: usize) -> Bytes {
         let name = self.next.to_le_bytes();
         self.next += 1;
@@ -27,7 +27,7 @@ impl Workload {
         record.into()
     }
 
-    /// One to four records of up to 3,000 bytes, some of them empty.
+    /// Generates one to four records of up to 3,000 bytes. Some are empty.
     pub fn some(&mut self) -> Vec<Bytes> {
         let records = self.random.usize(1..=4);
         (0..records)
@@ -42,12 +42,12 @@ impl Workload {
     }
 }
 
-/// Makes a batch of records.
+/// Builds a batch from records.
 #[must_use]
 pub fn batch(records: &[Bytes]) -> RecordBatch {
     let mut builder = RecordBatch::builder();
     for record in records {
-        builder.push(record).expect("tests that want a refusal build their own");
+        builder.push(record).expect("the records fit in a batch");
     }
     builder.finish()
 }

@@ -1,4 +1,4 @@
-//! What a scenario needs of a machine with one data directory, simulated or real.
+//! The interface through which a scenario uses a simulated or real machine.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -9,32 +9,32 @@ use palisade_engine::partition::PartitionSettings;
 
 /// A machine with one data directory.
 pub trait World {
-    /// Opens the engine after `change` has had its say about the settings.
+    /// Opens the engine with a configuration that `change` has adjusted.
     ///
     /// # Errors
     ///
     /// As [`Engine::open`].
     fn open_as(&self, change: impl FnOnce(&mut EngineConfig)) -> Result<Engine, OpenError>;
 
-    /// Runs a future to its end, and fails if it takes far too long.
+    /// Runs a future to completion, and panics on a timeout.
     fn run<F: Future>(&self, work: F) -> F::Output;
 
-    /// Ends the process of `engine` without any goodbye. All that was answered has been written.
+    /// Kills the process of `engine` without a shutdown. Every acknowledged write has been written.
     fn kill(&self, engine: Engine);
 
-    /// Every file of the data directory, in order of its path.
+    /// Lists every file of the data directory, sorted by path.
     fn files(&self) -> Vec<PathBuf>;
 
     /// The bytes of a file.
     fn read_file(&self, path: &Path) -> Vec<u8>;
 
-    /// Overwrites bytes of a file behind the engine's back.
+    /// Overwrites bytes of a file, bypassing the engine.
     fn overwrite(&self, path: &Path, position: u64, bytes: &[u8]);
 
-    /// Cuts or extends a file behind the engine's back.
+    /// Truncates or extends a file, bypassing the engine.
     fn set_length(&self, path: &Path, length_bytes: u64);
 
-    /// Opens the engine, which must work.
+    /// Opens the engine, and panics if that fails.
     fn open(&self) -> Engine {
         self.open_as(|_| {}).expect("the engine opens")
     }
@@ -44,21 +44,21 @@ pub trait World {
         self.run(engine.open_partition(&name("s/0"))).expect("the partition opens")
     }
 
-    /// Flips bits of one byte of a file behind the engine's back.
+    /// Flips bits in one byte of a file, bypassing the engine.
     fn flip(&self, path: &Path, position: u64, mask: u8) {
         let at = usize::try_from(position).expect("test files are small");
         let byte = self.read_file(path)[at];
         self.overwrite(path, position, &[byte ^ mask]);
     }
 
-    /// Closes the engine in order.
+    /// Closes the engine cleanly.
     fn close(&self, engine: Engine) {
         let report = self.run(engine.close()).expect("the engine closes");
         assert_eq!(report.unclean, Vec::new(), "partitions that could not be marked clean");
     }
 }
 
-/// A partition's name.
+/// Parses a partition name.
 #[must_use]
 pub fn name(text: &str) -> PartitionName {
     text.parse().expect("tests use valid names")

@@ -1,4 +1,4 @@
-//! Runs the simulated cluster for many seeds and says what was broken, with the seed and the story of each failure.
+//! Runs the cluster simulation for many seeds, and reports each violation with its seed and trace.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -11,22 +11,24 @@ use palisade_tests::simulation::mutations::{Mutation, Rule, leave_out, switch_of
 use palisade_tests::simulation::{COPIED, FaultCounts, Outcome, Reached, simulate};
 use serde_json::{Value, json};
 
-/// One seed of so many is run twice, to see that it gives the same trace.
+/// One in this many seeds runs twice, to check that the run is deterministic.
 const REPLAYED_ONE_OF: u64 = 25;
 
-/// Runs real engines and the real metadata state machine in virtual time, under faults, and checks every history.
+/// Runs real engines and the real metadata state machine in virtual time, under faults, and checks
+/// every history.
 #[derive(Debug, Parser)]
 struct Arguments {
     /// How many seeds to run.
     #[arg(long, default_value_t = 100)]
     seeds: u64,
-    /// The first of them.
+    /// The first seed.
     #[arg(long, default_value_t = 1)]
     first_seed: u64,
-    /// Partitions with a copy on every node, beside four that have one copy: self-elect, fail-closed and serve-settled in turn.
+    /// The number of partitions that are replicated on every node, in addition to four unreplicated
+    /// ones. They use the policies self-elect, fail-closed and serve-settled in turn.
     #[arg(long, default_value_t = COPIED, value_name = "N")]
     copied: u32,
-    /// Also leaves out each rule of the protocol, and sees whether the checkers notice.
+    /// Also disables each protocol rule in turn, and verifies that the checkers report a violation.
     #[arg(long)]
     mutations: bool,
     /// Prints one JSON object instead of text.
@@ -34,7 +36,7 @@ struct Arguments {
     json: bool,
 }
 
-/// What all runs came to.
+/// The totals over all runs.
 #[derive(Debug, Default)]
 struct Total {
     seeds: u64,
@@ -49,7 +51,7 @@ struct Total {
     on_engines: Tally,
 }
 
-/// How many rules were left out, and how many of them were missed then and only then.
+/// The number of mutations that ran, and the number that were caught without a false positive.
 #[derive(Debug, Default)]
 struct Tally {
     played: usize,
@@ -57,7 +59,7 @@ struct Tally {
 }
 
 impl Tally {
-    /// Counts them, and prints those that were not caught.
+    /// Counts the mutations, and prints those that were not caught.
     fn of(mutations: &[Mutation<impl Debug>]) -> Tally {
         let missed: Vec<_> = mutations.iter().filter(|mutation| !mutation.is_caught()).collect();
         missed.iter().for_each(|missed| eprintln!("not caught: {missed:?}"));
@@ -78,7 +80,7 @@ impl Total {
         self.failures.extend(failures.map(|(what, story)| (outcome.seed, what, story)));
     }
 
-    /// The plays on paper and on engines together.
+    /// The sum of the abstract and the engine mutations.
     fn mutations(&self) -> Tally {
         let Total { on_paper, on_engines, .. } = self;
         Tally {
@@ -139,7 +141,7 @@ fn main() -> ExitCode {
         println!("{}", total.to_json());
     } else {
         println!(
-            "{} seeds, {} s of virtual time, {} operations, {} self-elections, {} violations; broken rules caught: {} of {} on engines, {} of {} on paper",
+            "{} seeds, {} s of virtual time, {} operations, {} self-elections, {} violations; mutations caught: {} of {} on engines, {} of {} on the abstract protocol",
             total.seeds,
             total.virtual_time.as_secs(),
             total.operations,

@@ -1,7 +1,8 @@
-//! What an operator does with copies of a node's directory: backs it up, restores it, starts a clone,
-//! and brings the original back.
+//! Operator actions on a node's directory: back it up, restore it, start a clone, and bring the
+//! original back.
 //!
-//! A copy is started only once the metadata has a later stamp. A younger copy cannot be detected.
+//! A copy is started only after the metadata has a later stamp. A more recent copy cannot be
+//! detected.
 
 use palisade_engine::io::simulated::SimulatedRuntime;
 use palisade_sidecar::state::{DirectoryCommand, Refusal};
@@ -11,16 +12,17 @@ use super::faults::{is_spare, kill};
 use super::node::Node;
 use super::world::Cluster;
 
-/// The copies that exist beside the directory that a node runs on.
+/// The copies of a node's directory that are not in use.
 #[derive(Debug, Default)]
 pub(super) struct Backups {
     backup: Option<Directory>,
-    /// The directory that a backup or a clone has taken the place of.
+    /// The directory that a backup or a clone has replaced.
     original: Option<Directory>,
 }
 
 impl Backups {
-    /// Does one thing with the directory of `node`, and returns its name if it was possible.
+    /// Performs one random action on the directory of `node`. Returns the action's name, or `None`
+    /// if it was not possible.
     pub(super) fn strike(
         &mut self,
         runtime: &SimulatedRuntime,
@@ -54,7 +56,8 @@ impl Backups {
     }
 }
 
-/// Has a clone apply to the metadata beside the running node: as it is, then under a new storage id.
+/// Tries to register a clone alongside the running node: first unchanged, then with a new storage
+/// id. Returns whether the second attempt would succeed.
 fn admits_clone(cluster: &Cluster, node: &Node, clone: &Directory) -> bool {
     let metadata = cluster.metadata();
     let apply = |directory: &Directory| {
@@ -65,6 +68,6 @@ fn admits_clone(cluster: &Cluster, node: &Node, clone: &Directory) -> bool {
     assert!(matches!(as_it_is, Err(Refusal::DirectoryBehind { .. })), "a clone: {as_it_is:?}");
     let is_admitted = apply(&Directory::empty(clone.machine.clone(), u32::MAX - 1)).is_ok();
     let is_gone = node.id().and_then(|id| metadata.view().node(id)).is_some_and(|it| it.gone);
-    assert_eq!(is_admitted, is_gone, "a clone takes the place of a run that is gone, and no other");
+    assert_eq!(is_admitted, is_gone, "a clone may replace a node only if that node is gone");
     is_admitted
 }

@@ -1,6 +1,7 @@
-//! The invariants of docs/FENCING.md as pure functions over a history. Each says what it found broken, and where.
+//! The invariants of docs/FENCING.md as pure functions over a history. Each checker reports the
+//! violations that it finds.
 //!
-//! I11 is about cost and is measured elsewhere.
+//! I11 concerns cost and is measured elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,43 +12,44 @@ use palisade_engine::id::Epoch;
 
 use super::history::{BatchName, Entry, Event, Found, History, Log, NodeRun, Placed, ReadKind};
 
-/// What must hold.
+/// A property that every history must have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Invariant {
-    /// An epoch has one owner, and epochs never fall along a log.
+    /// An epoch has one owner, and epochs never decrease along a log.
     I1,
-    /// What was acknowledged is in the log of every later owner: once, in order, at its offset.
+    /// An acknowledged batch is in the log of every later owner: once, in order, at its offset.
     I2,
-    /// What a seal quorum did not have is never acknowledged.
+    /// A batch that a seal quorum did not have is never acknowledged.
     I3,
-    /// A promise never falls.
+    /// A promise never decreases.
     I4,
-    /// `fail-closed`: one authority at a time, and fresh reads are fresh.
+    /// A `fail-closed` partition has one serving owner at a time, and linearizable reads are never
+    /// stale.
     I5,
-    /// Reads show committed records only, and these never change.
+    /// Reads return only committed records, and committed records never change.
     I6,
-    /// An admitted change stays, and nothing is seen of one that was not admitted.
+    /// A committed metadata change is never lost, and an uncommitted one is never visible.
     I7,
     /// Pushes take effect in order.
     I8,
     /// No acknowledgement after a device error or a release.
     I9,
-    /// No cut below committed.
+    /// No replica truncates below its committed offset.
     I10,
-    /// Once everything works again, every partition is served, and all members of its set follow.
+    /// After all faults end, every partition is served and all its replicas catch up.
     Served,
 }
 
-/// One broken invariant.
+/// One violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which.
+    /// The violated invariant.
     pub invariant: Invariant,
-    /// The entry of the history at which it shows.
+    /// The index of the history entry that reveals the violation.
     pub entry: usize,
-    /// The partition and offset it is about, if it is about one.
+    /// The affected partition and offset, if any.
     pub place: Option<(Log, Option<u64>)>,
-    /// What is wrong, in words.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -79,7 +81,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     findings.violations
 }
 
-/// The history under check, and what was found so far.
+/// The history being checked, and the violations found so far.
 struct Findings<'a> {
     entries: &'a [Entry],
     violations: Vec<Violation>,
@@ -101,7 +103,7 @@ impl<'a> Findings<'a> {
         self.violations.push(Violation { invariant, entry, place, what });
     }
 
-    /// The epoch a run had taken up last at some instant.
+    /// The last epoch that a node incarnation had activated by the time `at`.
     fn owned_at(&self, log: Log, by: NodeRun, at: Duration) -> Option<Epoch> {
         let until = self.entries.partition_point(|entry| entry.at <= at);
         self.entries[..until].iter().rev().find_map(|entry| match &entry.event {
@@ -127,7 +129,7 @@ fn one_owner_in_each_epoch(findings: &mut Findings<'_>) {
             Event::Whole { found, .. } => {
                 let falls = found.batches.windows(2).find(|pair| pair[1].epoch < pair[0].epoch);
                 if let Some([before, after]) = falls {
-                    let what = format!("{}: {after} lies behind {before}", found.log);
+                    let what = format!("{}: {after} follows {before}", found.log);
                     findings.report_at(Invariant::I1, index, (found.log, after.start), what);
                 }
             }
@@ -136,10 +138,12 @@ fn one_owner_in_each_epoch(findings: &mut Findings<'_>) {
     }
 }
 
-/// What was said of a partition: when, the highest epoch that had an owner by then, and the batch.
+/// The batches acknowledged or read in each partition, each with the time and the highest epoch
+/// that had an owner by then.
 type Claims = BTreeMap<Log, Vec<(Duration, Epoch, Placed)>>;
 
-/// The first claim that an owner's log breaks. What was said in a later epoch than its own binds it not.
+/// Returns the first claimed batch that an owner's log lacks. Claims from a later epoch than the
+/// owner's do not apply.
 fn broken_claim(claims: &Claims, epoch: Epoch, log_start: u64, found: &Found) -> Option<Placed> {
     let is_due = |(at, newest, placed): &&(Duration, Epoch, Placed)| {
         *at < found.began && *newest <= epoch && placed.start >= log_start
@@ -148,7 +152,7 @@ fn broken_claim(claims: &Claims, epoch: Epoch, log_start: u64, found: &Found) ->
     due.into_iter().find(|placed| !holds(found, placed))
 }
 
-/// I2, and of each client's batches: none twice, none before an earlier one.
+/// Checks I2, and that each client's batches appear once and in order.
 fn acknowledged_stays(findings: &mut Findings<'_>) {
     let mut acknowledged = Claims::new();
     let mut newest: BTreeMap<Log, Epoch> = BTreeMap::new();
@@ -158,7 +162,7 @@ fn acknowledged_stays(findings: &mut Findings<'_>) {
             Event::Owns { log, epoch, .. } => raise(&mut newest, *log, *epoch),
             Event::Acknowledged { log, by, placed, expected } => {
                 if expected.is_some_and(|expected| expected != placed.start) {
-                    let what = format!("{log}: {by} put {placed}, asked for at {expected:?}");
+                    let what = format!("{log}: {by} appended {placed}, but the expected offset was {expected:?}");
                     findings.report_at(Invariant::I2, index, (*log, placed.start), what);
                 }
                 raise(&mut newest, *log, placed.epoch);
@@ -205,13 +209,14 @@ fn check_clients_order(findings: &mut Findings<'_>, index: usize, found: &Found)
         let Some(batch) = placed.batch else { continue };
         let before = last.insert(batch.client, batch);
         if let Some(before) = before.filter(|before| before.number >= batch.number) {
-            let what = format!("{}: {placed} lies behind {before}", found.log);
+            let what = format!("{}: {placed} follows {before}", found.log);
             findings.report_at(Invariant::I2, index, (found.log, placed.start), what);
         }
     }
 }
 
-/// Acknowledged before the seal or late: either way one of the answers has it.
+/// Checks I3: an acknowledged batch is in one of the seal's answers, even if the acknowledgement
+/// came after the seal.
 fn acknowledged_was_sealed(findings: &mut Findings<'_>) {
     let seals: Vec<_> = findings
         .events()
@@ -225,7 +230,8 @@ fn acknowledged_was_sealed(findings: &mut Findings<'_>) {
     }
     for (index, at, event) in findings.events() {
         let Event::Acknowledged { log, by, placed, .. } = event else { continue };
-        // An owner acknowledges in the epoch of the batch, or repeats what an earlier one did.
+        // An owner acknowledges in the batch's epoch, or repeats an earlier owner's
+        // acknowledgement.
         let owned = findings.owned_at(*log, *by, at).unwrap_or_default().max(placed.epoch);
         let missed = seals.iter().find(|(_, sealed, epoch, winner)| {
             sealed == log && owned < *epoch && (placed.epoch, placed.end) > *winner
@@ -247,11 +253,12 @@ fn promises_never_fall(findings: &mut Findings<'_>) {
         };
         let (run, highest) = said.entry((*log, by.copy())).or_default();
         if std::mem::replace(run, by.incarnation) != by.incarnation && highest.ballot() == 0 {
-            // Who was named in a term whose promise is on disk is not written there (ADR-0015).
+            // A replica does not persist the named owner of a term whose promise is already on disk
+            // (`docs/design/replication.md`).
             *highest = Epoch::promise_of(highest.term());
         }
         if epoch < highest {
-            let what = format!("{log}: {by} is at {epoch}, and had promised {highest}");
+            let what = format!("{log}: {by} is at {epoch}, but had promised {highest}");
             findings.report(Invariant::I4, index, *log, what);
         }
         *highest = (*highest).max(*epoch);
@@ -271,7 +278,8 @@ fn one_authority_at_a_time(findings: &mut Findings<'_>) {
     let mut served: BTreeMap<Log, (Epoch, Duration, NodeRun)> = BTreeMap::new();
     let mut unbounded: BTreeMap<u32, Duration> = BTreeMap::new();
     for (index, at, event) in findings.events() {
-        // Only a deposed owner's own clocks excuse it, and no stale read: a fresh one asks the replicas.
+        // Only a deposed owner's own stopped clocks excuse it. They never excuse a stale read,
+        // because a linearizable read asks the replicas.
         let is_excused = |run: &NodeRun| unbounded.get(&run.node).is_some_and(|until| at < *until);
         match event {
             Event::ClocksStand { node, until } => drop(unbounded.insert(*node, *until)),
@@ -301,7 +309,7 @@ fn one_authority_at_a_time(findings: &mut Findings<'_>) {
 }
 
 fn fresh_reads_are_fresh(findings: &mut Findings<'_>) {
-    // The highest end acknowledged, and when: it only grows.
+    // The highest acknowledged end offset over time. It never decreases.
     let mut ends: BTreeMap<Log, Vec<(Duration, u64)>> = BTreeMap::new();
     for (index, at, event) in findings.events() {
         match event {
@@ -316,7 +324,7 @@ fn fresh_reads_are_fresh(findings: &mut Findings<'_>) {
                 let due = before.checked_sub(1).map_or(0, |last| ends[last].1);
                 if found.committed < due {
                     let what = format!(
-                        "{}: a fresh read of {} ends at {}, and {due} had been acknowledged",
+                        "{}: a linearizable read from {} ends at {}, but {due} had been acknowledged",
                         found.log, found.by, found.committed
                     );
                     findings.report_at(Invariant::I5, index, (found.log, found.committed), what);
@@ -327,7 +335,8 @@ fn fresh_reads_are_fresh(findings: &mut Findings<'_>) {
     }
 }
 
-/// One record at an offset for ever, whoever shows it; and what was shown is in every later owner's log.
+/// Checks I6: all replicas always return the same record for an offset, and a record that was read
+/// is in every later owner's log.
 fn committed_never_changes(findings: &mut Findings<'_>) {
     let mut known: BTreeMap<Log, BTreeMap<u64, Placed>> = BTreeMap::new();
     let mut newest: BTreeMap<Log, Epoch> = BTreeMap::new();
@@ -346,7 +355,7 @@ fn committed_never_changes(findings: &mut Findings<'_>) {
                 for placed in &found.batches {
                     check_known(findings, index, found.log, known, placed);
                     if placed.end > found.committed {
-                        let what = format!("{}: {placed} is shown above committed", found.log);
+                        let what = format!("{}: {placed} was read above the committed offset", found.log);
                         findings.report_at(Invariant::I6, index, (found.log, placed.start), what);
                     }
                     shown.entry(found.log).or_default().push((at, newest, *placed));
@@ -354,7 +363,7 @@ fn committed_never_changes(findings: &mut Findings<'_>) {
             }
             Event::Whole { found, log_start, epoch } => {
                 if let Some(lost) = broken_claim(&shown, *epoch, *log_start, found) {
-                    let what = format!("{}: {lost} was read, and {} lacks it", found.log, found.by);
+                    let what = format!("{}: {lost} was read, but {} lacks it", found.log, found.by);
                     findings.report_at(Invariant::I6, index, (found.log, lost.start), what);
                 }
             }
@@ -393,12 +402,12 @@ fn admitted_stays(findings: &mut Findings<'_>) {
             Event::Owns { log, by, point, .. }
                 if admitted.get(log).is_none_or(|since| point.1 < *since) =>
             {
-                let what = format!("{by} serves {log}, which was not admitted by {point:?}");
+                let what = format!("{by} serves {log}, which had not been created at {point:?}");
                 findings.report(Invariant::I7, index, *log, what);
             }
             Event::Listed { logs } => {
                 for lost in admitted.keys().filter(|log| !logs.contains(log)) {
-                    let what = format!("{lost} was admitted and is gone");
+                    let what = format!("{lost} was created but is missing from the metadata");
                     findings.report(Invariant::I7, index, *lost, what);
                 }
             }
@@ -424,7 +433,7 @@ fn pushes_take_effect_in_order(findings: &mut Findings<'_>) {
             Event::Owns { log, by, epoch, point } => {
                 let applied = applied.get(by).copied().unwrap_or_default();
                 if *point < applied {
-                    let what = format!("{log}: {by} took up {epoch} of {point:?} at {applied:?}");
+                    let what = format!("{log}: {by} activated {epoch} from {point:?} after applying {applied:?}");
                     findings.report(Invariant::I8, index, *log, what);
                 }
             }

@@ -1,4 +1,4 @@
-//! Histories that break one invariant each, where no rule of PROTOCOL 9 does.
+//! Histories that each violate one invariant, for the cases that no mutation of PROTOCOL 9 covers.
 
 use super::*;
 use crate::simulation::history::BatchName;
@@ -31,7 +31,7 @@ fn whole(batches: Vec<Placed>) -> Event {
     Event::Whole { epoch: epoch(1), log_start: 0, found }
 }
 
-/// One event a millisecond, behind the admission of the partition.
+/// Checks a history that creates the partition and then has one event per millisecond.
 fn found_in(events: impl IntoIterator<Item = Event>) -> Vec<Invariant> {
     let mut history = History::default();
     let admitted = Event::Admitted { log: LOG, index: 3, policy: Policy::FailClosed };
@@ -42,14 +42,14 @@ fn found_in(events: impl IntoIterator<Item = Event>) -> Vec<Invariant> {
 }
 
 #[test]
-fn sound_history_has_no_violation() {
+fn valid_history_has_no_violation() {
     let events = [owns(1, 3), acknowledged(0), acknowledged(1), whole(vec![batch(0), batch(1)])];
 
     assert_eq!(found_in(events), []);
 }
 
 #[test]
-fn acknowledged_batch_is_missed_and_a_repeated_one_is_noticed() {
+fn lost_and_duplicated_batches_are_detected() {
     let again = Placed { start: 1, end: 2, ..batch(0) };
 
     assert_eq!(found_in([owns(1, 3), acknowledged(0), whole(vec![])]), [Invariant::I2]);
@@ -57,13 +57,13 @@ fn acknowledged_batch_is_missed_and_a_repeated_one_is_noticed() {
 }
 
 #[test]
-fn unadmitted_and_forgotten_partitions_are_noticed() {
+fn uncommitted_and_forgotten_partitions_are_detected() {
     assert_eq!(found_in([owns(1, 2)]), [Invariant::I7]);
     assert_eq!(found_in([Event::Listed { logs: vec![] }]), [Invariant::I7]);
 }
 
 #[test]
-fn pushes_out_of_order_are_noticed() {
+fn out_of_order_pushes_are_detected() {
     let applied = |index| Event::Applied { by: OWNER, point: (0, index) };
 
     assert_eq!(found_in([applied(5), applied(4)]), [Invariant::I8]);
@@ -72,7 +72,7 @@ fn pushes_out_of_order_are_noticed() {
 }
 
 #[test]
-fn acknowledgement_after_a_device_error_or_a_release_is_noticed() {
+fn acknowledgement_after_a_device_error_or_a_release_is_detected() {
     let stopped = Event::Stopped { log: LOG, by: OWNER };
     let asked = Event::Asked { log: LOG, of: OWNER, batch: BatchName { client: 1, number: 0 } };
     let released = Event::Released { log: LOG, by: OWNER, epoch: epoch(1) };
@@ -82,14 +82,14 @@ fn acknowledgement_after_a_device_error_or_a_release_is_noticed() {
 }
 
 #[test]
-fn partition_that_is_never_served_again_is_noticed() {
+fn partition_that_is_never_served_again_is_detected() {
     let unserved = Event::Unserved { log: LOG, last: String::new() };
 
     assert_eq!(found_in([unserved]), [Invariant::Served]);
 }
 
 #[test]
-fn stopped_clocks_excuse_only_the_deposed_owner_that_has_them_and_only_for_their_time() {
+fn stopped_clocks_excuse_only_their_own_deposed_owner_and_only_temporarily() {
     let next = NodeRun { node: 2, ..OWNER };
     let rivals = || Event::Rivals { log: LOG, owners: vec![(OWNER, epoch(1)), (next, epoch(2))] };
     let stand = |of: NodeRun, until| Event::ClocksStand {
@@ -107,7 +107,7 @@ fn stopped_clocks_excuse_only_the_deposed_owner_that_has_them_and_only_for_their
 }
 
 #[test]
-fn every_invariant_is_broken_by_a_mutation_or_a_case() {
+fn every_invariant_is_violated_by_a_mutation_or_an_example() {
     use Invariant::{I1, I2, I3, I4, I5, I6, I7, I8, I9, I10};
     let cases = [
         vec![owns(1, 2)],

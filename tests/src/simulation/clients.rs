@@ -1,4 +1,5 @@
-//! Clients: producers that retry by sequence or append at an expected offset, readers of three kinds, and trims.
+//! The simulated clients: producers that retry by sequence number or append at an expected offset,
+//! three kinds of reads, and trims.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -15,33 +16,33 @@ use super::content;
 use super::history::{BatchName, Event, Found, Log, Placed, ReadKind};
 use super::world::{Cluster, KnownLog, OpenCopy};
 
-/// How long a client waits for an answer before it tries elsewhere.
+/// How long a client waits for a response before it tries another replica.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// How long it pauses before it tries again.
+/// The pause before a retry.
 const RETRY_MS: std::ops::Range<u64> = 1..120;
 
-/// How many batches each producer sends once everything is mended.
+/// How many batches each producer sends after all faults have ended.
 const LAST_BATCHES: u32 = 2;
 
-/// One answer of so many is lost on its way back.
+/// One in this many responses is lost.
 const LOST_ONE_OF: u32 = 30;
 
-/// How a producer makes sure that nothing is appended twice.
+/// How a producer avoids duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Manner {
-    /// It counts its batches and repeats one until it is acknowledged.
+    /// It numbers its batches and retries each one until it is acknowledged.
     Sequence,
-    /// It names the offset it expects, and never repeats what may have been appended.
+    /// It passes an expected offset, and never retries a batch that may have been appended.
     Expected,
 }
 
-/// What became of one attempt.
+/// The outcome of one append attempt.
 enum Attempt {
     Done,
-    /// Not appended, or repeated safely.
+    /// The batch was not appended, or is safe to retry.
     Again(String),
-    /// Perhaps appended.
+    /// The batch may have been appended.
     Unknown(String),
 }
 
@@ -55,7 +56,7 @@ pub(super) struct ProducerTask {
 }
 
 impl ProducerTask {
-    /// Appends until everything is mended and the last batches are acknowledged.
+    /// Appends until all faults have ended and the last batches are acknowledged.
     pub(super) async fn run(mut self) {
         self.cluster.count_producer(self.log, 1);
         let mut number = 0;
@@ -146,7 +147,7 @@ impl ProducerTask {
     }
 }
 
-/// Reads one partition until everything is mended.
+/// Reads one partition until all faults have ended.
 pub(super) async fn read(cluster: Rc<Cluster>, known: KnownLog, mut random: Rng) {
     let log = known.log;
     let mut next = Offset::ZERO;
@@ -159,7 +160,7 @@ pub(super) async fn read(cluster: Rc<Cluster>, known: KnownLog, mut random: Rng)
         let is_owner = copy.partition.epoch().is_some();
         let (kind, read) = match random.u8(..3) {
             0 => (ReadKind::Committed, Read { wait: Wait::UpTo(PATIENCE / 4), ..Read::from(next) }),
-            // Of several copies the owner alone does not know whether it still is the owner.
+            // With several replicas, the owner cannot tell locally whether it is still the owner.
             1 if known.is_copied => {
                 let freshness = Freshness::Latest;
                 (ReadKind::Fresh, Read { freshness, ..Read::from(watermarks.committed) })
@@ -174,7 +175,7 @@ pub(super) async fn read(cluster: Rc<Cluster>, known: KnownLog, mut random: Rng)
     }
 }
 
-/// Returns where to go on, if there was an answer.
+/// Returns the next offset to read, if the replica responded.
 async fn read_once(
     cluster: &Cluster,
     log: Log,
@@ -202,7 +203,7 @@ async fn read_once(
     }
 }
 
-/// Trims one partition now and then.
+/// Trims one partition at random intervals.
 pub(super) async fn trim(cluster: Rc<Cluster>, log: Log, mut random: Rng) {
     while !cluster.is_mended.get() {
         cluster.outside.sleep(Duration::from_millis(random.u64(500..4_000))).await;
@@ -210,7 +211,7 @@ pub(super) async fn trim(cluster: Rc<Cluster>, log: Log, mut random: Rng) {
         let watermarks = copy.partition.watermarks();
         let to = random.u64(watermarks.log_start.0..=watermarks.committed.0);
         cluster.note(Event::TrimAsked { log, to });
-        // Refused or not: what matters is that nothing else goes.
+        // The result is irrelevant. The checkers only verify that nothing beyond `to` is dropped.
         let _ =
             select(pin!(copy.partition.trim(Offset(to))), cluster.outside.sleep(PATIENCE)).await;
     }

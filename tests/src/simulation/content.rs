@@ -1,26 +1,27 @@
-//! The bytes of each batch follow from its name, so that whoever finds them knows whose they are and that they are whole.
+//! Derives the bytes of each batch from its name, so that a reader can identify a batch and verify
+//! its contents.
 
 use fastrand::Rng;
 use palisade_engine::format::{RecordBatch, StoredBatch};
 
 use super::history::{BatchName, Placed};
 
-/// The most records of a batch.
+/// The maximum number of records in a batch.
 const RECORDS_MAX: u32 = 4;
 
 /// Ordinary records are shorter than this.
 const SHORT_BYTES: usize = 400;
 
-/// One batch of so many is long, so that segments fill up.
+/// One in this many batches is large, so that segments fill up.
 const LONG_ONE_OF: u32 = 12;
 
-/// How long records of a long batch may be.
+/// The size limit of the records in a large batch.
 const LONG_BYTES: usize = 12 << 10;
 
-/// The name in front of the first record.
+/// The size of the batch name at the start of the first record.
 const NAME_BYTES: usize = 8;
 
-/// Makes the batch of that name.
+/// Builds the batch with this name.
 pub(super) fn batch_of(name: BatchName) -> RecordBatch {
     let seed = u64::from(name.client) << 32 | u64::from(name.number);
     let mut random = Rng::with_seed(seed);
@@ -32,12 +33,12 @@ pub(super) fn batch_of(name: BatchName) -> RecordBatch {
         if record == 0 {
             bytes[..NAME_BYTES].copy_from_slice(&seed.to_le_bytes());
         }
-        batch.push(&bytes).expect("short records");
+        batch.push(&bytes).expect("the records fit in a batch");
     }
     batch.finish()
 }
 
-/// Says which batch was found and where.
+/// Identifies a stored batch and its offsets.
 pub(super) fn placed(stored: &StoredBatch) -> Placed {
     Placed {
         batch: name_of(stored),
@@ -47,7 +48,7 @@ pub(super) fn placed(stored: &StoredBatch) -> Placed {
     }
 }
 
-/// The name of a stored batch; `None` if a single byte of it is not what its client sent.
+/// The name of a stored batch, or `None` if any byte differs from what its client sent.
 fn name_of(stored: &StoredBatch) -> Option<BatchName> {
     let (_, first) = stored.iter().next()?;
     let (seed, _) = first.split_first_chunk::<NAME_BYTES>()?;
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batch_of_a_name_is_the_same_every_time_and_another_for_another_name() {
+    fn batch_contents_depend_only_on_the_name() {
         let name = BatchName { client: 3, number: 7 };
         let other = BatchName { client: 3, number: 8 };
 

@@ -1,4 +1,5 @@
-//! A node's data directory: its simulated disk, and the history that the real agent keeps in a file.
+//! A node's data directory: its simulated disk, and the history that the real agent keeps in a
+//! file.
 //!
 //! A copy of this value is a backup or a clone.
 
@@ -16,12 +17,12 @@ pub(super) const DIRECTORY: &str = "/data";
 #[derive(Clone, Debug)]
 pub(super) struct Directory {
     pub(super) machine: SimulatedMachine,
-    /// Counts the storage ids of the node, from 0.
+    /// The ordinal of this storage id on the node, from 0.
     pub(super) storage: u32,
     pub(super) history: DirectoryHistory,
-    /// Counts every change of the history. The simulation judges by it what is an old copy.
+    /// The number of changes to the history. The simulation uses it to recognise a stale copy.
     pub(super) age: u64,
-    /// Whether it is an old copy that has not taken a new storage id yet.
+    /// Whether this is a stale copy that has not taken a new storage id yet.
     pub(super) is_old_copy: bool,
 }
 
@@ -48,7 +49,8 @@ impl Directory {
         self.age += 1;
     }
 
-    /// Takes a new storage id and keeps all files, as a node does that was told it is behind.
+    /// Takes a new storage id and keeps all files, as a node does when it learns that its directory
+    /// is stale.
     pub(super) fn renew(&mut self, storage: u32) {
         *self = Directory::empty(self.machine.clone(), storage);
         let (disk, path) = (self.machine.storage(), Path::new(DIRECTORY).join("identity"));
@@ -56,13 +58,13 @@ impl Directory {
         let found = Identity::decode(&found).expect("an open engine has synced its identity");
         let storage = id::StorageId(self.history.storage().0.as_u128());
         let changed = Identity { storage, ..found }.encode();
-        disk.corrupt(&path, Position::ZERO, &changed).expect("it has just been read");
+        disk.corrupt(&path, Position::ZERO, &changed).expect("the file was just read");
     }
 }
 
 fn storage_id(machine: &SimulatedMachine, storage: u32) -> StorageId {
     let std::net::IpAddr::V4(host) = machine.host() else {
-        unreachable!("hosts of a simulation have short addresses")
+        unreachable!("simulated hosts have IPv4 addresses")
     };
     StorageId(Uuid::from_u128(u128::from(host.octets()[3]) << 64 | u128::from(storage + 1)))
 }

@@ -1,6 +1,8 @@
-//! Carries what the elector that ships decides to the simulated nodes, and what they say back to it.
+//! Delivers the production elector's decisions to the simulated nodes, and their responses back to
+//! it.
 //!
-//! Decides nothing: who owns what is up to `palisade_sidecar::session::Elector` and the state machine.
+//! This module makes no decisions. `palisade_sidecar::session::Elector` and the state machine
+//! assign the owners.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -17,17 +19,17 @@ use super::history::{Event, NodeRun};
 use super::node::{Node, Running};
 use super::world::Cluster;
 
-/// How often the elector looks.
+/// How often the elector runs.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// How long to wait before the next attempt to reach the metadata.
 const RETRY: Duration = Duration::from_millis(300);
 
-/// What a node has to say of each partition: the newest, told again in every session.
+/// A node's latest report on each partition. The node resends them in every new session.
 pub(super) type Standing = BTreeMap<PartitionId, (Epoch, News)>;
 
 impl Cluster {
-    /// Has the leader look at elections for as long as the simulation runs.
+    /// Runs the leader's elector periodically until the simulation ends.
     pub(super) async fn hold_elections(self: Rc<Self>) {
         loop {
             self.outside.sleep(LOOK).await;
@@ -43,7 +45,7 @@ impl Cluster {
         }
         for won in &record {
             let log = self.log_of(&grants::id_of(won.partition));
-            self.happened(format!("{log:?} is to be owned in {}", won.epoch));
+            self.happened(format!("{log:?} gets an owner in {}", won.epoch));
             if let (Some(log), Some(start)) = (log, won.start) {
                 let epoch = Epoch::promise_of(won.epoch.term());
                 let winner = (Epoch::from_packed(start.epoch.packed()), start.end);
@@ -57,7 +59,7 @@ impl Cluster {
             (!moved.is_empty()).then_some(Command::MoveReplicas(moved)),
             (!join.is_empty()).then_some(Command::JoinReplicas(join)),
         ];
-        // What has no effect is decided again.
+        // If a command has no effect, the elector issues it again.
         let propose = |command| self.metadata().propose(command).is_ok();
         let admitted =
             commands.into_iter().flatten().map(propose).filter(|is_admitted| *is_admitted);
@@ -66,7 +68,7 @@ impl Cluster {
         }
     }
 
-    /// Asks a node for the promises of some partitions' terms.
+    /// Asks a node to promise the current terms of some partitions.
     fn ask(self: &Rc<Self>, id: state::NodeId, partitions: &[state::PartitionId]) {
         let node = self.nodes.iter().find(|node| node.id() == Some(id)).cloned();
         let Some(node) = node else { return };
@@ -89,7 +91,8 @@ impl Cluster {
         while !terms.is_empty() {
             let requests = terms.iter().map(|term| grants::request_of(term, settings)).collect();
             let answers = running.engine.gate().promise(requests).await;
-            // An answer waits for the others that were asked for with it: by now more may have been promised.
+            // The answers to one request return together, so a replica may have promised a higher
+            // epoch since it answered.
             let partitions = running.engine.partitions();
             let held: BTreeMap<_, _> =
                 partitions.iter().map(|status| (status.id, status.promised)).collect();
@@ -131,7 +134,7 @@ impl Cluster {
         }
     }
 
-    /// Takes note of what an engine says by itself of a partition with several copies.
+    /// Handles a gate event of a replicated partition.
     pub(super) fn heard(self: &Rc<Self>, node: &Rc<Node>, by: NodeRun, event: &GateEvent) {
         let id = event.partition();
         let Some(log) = self.log_of(&id).filter(|log| self.is_copied(*log)) else { return };
@@ -166,7 +169,7 @@ impl Cluster {
         self.report(node, by, id, *epoch, news);
     }
 
-    /// Has the metadata told, as soon as the node reaches it.
+    /// Sends a report to the metadata role as soon as the node can reach it.
     pub(super) fn report(
         self: &Rc<Self>,
         node: &Rc<Node>,
@@ -190,7 +193,7 @@ impl Cluster {
         }));
     }
 
-    /// Tells everything that stands: a leader that is gone may not have acted on it.
+    /// Resends all current reports, because the previous leader may not have acted on them.
     pub(super) fn report_again(&self, node: &Node, by: NodeRun) {
         for (id, (epoch, news)) in &*node.standing.borrow() {
             self.metadata().told(by, *id, *epoch, *news);

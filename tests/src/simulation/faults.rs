@@ -1,4 +1,5 @@
-//! What goes wrong: one fault at a time, drawn by the seed, each counted by name. Knows how to mend everything.
+//! Injects seeded faults one at a time, counts them by name, and heals them all at the end of a
+//! run.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,22 +23,22 @@ use super::metadata::RULES;
 use super::node::Node;
 use super::world::Cluster;
 
-/// How many polls of tasks may pass before a fault that strikes within an instant does.
+/// The maximum number of task polls before a fault that is injected within an instant.
 const POLLS_MAX: u64 = 400;
 
-/// How long frames are on their way once a link is mended.
+/// The frame latency of a healed link.
 const SHORT_DELAY: Range<Duration> = Duration::from_micros(30)..Duration::from_micros(500);
 
-/// The drift of a clock that stands still.
+/// The drift of a stopped clock.
 const STOPPED_PPM: i32 = -1_000_000;
 
-/// How long an operator takes to give an order, or to give it again.
+/// How long an operator takes to issue or repeat a command.
 const OPERATOR_PAUSE: Duration = Duration::from_millis(300);
 
-/// How often each fault was caused, by name.
+/// How often each fault was injected, by name.
 pub type FaultCounts = BTreeMap<&'static str, u64>;
 
-/// Breaks and mends one cluster.
+/// The fault injector of one cluster.
 pub(super) struct Faults<'a> {
     pub(super) runtime: &'a SimulatedRuntime,
     pub(super) cluster: Rc<Cluster>,
@@ -47,7 +48,7 @@ pub(super) struct Faults<'a> {
 }
 
 impl Faults<'_> {
-    /// Causes one fault, or ends one.
+    /// Injects or ends one fault.
     pub(super) fn strike(&mut self) {
         let chosen = self.random.usize(..self.cluster.nodes.len());
         let node = self.cluster.nodes[chosen].clone();
@@ -76,9 +77,10 @@ impl Faults<'_> {
         }
     }
 
-    /// Ends every fault and starts every node; those that stopped for a device error start again.
+    /// Ends every fault and starts every node. Nodes that stopped after a device error are
+    /// restarted.
     pub(super) fn mend(&mut self) {
-        self.cluster.happened("everything is mended".to_owned());
+        self.cluster.happened("all faults end".to_owned());
         self.cluster.is_mended.set(true);
         self.cluster.metadata().set_majority(true);
         self.heal_network();
@@ -89,10 +91,10 @@ impl Faults<'_> {
                 node.machine().group().resume();
             }
             let running = node.running();
-            // Whoever is still opening may have met an error already.
+            // A node that is still opening may already have hit an error.
             let has_stopped = running.is_none_or(|running| {
                 let is_stopped = |status: &PartitionStatus| status.stopped.is_some();
-                // A partition that met an error while it was opened is left alone until the next start.
+                // A partition that failed to open stays offline until the next start.
                 running.engine.partitions().iter().any(is_stopped)
                     || !running.engine.report().set_aside.is_empty()
             });
@@ -115,7 +117,7 @@ impl Faults<'_> {
         node.start(&self.cluster);
     }
 
-    /// Half of the deaths and pauses come in the middle of an instant, between two polls of anybody's tasks.
+    /// Runs `fault` now or, half of the time, between two task polls within an instant.
     fn soon(&mut self, strike: impl FnOnce() + 'static) {
         if self.random.bool() {
             let cluster = self.cluster.clone();
@@ -147,10 +149,10 @@ impl Faults<'_> {
 
     fn pause_or_resume(&mut self, node: &Rc<Node>) {
         if node.is_paused.replace(false) {
-            self.cluster.happened(format!("{} goes on", node.name));
+            self.cluster.happened(format!("{} resumes", node.name));
             return node.machine().group().resume();
         }
-        self.count("pauses", format!("{} stands still", node.name));
+        self.count("pauses", format!("{} is paused", node.name));
         let node = node.clone();
         self.soon(move || {
             node.is_paused.set(true);
@@ -179,11 +181,12 @@ impl Faults<'_> {
         if node.is_cut.replace(false) {
             return self.cluster.happened(format!("{} reaches the metadata again", node.name));
         }
-        self.count("cuts", format!("{} is cut off from the metadata", node.name));
+        self.count("cuts", format!("{} is partitioned from the metadata", node.name));
         node.is_cut.set(true);
     }
 
-    /// Cuts one way or both between two nodes, breaks their connections, or ends all cuts.
+    /// Partitions two nodes in one or both directions, resets their connections, or heals the
+    /// network.
     fn part(&mut self, node: &Node) {
         let other = self.random.usize(..self.cluster.nodes.len());
         let other = self.cluster.nodes[other].clone();
@@ -200,7 +203,7 @@ impl Faults<'_> {
             }
             2 => {
                 network.cut_both(from, to);
-                "is parted from"
+                "is partitioned from"
             }
             _ => {
                 network.reset(from, to);
@@ -210,14 +213,14 @@ impl Faults<'_> {
         self.count("network_faults", format!("{} {what} {}", node.name, other.name));
     }
 
-    /// Makes the way to another node slow, at times so much that its connections are given up.
+    /// Slows the link to another node, sometimes enough for its connections to time out.
     fn delay(&mut self, node: &Node) {
         let others: Vec<_> = self.cluster.nodes.iter().filter(|it| it.name != node.name).collect();
         let other = others[self.random.usize(..others.len())].clone();
         let longest = Duration::from_millis(3 << self.random.u8(..11));
         let (machine, to) = (node.machine(), other.machine().host());
         machine.network().set_delay(machine.host(), to, SHORT_DELAY.start..longest);
-        self.count("delays", format!("{} takes up to {longest:?} to {}", node.name, other.name));
+        self.count("delays", format!("{} has a latency of up to {longest:?} to {}", node.name, other.name));
     }
 
     fn heal_network(&self) {
@@ -229,7 +232,7 @@ impl Faults<'_> {
         network.heal_all();
     }
 
-    /// Backs up, restores or clones the last node, which has the only copy of nothing.
+    /// Backs up, restores or clones the last node, which holds no partition's only replica.
     fn copy_directory(&mut self) {
         let node = self.cluster.nodes.last().expect("there are nodes").clone();
         if let Some(fault) = self.backups.strike(self.runtime, &self.cluster, &node) {
@@ -237,8 +240,9 @@ impl Faults<'_> {
         }
     }
 
-    /// Gives a node an empty disk, if there is one that every partition can do without. It returns
-    /// under its name, or under a new one; then an operator has the old one's copies moved elsewhere.
+    /// Gives a node an empty disk, if every partition can survive that. The node returns under its
+    /// old name or a new one. In the second case, an operator has the old node's replicas
+    /// reassigned.
     fn wipe(&mut self) {
         let cluster = self.cluster.clone();
         let mut known = cluster.nodes.iter().filter_map(|node| Some((node, node.id()?)));
@@ -264,7 +268,7 @@ impl Faults<'_> {
         }));
     }
 
-    /// Takes the majority away, and then the owner of a partition whose successors may elect themselves.
+    /// Takes the majority away, then kills the owner of a `self-elect` partition.
     fn orphan(&mut self) {
         let cluster = self.cluster.clone();
         let mut logs = cluster.logs();
@@ -278,14 +282,14 @@ impl Faults<'_> {
         self.kill(owner);
     }
 
-    /// Another owner, or another set, for a partition with several copies.
+    /// Changes the owner or the replica set of a replicated partition.
     fn disturb_copies(&mut self) {
         let copied: Vec<_> =
             self.cluster.logs().into_iter().filter(|(_, known)| known.is_copied).collect();
         let Some((id, known)) = self.random.choice(&copied).copied() else { return };
         let (partition, expected_epoch) = (grants::listed(id), None);
         let mut nodes: Vec<_> = self.cluster.nodes.iter().filter_map(|node| node.id()).collect();
-        // A set that needs a lost directory cannot settle, and waits for an operator to withdraw it.
+        // A set that needs a lost directory cannot settle until an operator withdraws it.
         nodes.retain(|id| {
             let storage = self.cluster.metadata().view().node(*id).map(|node| node.storage);
             storage.is_some_and(|storage| self.cluster.is_intact(storage))
@@ -303,7 +307,7 @@ impl Faults<'_> {
             }
         };
         if self.cluster.metadata().propose(command).is_ok() {
-            self.count("elections", format!("{} is to have {what}", known.log));
+            self.count("elections", format!("{} is assigned {what}", known.log));
             self.cluster.push_to_all();
         }
     }
@@ -334,7 +338,7 @@ impl Faults<'_> {
             }
             1 => {
                 clock.jump(SimulatedClockKind::Wall, time * 1000);
-                "is ahead"
+                "jumps ahead"
             }
             2 => {
                 clock.jump_wall_back(time * 1000);
@@ -344,20 +348,21 @@ impl Faults<'_> {
                 let drift_ppm = self.random.i32(-5_000..=5_000);
                 clock.set_drift(SimulatedClockKind::Boottime, drift_ppm);
                 clock.set_drift(SimulatedClockKind::MonotonicRaw, drift_ppm);
-                "runs at another rate"
+                "drifts"
             }
         };
         self.count("clock_faults", format!("the clock of {} {what}", node.name));
     }
 
-    /// Stops one lease clock for a while, which must cost no invariant, or both. Half of the time no renewal comes through
-    /// either: only then could the node keep a lease that the others take for over.
+    /// Stops one or both lease clocks for a while. One stopped clock must not break any invariant.
+    /// Half of the time renewals are blocked too, because only then can the node keep a lease that
+    /// the others consider expired.
     fn stop_clocks(&mut self, node: &Rc<Node>) {
         let Some(id) = node.id().filter(|_| !node.has_stopped_clock.replace(true)) else { return };
         let both = [SimulatedClockKind::Boottime, SimulatedClockKind::MonotonicRaw];
         let stopped = [&both[..1], &both[1..], &both[..]][self.random.usize(..3)];
         let time = Duration::from_millis(self.random.u64(1..8_000));
-        self.count("stopped_clocks", format!("{stopped:?} of {} stands for {time:?}", node.name));
+        self.count("stopped_clocks", format!("{stopped:?} of {} stops for {time:?}", node.name));
         let clock = node.machine().clock().clone();
         stopped.iter().for_each(|kind| clock.set_drift(*kind, STOPPED_PPM));
         if stopped == both {
@@ -375,7 +380,7 @@ impl Faults<'_> {
         }));
     }
 
-    /// A new term for some partition, without need.
+    /// Starts an unnecessary new term for a random partition.
     fn elect(&mut self) {
         let partitions: Vec<_> = {
             let metadata = self.cluster.metadata();
@@ -392,7 +397,7 @@ impl Faults<'_> {
     }
 }
 
-/// Whether every set that could commit, or is to, can still be sealed and acknowledge without a node.
+/// Whether every current or pending replica set can still seal and commit without this node.
 pub(super) fn is_spare(cluster: &Cluster, id: NodeId) -> bool {
     let goes_on = |(set, ack_quorum): &ReplicaSet| {
         let left = set.iter().filter(|(node, storage)| *node != id && cluster.is_intact(*storage));

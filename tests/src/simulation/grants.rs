@@ -1,4 +1,4 @@
-//! What the metadata says about ownership, in the engine's words.
+//! Converts ownership information between the metadata's types and the engine's.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use super::metadata::Push;
 
-/// The grant of a push.
+/// Converts a pushed grant.
 pub(super) fn grant_of(view: &GrantView, point: (u64, u64)) -> Grant {
     let start = |start: state::LogPoint| {
         LogPoint::new(Epoch::from_packed(start.epoch.packed()), Offset(start.end))
@@ -46,7 +46,7 @@ fn descriptor_of(view: &GrantView) -> Descriptor {
     }
 }
 
-/// The question for the promise of a partition's term.
+/// Builds the promise request for a partition's term.
 pub(super) fn request_of(view: &GrantView, settings: PartitionSettings) -> PromiseRequest {
     let partition = id_of(view.partition);
     PromiseRequest {
@@ -58,7 +58,7 @@ pub(super) fn request_of(view: &GrantView, settings: PartitionSettings) -> Promi
     }
 }
 
-/// A promise as the metadata hears of it.
+/// Converts a promise to the metadata's type.
 pub(super) fn given(promised: &Promised) -> Promise {
     let Promised { storage, last, .. } = *promised;
     Promise::Given {
@@ -72,7 +72,7 @@ fn name_of(view: &GrantView) -> PartitionName {
     PartitionName { stream, index: id_of(view.partition).index }
 }
 
-/// What is held and not in the push any more.
+/// The held epochs that the push no longer grants.
 pub(super) fn revoked(
     held: &BTreeMap<PartitionId, Epoch>,
     push: &Push,
@@ -86,23 +86,24 @@ pub(super) fn id_and_epoch(view: &GrantView) -> (PartitionId, Epoch) {
     (id_of(view.partition), Epoch::from_packed(view.epoch.packed()))
 }
 
-/// Those who are to be members and are not.
+/// The joining replicas that are not members yet.
 pub(super) fn newcomers(view: &GrantView) -> Vec<Member> {
     let (mut joining, ack_quorum) = view.joining.clone().unwrap_or_default();
     joining.retain(|member| !view.descriptor.replica_set.contains(member));
     set_of(&joining, ack_quorum).members
 }
 
-/// Where the nodes reach each other. One that was wiped keeps its address, at which another answers now.
+/// The replica address of each node. A wiped node keeps its entry, although a different node now
+/// answers at that address.
 pub(super) fn peers_of(view: &state::View) -> BTreeMap<NodeId, SocketAddr> {
-    let address = |node: &state::Node| node.data_address.parse().expect("no host has a name");
+    let address = |node: &state::Node| node.data_address.parse().expect("addresses are numeric");
     view.nodes().map(|node| (node_of(node.id), address(node))).collect()
 }
 
-/// What a node needs to make a partition it is granted.
+/// The spec with which a node creates a granted partition.
 pub(super) fn spec_of(push: &Push, id: PartitionId, settings: PartitionSettings) -> PartitionSpec {
     let grant = push.grants.iter().find(|grant| id_of(grant.partition) == id);
-    PartitionSpec { id, name: name_of(grant.expect("it is in the push")), settings }
+    PartitionSpec { id, name: name_of(grant.expect("the push grants the partition")), settings }
 }
 
 /// The engine's id of a partition.
@@ -115,7 +116,7 @@ pub(super) fn listed(id: PartitionId) -> state::PartitionId {
     state::PartitionId { stream: Uuid::from_u128(id.stream.0), index: id.index.0 }
 }
 
-/// The engine's word for a policy.
+/// Converts a policy to the engine's type.
 pub(super) fn policy_of(policy: state::Policy) -> Policy {
     match policy {
         state::Policy::FailClosed => Policy::FailClosed,

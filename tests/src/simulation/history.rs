@@ -1,6 +1,6 @@
-//! What happened in a run of a cluster: all that the checkers look at.
+//! The history of a cluster run, which is the checkers' only input.
 //!
-//! Only notes what others saw. Instants are true time, which no node knows.
+//! It records only externally observable events. Timestamps are true time, which no node knows.
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -9,30 +9,30 @@ use std::time::Duration;
 use palisade_engine::format::Policy;
 use palisade_engine::id::Epoch;
 
-/// A partition, by the order of creation.
+/// A partition, numbered in order of creation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Log(pub u32);
 
-/// One run of one node on one storage.
+/// One incarnation of a node on one storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeRun {
     /// The node's id.
     pub node: u32,
-    /// Which storage it has: one more after each wipe.
+    /// The ordinal of the node's storage. Each wipe raises it.
     pub storage: u32,
-    /// The run's number.
+    /// The incarnation number.
     pub incarnation: u32,
 }
 
 impl NodeRun {
-    /// The copy that the run serves: it outlives the run and ends with the storage.
+    /// Identifies the replica. A replica outlives the incarnation and ends with the storage.
     #[must_use]
     pub fn copy(self) -> (u32, u32) {
         (self.node, self.storage)
     }
 }
 
-/// A batch, by who sent it and its number: the same bytes wherever it turns up.
+/// Identifies a batch by its client and number. The name determines the batch's bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BatchName {
     /// The client.
@@ -41,106 +41,107 @@ pub struct BatchName {
     pub number: u32,
 }
 
-/// A batch where it was found or acknowledged.
+/// A batch and the offsets at which it was read or acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Placed {
-    /// Which; `None` for bytes that no client ever sent.
+    /// The batch's name, or `None` for bytes that no client sent.
     pub batch: Option<BatchName>,
     /// The offset of its first record.
     pub start: u64,
-    /// Behind its last record.
+    /// The offset after its last record.
     pub end: u64,
     /// The epoch it was appended in.
     pub epoch: Epoch,
 }
 
-/// Behind a log's last entry, ordered as logs are compared.
+/// The epoch and end offset of a log's last entry. Elections compare logs in this order.
 pub type Point = (Epoch, u64);
 
-/// What a read promises.
+/// The guarantee of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReadKind {
-    /// What was committed at some time.
+    /// It returns committed records, which may be stale.
     Committed,
-    /// Everything acknowledged before it began.
+    /// It is linearizable: it sees everything acknowledged before it began.
     Fresh,
 }
 
-/// Batches as one look at a copy found them.
+/// The result of one read from a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Found {
     /// The partition.
     pub log: Log,
-    /// Who answered.
+    /// The node that answered.
     pub by: NodeRun,
-    /// When the look began.
+    /// When the read began.
     pub began: Duration,
-    /// The committed end that the answer named.
+    /// The committed offset in the response.
     pub committed: u64,
-    /// What it held.
+    /// The batches in the response.
     pub batches: Vec<Placed>,
 }
 
-/// One thing that happened.
+/// One event of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// Something was broken or mended, or a node came or went: for people only.
+    /// A free-text note for traces, such as a fault or a node start. The checkers ignore it.
     Happened(String),
-    /// A majority admitted the partition.
+    /// The metadata majority committed the partition's creation.
     Admitted {
-        /// It.
+        /// The partition.
         log: Log,
-        /// At which index of the metadata.
+        /// The metadata index of the commit.
         index: u64,
-        /// What goes on without the majority.
+        /// The partition's policy for a lost majority.
         policy: Policy,
     },
-    /// The metadata as the majority has it in the end.
+    /// The committed metadata at the end of the run.
     Listed {
         /// Every partition in it.
         logs: Vec<Log>,
     },
-    /// A run took up everything up to a point of the metadata.
+    /// A node applied all pushes up to a metadata point.
     Applied {
-        /// Who.
+        /// The node incarnation.
         by: NodeRun,
         /// Lineage and index.
         point: (u64, u64),
     },
-    /// A run took up an epoch and may acknowledge in it.
+    /// A node activated an epoch and may acknowledge in it.
     Owns {
         /// The partition.
         log: Log,
-        /// Who.
+        /// The node incarnation.
         by: NodeRun,
         /// The epoch.
         epoch: Epoch,
-        /// Lineage and index of the push that said so.
+        /// Lineage and index of the push with the grant.
         point: (u64, u64),
     },
-    /// A copy's durable promise, as it answered or as it was found at a start.
+    /// A replica's durable promise, from a promise response or from recovery.
     Promised {
         /// The partition.
         log: Log,
-        /// Who.
+        /// The node incarnation.
         by: NodeRun,
         /// The promise.
         epoch: Epoch,
     },
-    /// Enough promises were gathered that nothing below `epoch` can commit again, unless the winner has it.
+    /// A seal quorum has promised `epoch`. No entry of a lower epoch can commit unless the winning
+    /// log has it.
     Sealed {
         /// The partition.
         log: Log,
-        /// What was promised.
+        /// The promised epoch.
         epoch: Epoch,
         /// The highest log among the answers.
         winner: Point,
     },
-    /// A client handed a batch to a node.
+    /// A client sent a batch to a node.
     Asked {
         /// The partition.
         log: Log,
-        /// To whom.
+        /// The receiving node.
         of: NodeRun,
         /// The batch.
         batch: BatchName,
@@ -149,74 +150,74 @@ pub enum Event {
     Acknowledged {
         /// The partition.
         log: Log,
-        /// Who.
+        /// The node incarnation.
         by: NodeRun,
-        /// Where it lies.
+        /// The batch and its offsets.
         placed: Placed,
         /// The offset the client asked for, if it did.
         expected: Option<u64>,
     },
     /// A read was answered.
     Read {
-        /// What it promises.
+        /// The read's guarantee.
         kind: ReadKind,
         /// The answer.
         found: Found,
     },
-    /// The whole log of an owner, or of a copy in the end.
+    /// The whole log of an owner, or of a replica at the end of the run.
     Whole {
-        /// The epoch it is the owner of, or the last one of the copy.
+        /// The owner's epoch, or the replica's last epoch.
         epoch: Epoch,
         /// Its log start.
         log_start: u64,
-        /// What it holds.
+        /// The log's batches.
         found: Found,
     },
-    /// A trim was asked for.
+    /// A client requested a trim.
     TrimAsked {
         /// The partition.
         log: Log,
-        /// Up to where.
+        /// The requested log start.
         to: u64,
     },
-    /// An epoch was given back.
+    /// An owner released its epoch.
     Released {
         /// The partition.
         log: Log,
-        /// Who.
+        /// The node incarnation.
         by: NodeRun,
         /// The epoch.
         epoch: Epoch,
     },
-    /// A copy is known to have met a device error.
+    /// A replica is known to have stopped after a device error.
     Stopped {
         /// The partition.
         log: Log,
-        /// Whose copy.
+        /// The replica's node.
         by: NodeRun,
     },
-    /// Several runs would serve a partition at this instant.
+    /// Several nodes would serve a partition at this instant.
     Rivals {
         /// The partition.
         log: Log,
-        /// Those that would.
+        /// Those nodes and their epochs.
         owners: Vec<(NodeRun, Epoch)>,
     },
-    /// Both lease clocks of a node stand still from now on: their drift is outside the bound.
+    /// Both lease clocks of a node stop, so their drift exceeds the assumed bound.
     ClocksStand {
         /// The node's id.
         node: u32,
-        /// When they run again, and the last lease that was counted by them meanwhile is over.
+        /// When the clocks run again and the last lease that they measured has expired.
         until: Duration,
     },
-    /// A copy was asked to cut below its committed end.
+    /// A replica was asked to truncate below its committed offset.
     Halted {
         /// The partition.
         log: Log,
-        /// Whose copy.
+        /// The replica's node.
         by: NodeRun,
     },
-    /// Everything was mended, and still a client got no answer in time, or a member lacks what is committed.
+    /// After all faults ended, a client still timed out or a member still lacks committed records.
     Unserved {
         /// The partition.
         log: Log,
@@ -230,7 +231,7 @@ pub enum Event {
 pub struct Entry {
     /// True time since the run began.
     pub at: Duration,
-    /// What.
+    /// The event.
     pub event: Event,
 }
 
@@ -241,7 +242,7 @@ pub struct History {
 }
 
 impl History {
-    /// Adds what happened `at` some instant, not before the last one.
+    /// Records an event. `at` must not precede the previous event.
     ///
     /// # Panics
     ///
@@ -257,10 +258,10 @@ impl History {
         &self.entries
     }
 
-    /// A number that two equal histories share, on every machine.
+    /// A hash of the history that is the same on every machine.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
-        // `DefaultHasher::new` has fixed keys; only `RandomState` draws some.
+        // `DefaultHasher::new` has fixed keys. Only `RandomState` randomises them.
         let mut hasher = DefaultHasher::new();
         self.hash(&mut hasher);
         hasher.finish()
@@ -268,7 +269,7 @@ impl History {
 }
 
 impl Event {
-    /// The partition it is about.
+    /// The partition that the event concerns, if any.
     #[must_use]
     pub fn log(&self) -> Option<Log> {
         match self {
@@ -341,7 +342,7 @@ impl fmt::Display for Event {
         match self {
             Event::Happened(what) => f.write_str(what),
             Event::Admitted { log, index, policy } => {
-                write!(f, "{log} is admitted at index {index}, {policy:?}")
+                write!(f, "{log} is created at index {index}, {policy:?}")
             }
             Event::Listed { logs } => write!(f, "the metadata has {} partitions", logs.len()),
             Event::Applied { by, point } => write!(f, "{by} has applied {}.{}", point.0, point.1),
@@ -362,14 +363,14 @@ impl fmt::Display for Event {
             Event::Whole { epoch, log_start, found } => {
                 write!(f, "the log of {} in {epoch}, from {log_start}: {found}", found.by)
             }
-            Event::TrimAsked { log, to } => write!(f, "{log} is to be trimmed to {to}"),
+            Event::TrimAsked { log, to } => write!(f, "a client asks to trim {log} to {to}"),
             Event::Released { log, by, epoch } => write!(f, "{by} releases {log} in {epoch}"),
             Event::Stopped { log, by } => write!(f, "{log} has stopped on {by}"),
             Event::Rivals { log, owners } => write!(f, "{log} would be served by {owners:?}"),
             Event::ClocksStand { node, until } => {
-                write!(f, "the leases of n{node} may last too long until {until:?}")
+                write!(f, "the leases of n{node} may overrun until {until:?}")
             }
-            Event::Halted { log, by } => write!(f, "{by} is asked to cut {log} below committed"),
+            Event::Halted { log, by } => write!(f, "{by} is asked to truncate {log} below its committed offset"),
             Event::Unserved { log, last } => write!(f, "{log} is not served again: {last}"),
         }
     }

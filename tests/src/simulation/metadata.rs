@@ -1,7 +1,7 @@
-//! Stands in for the voters: the real state machine and the real lease table, without Raft between them.
+//! A stand-in for the voters: the real state machine and lease table, without Raft.
 //!
-//! A majority admits every change in one history. What is simulated is who believes to lead it: a deposed leader keeps
-//! the view it had and goes on pushing it.
+//! All changes commit in one sequence. Only leadership is simulated: a deposed leader keeps its
+//! last view and continues to push it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -31,7 +31,7 @@ pub(super) const RULES: LeaseRules = LeaseRules {
     tick_gap_max: Duration::from_secs(1),
 };
 
-/// What the elector waits for, as a voter has it by default.
+/// The elector's timeouts, equal to a voter's defaults.
 fn elector_rules() -> ElectorRules {
     ElectorRules {
         reconnect: Duration::from_millis(100),
@@ -42,13 +42,14 @@ fn elector_rules() -> ElectorRules {
     }
 }
 
-/// How far the voters' clocks may be off, in millionths: within the bound the lease rules assume.
+/// The maximum drift of the voters' clocks, in ppm. It is within the bound that the lease rules
+/// assume.
 const DRIFT_PPM_MAX: i32 = 5_000;
 
-/// How many deposed leaders go on pushing.
+/// How many deposed leaders keep pushing.
 const DEPOSED_MAX: usize = 2;
 
-/// Everything one node is granted, as of one point of the metadata.
+/// All grants of one node at one metadata point.
 #[derive(Clone, Debug)]
 pub(super) struct Push {
     /// The node.
@@ -57,30 +58,30 @@ pub(super) struct Push {
     pub(super) point: (u64, u64),
     /// All its grants.
     pub(super) grants: Vec<GrantView>,
-    /// Where all nodes are.
+    /// The replica addresses of all nodes.
     pub(super) peers: BTreeMap<id::NodeId, SocketAddr>,
 }
 
-/// One voter that leads, or believes to.
+/// A voter that is the leader, or believes that it is.
 #[derive(Debug)]
 struct Leader {
-    /// As far as it has applied the log.
+    /// The state that it has applied.
     view: View,
     leases: LeaseTable,
     clock: SimulatedClock,
 }
 
-/// The metadata role as nodes and clients meet it.
+/// The metadata role as nodes and clients see it.
 #[derive(Debug)]
 pub(super) struct Metadata {
-    /// The last one leads. Those before it were deposed and do not know it.
+    /// The last one is the leader. The others were deposed and do not know it.
     leaders: Vec<Leader>,
-    /// The present leader's.
+    /// The current leader's elector.
     elector: Elector,
     terms: u64,
     operations: u128,
     has_majority: bool,
-    /// The latest run of each node that has a session.
+    /// The latest incarnation of each node that has a session.
     sessions: BTreeMap<NodeId, u64>,
 }
 
@@ -101,7 +102,7 @@ impl Metadata {
         metadata
     }
 
-    /// Deposes the leader, which learns nothing of it, and has the next one count every lease anew.
+    /// Deposes the leader without telling it. The new leader restarts the timer of every lease.
     pub(super) fn change_leader(&mut self, runtime: &SimulatedRuntime) {
         let clock = SimulatedClock::new(runtime);
         let drift_ppm = runtime.fork_random().i32(-DRIFT_PPM_MAX..=DRIFT_PPM_MAX);
@@ -121,7 +122,7 @@ impl Metadata {
         self.elector.reset();
     }
 
-    /// Takes the majority away, or gives it back.
+    /// Makes the majority available or unavailable.
     pub(super) fn set_majority(&mut self, has_majority: bool) {
         self.has_majority = has_majority;
     }
@@ -130,12 +131,12 @@ impl Metadata {
         self.has_majority
     }
 
-    /// What the majority has admitted.
+    /// The committed state.
     pub(super) fn view(&self) -> &View {
         &self.leader().view
     }
 
-    /// Has the majority admit a change.
+    /// Commits a change, if there is a majority.
     pub(super) fn propose(&mut self, command: Command) -> Result<Done, Refusal> {
         if !self.has_majority {
             return Err(Refusal::NoMajority);
@@ -155,24 +156,24 @@ impl Metadata {
         result_of(view.apply_directory(view.index + 1, command))
     }
 
-    /// What any voter can tell of a command from its own state, with or without a majority.
+    /// Evaluates a command without committing it, as any voter can, even without a majority.
     pub(super) fn dry_run(&self, command: &DirectoryCommand) -> Result<Done, Refusal> {
         result_of(self.view().clone().apply_directory(self.view().index + 1, command))
     }
 
-    /// Commits the stamp of a run that has a session, and returns whether it did.
+    /// Commits the stamp of a node that has a session. Returns whether it was committed.
     pub(super) fn note_stamp(&mut self, by: NodeRun, stamp: Stamp) -> bool {
         let (node, incarnation) = (NodeId(by.node), u64::from(by.incarnation));
         let command = DirectoryCommand::NoteStamps(vec![(node, incarnation, stamp)]);
         self.sessions.get(&node) == Some(&incarnation) && self.propose_directory(&command).is_ok()
     }
 
-    /// Begins a session of a run, which is registered by it.
+    /// Registers a node incarnation and opens its session.
     pub(super) fn register(&mut self, command: &DirectoryCommand) -> Result<NodeId, Refusal> {
         let Done::NodeRegistered { node, .. } = self.propose_directory(command)? else {
             unreachable!("a registration answers with the node");
         };
-        let incarnation = self.view().node(node).expect("it has registered").incarnation;
+        let incarnation = self.view().node(node).expect("the node has registered").incarnation;
         self.sessions.insert(node, incarnation);
         let run = Run { node: node.0, incarnation };
         let leader = self.leader_mut();
@@ -182,23 +183,23 @@ impl Metadata {
         Ok(node)
     }
 
-    /// Takes note that a process ended: its connection closes.
+    /// Records that a node's connection closed because its process ended.
     pub(super) fn disconnect(&mut self, by: NodeRun) {
         let now = reading(&self.leader().clock);
         self.elector.disconnect(run_of(by), now);
     }
 
-    /// What is to be done about elections now.
+    /// Runs the elector and returns its decisions.
     pub(super) fn look(&mut self) -> Decisions {
         if !self.has_majority {
             return Decisions::default();
         }
-        let leader = self.leaders.last().expect("there always is one");
+        let leader = self.leaders.last().expect("there is always a leader");
         let now = reading(&leader.clock);
         self.elector.look(&leader.view, &leader.leases.silent(now), now)
     }
 
-    /// Takes the answer of a node to the question for a promise.
+    /// Passes a node's promise response to the elector.
     pub(super) fn answered(
         &mut self,
         by: NodeRun,
@@ -210,7 +211,8 @@ impl Metadata {
         self.elector.answer(run_of(by), partition, term, promise, now);
     }
 
-    /// Takes what a node says of an epoch. A run that has not registered has no session to say it in.
+    /// Passes a node's report on an epoch to the elector. An unregistered incarnation has no
+    /// session, so its reports are dropped.
     pub(super) fn told(&mut self, by: NodeRun, id: PartitionId, epoch: Epoch, news: News) {
         let known = self.view().node(NodeId(by.node));
         if known.is_none_or(|node| node.incarnation < u64::from(by.incarnation)) {
@@ -220,17 +222,18 @@ impl Metadata {
         self.elector.tell(run_of(by), grants::listed(id), epoch, news);
     }
 
-    /// Takes what the owner of a grant says of the copies that follow it.
+    /// Passes an owner's list of following replicas to the elector.
     pub(super) fn follow(&mut self, grant: &GrantView, following: BTreeSet<NodeId>) {
         self.elector.follow(grant.partition, grant.epoch, following);
     }
 
-    /// Lineage and index of what the majority has admitted.
+    /// Lineage and index of the committed state.
     pub(super) fn point(&self) -> (u64, u64) {
         (self.view().lineage, self.view().index)
     }
 
-    /// Answers a renewal with the point its lease depends on. A majority confirms the leader first.
+    /// Renews a lease and returns the metadata point that it depends on. A majority must confirm
+    /// the leader first.
     pub(super) fn renew(&mut self, run: Run) -> Result<(u64, u64), NotRenewed> {
         if !self.has_majority {
             return Err(NotRenewed::NotLeading);
@@ -240,7 +243,8 @@ impl Metadata {
         Ok((leader.view.lineage, leader.view.index))
     }
 
-    /// Looks at every lease, and has runs declared gone whose lease has ended for certain. Returns them.
+    /// Checks every lease, declares the incarnations gone whose lease has certainly expired, and
+    /// returns them.
     pub(super) fn tick(&mut self) -> Vec<Run> {
         if !self.has_majority {
             return Vec::new();
@@ -250,7 +254,7 @@ impl Metadata {
         let gone = leader.leases.tick(now, now).gone;
         for run in &gone {
             let (node, incarnation) = (NodeId(run.node), run.incarnation);
-            // A later run may have registered meanwhile: then nothing is to be said.
+            // The command is refused if a later incarnation has registered, which is fine.
             let _ = self.propose(Command::NodeGone { node, incarnation });
             self.leader_mut().leases.forget(*run);
             self.sessions.remove(&node);
@@ -258,23 +262,23 @@ impl Metadata {
         gone
     }
 
-    /// What the leader pushes to a node that has a session with it.
+    /// The leader's push for a node, if the node has a session.
     pub(super) fn push_for(&self, node: NodeId) -> Option<Push> {
         self.sessions.contains_key(&node).then(|| push_of(&self.leader().view, node))
     }
 
-    /// What a deposed leader, if there is one, still pushes.
+    /// The stale push of a deposed leader, if there is one.
     pub(super) fn stale_push_for(&self, node: NodeId) -> Option<Push> {
         let (_, deposed) = self.leaders.split_last()?;
         deposed.first().map(|leader| push_of(&leader.view, node))
     }
 
     fn leader(&self) -> &Leader {
-        self.leaders.last().expect("there always is one")
+        self.leaders.last().expect("there is always a leader")
     }
 
     fn leader_mut(&mut self) -> &mut Leader {
-        self.leaders.last_mut().expect("there always is one")
+        self.leaders.last_mut().expect("there is always a leader")
     }
 }
 

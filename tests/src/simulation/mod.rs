@@ -1,6 +1,8 @@
-//! A cluster in virtual time: real engines and the real metadata state machine under faults, judged by its history.
+//! A deterministic cluster simulation: real engines and the real metadata state machine run under
+//! faults in virtual time.
 //!
-//! Everything follows from the seed. [`simulate`] runs one; [`checkers`] say what was broken, [`story`] how it came to it.
+//! The seed determines the whole run. [`simulate`] runs one seed, the [`checkers`] find violations
+//! in its history, and [`trace`] lists the events that led to each.
 
 mod backups;
 pub mod checkers;

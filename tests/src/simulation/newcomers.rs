@@ -1,4 +1,5 @@
-//! Has an owner bring up the copies that are to become members, and tells the metadata who follows (`PROTOCOL.md` 21).
+//! Makes an owner catch up its learners and report the following replicas to the metadata role
+//! (`PROTOCOL.md` 21).
 
 use std::time::Duration;
 
@@ -8,11 +9,11 @@ use palisade_sidecar::state::{self, GrantView};
 use super::grants;
 use super::node::Agent;
 
-/// How often an owner looks how far they have come.
+/// How often an owner checks its learners' progress.
 const LOOK: Duration = Duration::from_millis(300);
 
 impl Agent {
-    /// Looks after what this node is granted for as long as the run lasts.
+    /// Periodically updates the learners of every replicated partition granted to this node.
     pub(super) async fn bring_up(self, engine: Engine) {
         loop {
             self.runtime.sleep(LOOK).await;
@@ -23,7 +24,7 @@ impl Agent {
         }
     }
 
-    /// Also where there are none: the change may have been taken back.
+    /// Sets the learners even if there are none, because the change may have been withdrawn.
     async fn name_learners(&self, engine: &Engine, grant: &GrantView) {
         let (id, epoch) = grants::id_and_epoch(grant);
         let copies = engine.gate().set_learners(id, epoch, grants::newcomers(grant)).await;

@@ -1,6 +1,6 @@
-//! One node: a machine with the real engine, and a small agent between it and the metadata.
+//! One node: a machine with the real engine, and a small agent that connects it to the metadata.
 //!
-//! The agent runs in the machine's process: it is paused and killed with the engine.
+//! The agent runs in the machine's process, so it is paused and killed with the engine.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
@@ -30,7 +30,7 @@ const REPLICA_PORT: u16 = 7_003;
 /// The memory of one shard.
 const ARENA_BYTES: usize = 8 << 20;
 
-/// Small, so that a short run rolls.
+/// Small, so that segments roll in a short run.
 const SEGMENT_BYTES: u64 = 64 << 10;
 
 /// How often a lease is renewed.
@@ -42,29 +42,30 @@ const GENERATION: Duration = Duration::from_secs(1);
 /// How long to wait before the next attempt to reach the metadata.
 const RETRY: Duration = Duration::from_millis(300);
 
-/// A machine of the cluster; it outlives the runs on it.
+/// A machine of the cluster. It outlives its incarnations.
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) name: String,
     host: IpAddr,
     directory: RefCell<Directory>,
-    /// The age of each storage id when the metadata last took a stamp of it.
+    /// The age of each storage when the metadata last recorded its stamp.
     noted: RefCell<BTreeMap<u32, u64>>,
-    /// The number of its last storage id, and of its last name.
+    /// The ordinals of the node's latest storage id and latest name.
     storage_last: Cell<u32>,
     name_last: Cell<u32>,
-    /// Known once it has registered; kept until it is wiped.
+    /// Set at registration, and cleared by a wipe.
     id: Cell<Option<state::NodeId>>,
-    /// No backup takes it back: the real node is given a higher one when it registers.
+    /// A restore does not roll this back, because a real node gets a higher incarnation when it
+    /// registers.
     incarnation: Cell<u32>,
     running: RefCell<Option<Running>>,
-    /// What this run has said of its partitions.
+    /// This incarnation's latest report on each partition.
     pub(super) standing: RefCell<Standing>,
-    /// Nothing passes between it and the metadata.
+    /// Whether the node is partitioned from the metadata role.
     pub(super) is_cut: Cell<bool>,
     pub(super) is_paused: Cell<bool>,
     pub(super) has_stopped_clock: Cell<bool>,
-    /// Whether a process runs, ready or not.
+    /// Whether a process is running, even if it is not ready.
     pub(super) is_up: Cell<bool>,
 }
 
@@ -108,12 +109,12 @@ impl Node {
         self.directory.borrow()
     }
 
-    /// Gives a node whose process has ended another directory, and returns the one that it had.
+    /// Replaces the directory of a stopped node, and returns the old one.
     pub(super) fn replace_directory(&self, directory: Directory) -> Directory {
         self.directory.replace(directory)
     }
 
-    /// Whether the metadata has a later stamp of a copy's storage id than the copy itself.
+    /// Whether the metadata has a later stamp for a copy's storage id than the copy does.
     pub(super) fn has_outlived(&self, copy: &Directory) -> bool {
         self.noted.borrow().get(&copy.storage).is_some_and(|noted| *noted > copy.age)
     }
@@ -133,13 +134,13 @@ impl Node {
         self.running.borrow().clone()
     }
 
-    /// Starts the next run.
+    /// Starts the next incarnation.
     pub(super) fn start(self: &Rc<Node>, cluster: &Rc<Cluster>) {
         self.incarnation.set(self.incarnation.get() + 1);
         self.directory.borrow_mut().begin(self.incarnation.get());
         self.is_up.set(true);
         let machine = self.machine();
-        // Boots a machine that lost power; the shards of the process come with their own environments.
+        // This also boots a machine that lost power. Each shard gets its own environment.
         let environments = vec![machine.environment(ARENA_BYTES)];
         let group = machine.group();
         let (node, cluster) = (self.clone(), cluster.clone());
@@ -157,14 +158,15 @@ impl Node {
             match Engine::open_on(environments, config).await {
                 Ok(engine) => agent.run(id, engine).await,
                 Err(error) => {
-                    cluster.happened(format!("{} does not open: {error}", node.name));
+                    cluster.happened(format!("{} fails to open: {error}", node.name));
                     node.is_up.set(false);
                 }
             }
         }));
     }
 
-    /// Takes note that the process is no more; the caller ends it. Returns which run it was, if it had come so far.
+    /// Records that the caller has ended the process. Returns the incarnation, if its engine was
+    /// open.
     pub(super) fn ended(&self) -> Option<NodeRun> {
         self.is_up.set(false);
         self.is_paused.set(false);
@@ -173,8 +175,7 @@ impl Node {
         running.map(|running| running.run)
     }
 
-    /// Puts an empty machine in the place of one whose process has ended. Under a new name it is
-    /// given a new id.
+    /// Replaces a stopped node's machine with an empty one. A node with a new name gets a new id.
     pub(super) fn wipe(&self, runtime: &SimulatedRuntime, keeps_name: bool) {
         let empty = SimulatedMachine::new(runtime, self.machine().network(), self.host);
         self.replace_directory(Directory::empty(empty, self.next_storage()));
@@ -182,10 +183,10 @@ impl Node {
         self.id.set(None);
     }
 
-    /// Hands a push to the run that is there now.
+    /// Delivers a push to the current incarnation.
     pub(super) fn push(&self, push: Push) {
         if let Some(running) = &*self.running.borrow() {
-            // A run that is ending listens no more.
+            // An incarnation that is shutting down no longer receives.
             let _ = running.inbox.send(push);
         }
     }
@@ -194,12 +195,12 @@ impl Node {
         self.id.get()
     }
 
-    /// Where the node takes the connections of other replicas.
+    /// The address on which the node accepts replica connections.
     pub(super) fn replica_address(&self) -> SocketAddr {
         SocketAddr::new(self.host, REPLICA_PORT)
     }
 
-    /// The id of its storage, as replica sets name it.
+    /// The storage id by which replica sets refer to the node's directory.
     pub(super) fn storage_id(&self) -> state::StorageId {
         self.directory().history.storage()
     }
@@ -236,7 +237,7 @@ impl Node {
     }
 }
 
-/// What stands between the engine and the metadata in one run.
+/// Connects the engine to the metadata role for one incarnation.
 #[derive(Clone, Debug)]
 pub(super) struct Agent {
     pub(super) node: Rc<Node>,
@@ -244,13 +245,13 @@ pub(super) struct Agent {
     pub(super) runtime: Rc<dyn Runtime>,
     /// When a renewal was last answered, in true time.
     pub(super) renewed: Rc<Cell<Duration>>,
-    /// What the last push that was taken up grants.
+    /// The grants of the last applied push.
     pub(super) granted: Rc<RefCell<Vec<GrantView>>>,
 }
 
 impl Agent {
-    /// Has an old copy ask a voter before its engine opens. It waits for one: a copy that reaches no
-    /// process that remembers better cannot be detected.
+    /// Makes a stale copy check with a voter before its engine opens. It waits until it reaches
+    /// one, because a copy that reaches no witness cannot be detected.
     async fn check_old_copy(&self) {
         while self.node.directory().is_old_copy {
             self.cluster.travel().await;
@@ -261,16 +262,16 @@ impl Agent {
             let verdict = self.cluster.metadata().dry_run(&self.node.register_command());
             assert!(
                 matches!(verdict, Err(Refusal::DirectoryBehind { .. })),
-                "an old copy: {verdict:?}"
+                "a stale copy: {verdict:?}"
             );
             let storage = self.node.next_storage();
             self.node.directory.borrow_mut().renew(storage);
             self.cluster
-                .happened(format!("{} is behind and takes storage {storage}", self.node.name));
+                .happened(format!("{} has a stale directory and takes storage {storage}", self.node.name));
         }
     }
 
-    /// Advances the directory's generation for ever, and tells the metadata.
+    /// Periodically advances the directory's generation and reports the stamp to the metadata.
     async fn advance(self, run: NodeRun) {
         loop {
             self.runtime.sleep(GENERATION).await;
@@ -283,7 +284,7 @@ impl Agent {
         }
     }
 
-    /// The node's id: remembered, or given by its first registration.
+    /// Returns the node's id, and registers first if the node has none.
     async fn first_registration(&self) -> state::NodeId {
         if let Some(id) = self.node.id() {
             return id;
@@ -317,7 +318,7 @@ impl Agent {
         let (inbox, pushes) = unbounded_channel();
         self.cluster.happened(format!("{} is up as {run}", self.node.name));
         for set_aside in &engine.report().set_aside {
-            self.cluster.happened(format!("{run} has set aside {set_aside:?}"));
+            self.cluster.happened(format!("{run} has an offline partition: {set_aside:?}"));
         }
         for status in engine.partitions() {
             let Some(log) = self.cluster.log_of(&status.id) else { continue };
@@ -338,11 +339,11 @@ impl Agent {
         Applier { node, cluster, runtime, granted, run, engine }.follow(pushes).await;
     }
 
-    /// Lets the other nodes in, says where they are, and hands on what the engine says by itself.
+    /// Listens for replica connections, sets the peers' addresses, and forwards gate events.
     async fn meet_replicas(&self, run: NodeRun, engine: &Engine) {
         let address = self.node.replica_address();
         if let Err(error) = engine.listen_for_replicas(address).await {
-            self.cluster.happened(format!("{run} takes no replicas: {error}"));
+            self.cluster.happened(format!("{run} cannot listen for replicas: {error}"));
         }
         engine.gate().set_peers(grants::peers_of(self.cluster.metadata().view()));
         let (node, cluster, events) =
@@ -354,7 +355,8 @@ impl Agent {
         }));
     }
 
-    /// Renews the lease for ever, each time by a message of its own: answers may overtake each other.
+    /// Renews the lease periodically. Each renewal is a separate task, so responses can be
+    /// reordered.
     async fn renew(&self, run: NodeRun, engine: &Engine) {
         loop {
             let (agent, engine) = (self.clone(), engine.clone());
@@ -364,7 +366,7 @@ impl Agent {
     }
 
     async fn renew_once(&self, run: NodeRun, engine: &Engine) {
-        // Before the request is sent: the lease counts from here.
+        // The lease counts from before the request is sent.
         let sent = engine.clock().now();
         self.cluster.travel().await;
         if self.node.is_cut.get() {
@@ -386,7 +388,7 @@ impl Agent {
     }
 }
 
-/// Takes up what pushes say, in their order.
+/// Applies pushes in metadata order.
 struct Applier {
     node: Rc<Node>,
     cluster: Rc<Cluster>,
@@ -402,7 +404,7 @@ impl Applier {
         let mut held: BTreeMap<PartitionId, Epoch> = BTreeMap::new();
         while let Some(push) = pushes.recv().await {
             let is_late = push.point < applied;
-            // Nodes only come.
+            // Nodes are only ever added.
             if push.peers.len() > peers {
                 peers = push.peers.len();
                 self.engine.gate().set_peers(push.peers.clone());
@@ -412,8 +414,9 @@ impl Applier {
                     self.revoke(id, epoch).await;
                 }
             }
-            // What comes late is handed to the engine as well: its own order must refuse it. That is by partition, so
-            // it cannot where the newer grant never came to it.
+            // Late grants are passed to the engine too, to test that it rejects them. The engine
+            // orders grants per partition, so it cannot reject one if it never received the newer
+            // grant.
             let is_owed = |id: PartitionId| {
                 let is_granted = |it: &GrantView| grants::id_of(it.partition) == id;
                 !held.contains_key(&id) && self.granted.borrow().iter().any(is_granted)
@@ -447,20 +450,20 @@ impl Applier {
         if revoked.is_ok() {
             self.cluster.note(Event::Released { log, by: self.run, epoch });
         }
-        // Whoever does not own the epoch acknowledges nothing in it either.
+        // A node that does not own the epoch cannot acknowledge in it, so it counts as released.
         if matches!(revoked, Ok(_) | Err(GrantError::NotOwner { .. })) {
             self.cluster.report(&self.node, self.run, id, epoch, News::Released);
         }
     }
 
-    /// Returns whether the grant needs no second offer.
+    /// Applies a grant. Returns false if the grant must be offered again.
     async fn take_up(&self, push: &Push, grant: &palisade_engine::partition::Grant) -> bool {
         let id = grant.partition;
-        let log = self.cluster.log_of(&id).expect("granted partitions were admitted");
+        let log = self.cluster.log_of(&id).expect("granted partitions exist in the metadata");
         if self.engine.partition(&id).is_none() {
             let spec = grants::spec_of(push, id, self.engine.config().settings);
             if let Err(error) = self.engine.create_partition(spec).await {
-                self.cluster.refused(log, format!("{} cannot create it: {error}", self.run));
+                self.cluster.refused(log, format!("{} cannot create the partition: {error}", self.run));
                 return false;
             }
         }
@@ -468,7 +471,7 @@ impl Applier {
             let by = self.run;
             match self.engine.gate().grant(grant.clone()).await {
                 Ok(outcome) => {
-                    // With several copies it begins later, and an event says when.
+                    // A replicated partition becomes ready later, and a gate event reports that.
                     if !outcome.repeated && outcome.ready {
                         let epoch = outcome.epoch;
                         self.cluster.note(Event::Owns { log, by, epoch, point: push.point });

@@ -1,4 +1,4 @@
-//! One run: a cluster starts, clients work while faults strike, everything is mended, and the history is judged.
+//! One run: start a cluster, run clients under faults, heal everything, and check the history.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,7 +22,7 @@ use super::world::{Cluster, KnownLog};
 
 const NODES: u8 = 3;
 
-/// How many partitions have a copy on every node, unless somebody asks for another number.
+/// The default number of partitions that are replicated on every node.
 pub const COPIED: u32 = 4;
 
 /// The streams that get those partitions in turn.
@@ -32,49 +32,50 @@ const COPIED_STREAMS: [(&str, Policy); 3] = [
     ("copied-settled", Policy::ServeSettled),
 ];
 
-/// How many faults strike in a run.
+/// The number of faults in a run.
 const STRIKES: std::ops::Range<u32> = 15..45;
 
-/// What passes between two of them, in milliseconds.
+/// The time between two faults, in milliseconds.
 const BETWEEN_STRIKES_MS: std::ops::Range<u64> = 5..900;
 
-/// Once everything works, clients must have their answers within this time.
+/// After all faults end, clients must get their responses within this time.
 const SETTLING: Duration = Duration::from_secs(90);
 
-/// How often the metadata looks at leases and pushes again to everybody.
+/// How often the metadata checks leases. Every few ticks it also pushes to all nodes.
 const METADATA_TICK: Duration = Duration::from_millis(100);
 const PUSH_EVERY_TICKS: u32 = 8;
 
-/// How often somebody looks for rivals.
+/// How often the simulation checks for concurrent owners.
 const LOOK: Duration = Duration::from_millis(25);
 
-/// What came out of one run.
+/// The result of one run.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     /// The seed.
     pub seed: u64,
-    /// How much time passed in it.
+    /// The virtual duration of the run.
     pub virtual_time: Duration,
-    /// What clients asked for.
+    /// The number of client requests.
     pub operations: u64,
-    /// The faults it went through.
+    /// The injected faults.
     pub faults: FaultCounts,
-    /// What they brought about.
+    /// The rare paths that the run reached.
     pub reached: Reached,
-    /// What was broken, each with its story.
+    /// Each violation with its trace.
     pub failures: Vec<(String, Vec<String>)>,
-    /// Two runs of a seed have the same.
+    /// A hash that is equal for two runs of the same seed.
     pub fingerprint: u64,
 }
 
-/// How often runs came to what faults only make likely: where it never happens, nothing about it was checked.
+/// How often runs reached the paths that faults only make likely. A count of zero means that the
+/// path was not tested.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Reached {
-    /// Epochs in which a successor that elected itself came to serve.
+    /// Epochs in which a self-elected successor served.
     pub self_elections: usize,
-    /// Fresh reads that were answered of partitions with several copies.
+    /// Linearizable reads that replicated partitions answered.
     pub fresh_reads: usize,
-    /// Copies on wiped or restored disks that are members in the end.
+    /// Replicas on wiped or restored disks that are members at the end of the run.
     pub replaced_copies: usize,
 }
 
@@ -111,14 +112,14 @@ impl Reached {
     }
 }
 
-/// Runs one seed, with so many partitions that have a copy on every node beside those that have one. A panic of the code
-/// under test is a failure like any other.
+/// Runs one seed with `copied` replicated partitions, in addition to the unreplicated ones. A panic
+/// in the code under test counts as a failure.
 #[must_use]
 pub fn simulate(seed: u64, copied: u32) -> Outcome {
     catch_unwind(AssertUnwindSafe(|| run(seed, copied))).unwrap_or_else(|panic| {
         let what = panic.downcast_ref::<String>().cloned();
         let what = what.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        let what = what.unwrap_or_else(|| "a panic without words".to_owned());
+        let what = what.unwrap_or_else(|| "a panic without a message".to_owned());
         Outcome { seed, failures: vec![(what, Vec::new())], ..Outcome::default() }
     })
 }
@@ -155,17 +156,18 @@ fn failure(history: &History, violation: &Violation) -> (String, Vec<String>) {
     (violation.to_string(), story::tell(history, violation))
 }
 
-/// Brings the nodes up, creates the streams, and sets clients to work.
+/// Starts the nodes, creates the streams, and spawns the clients.
 fn start(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>, copied: u32) {
     spawn_metadata(cluster);
     let create = |name, partitions, policy, replicas| {
         let is_created = cluster.create_stream(name, partitions, policy, replicas);
-        assert!(is_created, "nothing is broken yet");
+        assert!(is_created, "no fault has been injected yet");
     };
-    // One after the other, so that the ids they are given are their numbers.
+    // Start the nodes in sequence, so that each node's id equals its number.
     for (number, node) in (1..).zip(&cluster.nodes) {
         if number == NODES {
-            // The last one has the only copy of nothing, so it can be wiped.
+            // Create these before the last node starts. It then holds no sole replica and can be
+            // wiped.
             create("closed", 2, Policy::FailClosed, 1);
             create("settled", 2, Policy::ServeSettled, 1);
         }
@@ -224,7 +226,8 @@ fn spawn_readers(cluster: &Rc<Cluster>, known: KnownLog) {
     cluster.outside.spawn(Box::pin(clients::trim(cluster.clone(), known.log, random)));
 }
 
-/// Waits until every client has its last answers and every member has caught up, then reads every log once more.
+/// Waits until every client has its last response and every member has caught up, then reads every
+/// log once more.
 fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
     let deadline = runtime.now() + SETTLING;
     let lacking = || {
@@ -237,7 +240,7 @@ fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
     }
     lacking().for_each(|(log, last)| cluster.note(Event::Unserved { log, last }));
     for (_, KnownLog { log, is_copied, .. }) in cluster.logs() {
-        // The lease of an owner that serves may just have run out, until the next leader renews it.
+        // A serving owner's lease may have just expired. Retry until the new leader renews it.
         let read = pin!(async {
             while !read_owner(cluster, log).await {
                 cluster.outside.sleep(METADATA_TICK).await;
@@ -251,7 +254,7 @@ fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
                 let copies = cluster.copies(log);
                 let ends = copies.iter().map(|copy| (copy.run, copy.partition.watermarks()));
                 let ends: Vec<_> = ends.collect();
-                cluster.refused(log, format!("a read of the whole log does not end: {ends:?}"));
+                cluster.refused(log, format!("reading the whole log timed out: {ends:?}"));
                 false
             }
         };
@@ -261,7 +264,7 @@ fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
         }
         if is_copied {
             let patience = cluster.outside.sleep(SETTLING);
-            // A copy that does not answer has nothing to say here; whether it serves was asked above.
+            // Ignore a replica that does not respond. Availability was checked above.
             let _ = runtime.block_on(select(pin!(cluster.note_copies(log)), patience));
         }
     }
@@ -272,7 +275,7 @@ fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
 }
 
 async fn read_owner(cluster: &Cluster, log: Log) -> bool {
-    // One that was deposed may not know it.
+    // A deposed owner may not know that it was deposed, so take the highest epoch.
     let owners =
         cluster.copies(log).into_iter().filter_map(|copy| Some((copy.partition.epoch()?, copy)));
     match owners.max_by_key(|(epoch, _)| *epoch) {

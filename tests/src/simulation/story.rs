@@ -1,12 +1,13 @@
-//! The shortest useful story of a violation: what touched its partition, from where the record in question appears.
+//! The trace of a violation: the events of its partition, starting where the affected record first
+//! appears.
 
 use super::checkers::Violation;
 use super::history::{Entry, Event, History, Log, Placed};
 
-/// The most lines of a story; the middle of a longer one is left out.
+/// The maximum number of lines in a trace. The middle of a longer trace is omitted.
 const LINES_MAX: usize = 40;
 
-/// Tells how it came to a violation, one line an event.
+/// Lists the events that led to a violation, one per line.
 #[must_use]
 pub fn tell(history: &History, violation: &Violation) -> Vec<String> {
     let entries = &history.entries()[..=violation.entry];
@@ -15,7 +16,7 @@ pub fn tell(history: &History, violation: &Violation) -> Vec<String> {
         None => (None, None),
     };
     let first = entries.iter().position(|entry| touches(&entry.event, log, offset));
-    // The epoch in which it began belongs to the story.
+    // Start the trace at the beginning of that event's epoch.
     let owned =
         |entry: &Entry| matches!(entry.event, Event::Owns { log: owned, .. } if Some(owned) == log);
     let first = first.unwrap_or(0);
@@ -37,7 +38,7 @@ fn is_told(event: &Event, log: Option<Log>, offset: Option<u64>) -> bool {
     }
 }
 
-/// Whether an event is about the offset in question; without one, about the partition.
+/// Whether an event concerns the offset or, without an offset, the partition.
 fn touches(event: &Event, log: Option<Log>, offset: Option<u64>) -> bool {
     if event.log() != log {
         return false;

@@ -1,7 +1,8 @@
-//! Has a node elect itself when it hears nothing of the metadata and takes the owner for gone.
+//! Makes a node self-elect when it cannot reach the metadata role and believes that the owner is
+//! gone.
 //!
-//! Hastier than the agent that ships, in no order, and sometimes wrong about the owner: safety must depend on none of that
-//! (`PROTOCOL.md` 23).
+//! It acts sooner than the production agent, ignores the order of successors, and is sometimes
+//! wrong about the owner. Safety must not depend on any of these (`PROTOCOL.md` 23).
 
 use std::ops::Range;
 use std::time::Duration;
@@ -12,17 +13,17 @@ use palisade_engine::engine::{Engine, PartitionStatus};
 use super::history::NodeRun;
 use super::node::Agent;
 
-/// After so long without a renewal the majority is taken for lost.
+/// After this long without a renewal, the node assumes that the majority is lost.
 const LOST_AFTER: Duration = Duration::from_secs(1);
 
-/// What passes between two looks, in milliseconds.
+/// The time between two checks, in milliseconds.
 const BETWEEN_LOOKS_MS: Range<u64> = 50..700;
 
-/// An owner that serves is taken for gone at one look of so many.
+/// One in this many checks mistakes a serving owner for gone.
 const MISTAKEN_ONE_OF: u32 = 12;
 
 impl Agent {
-    /// Looks for partitions to take over for as long as the run lasts.
+    /// Periodically looks for ownerless partitions and self-elects for them.
     pub(super) async fn succeed(self, run: NodeRun, engine: Engine) {
         loop {
             let pause = Duration::from_millis(self.cluster.random().u64(BETWEEN_LOOKS_MS));
@@ -49,10 +50,10 @@ impl Agent {
     }
 
     async fn stand(&self, run: NodeRun, engine: &Engine, copy: &PartitionStatus) {
-        let log = self.cluster.log_of(&copy.id).expect("whatever has successors was admitted");
+        let log = self.cluster.log_of(&copy.id).expect("a partition with successors exists in the metadata");
         self.cluster.happened(match engine.gate().self_elect(copy.id).await {
             Ok(taken) => format!("{run} elects itself for {log} in {}", taken.epoch),
-            Err(error) => format!("{run} stands for {log} in vain: {error}"),
+            Err(error) => format!("{run} fails to self-elect for {log}: {error}"),
         });
     }
 }

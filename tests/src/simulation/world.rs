@@ -1,4 +1,4 @@
-//! The cluster as its tasks share it: nodes, metadata, clients' way to them, and the history they all write.
+//! The state shared by the simulation's tasks: nodes, metadata, message delays and the history.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,15 +23,15 @@ use super::history::{Event, Found, History, Log, NodeRun, ReadKind};
 use super::metadata::{Metadata, Push};
 use super::node::Node;
 
-/// How long a message is on its way, in microseconds; one of so many takes the longer time.
+/// Message latency in microseconds. One in `SLOW_ONE_OF` messages takes the longer time.
 const TRAVEL_US: std::ops::Range<u64> = 50..2_000;
 const SLOW_TRAVEL_US: std::ops::Range<u64> = 2_000..1_500_000;
 const SLOW_ONE_OF: u32 = 25;
 
-/// One push of so many arrives twice.
+/// One in this many pushes is duplicated.
 const TWICE_ONE_OF: u32 = 10;
 
-/// What one read of a whole log asks for.
+/// The size of each read when a whole log is read.
 const READ_BYTES: usize = 64 << 10;
 
 /// A partition as clients know it.
@@ -39,11 +39,11 @@ const READ_BYTES: usize = 64 << 10;
 pub(super) struct KnownLog {
     pub(super) log: Log,
     pub(super) policy: Policy,
-    /// Whether it has copies on several nodes.
+    /// Whether it has several replicas.
     pub(super) is_copied: bool,
 }
 
-/// A copy that is open on a node.
+/// A replica that is open on a node.
 #[derive(Clone, Debug)]
 pub(super) struct OpenCopy {
     pub(super) run: NodeRun,
@@ -54,24 +54,24 @@ pub(super) struct OpenCopy {
 #[derive(Debug)]
 pub(super) struct Cluster {
     seed: u64,
-    /// Never bent: true time.
+    /// True time. No fault affects this clock.
     truth: SimulatedClock,
-    /// The tasks of clients and of the metadata, which no fault of a node reaches.
+    /// The tasks of the clients and the metadata. Node faults do not affect them.
     pub(super) outside: TaskGroup,
     pub(super) nodes: Vec<Rc<Node>>,
     metadata: RefCell<Metadata>,
     logs: RefCell<BTreeMap<PartitionId, KnownLog>>,
-    /// The last epoch of each partition with several copies that was ready.
+    /// The last ready epoch of each replicated partition.
     ready: RefCell<BTreeMap<Log, Epoch>>,
     history: RefCell<History>,
     random: RefCell<Rng>,
     stopped: RefCell<BTreeSet<(Log, NodeRun)>>,
     pub(super) operations: Cell<u64>,
-    /// Producers that have not ended, by partition.
+    /// The number of running producers, by partition.
     producers: RefCell<BTreeMap<Log, u32>>,
-    /// The last answer that was no acknowledgement, by partition.
+    /// The last error response, by partition.
     refusals: RefCell<BTreeMap<Log, String>>,
-    /// Faults are over: clients finish what they have and end.
+    /// Set when all faults have ended. Clients then finish their work and exit.
     pub(super) is_mended: Cell<bool>,
 }
 
@@ -125,18 +125,18 @@ impl Cluster {
         self.history.take()
     }
 
-    /// Notes once a run that a copy of it has met a device error.
+    /// Records a replica's device error, once per incarnation.
     pub(super) fn note_stopped(&self, log: Log, by: NodeRun) {
         if self.stopped.borrow_mut().insert((log, by)) {
             self.note(Event::Stopped { log, by });
         }
     }
 
-    /// Takes note of a producer's beginning (1) or end (-1).
+    /// Counts a producer that starts (1) or exits (-1).
     pub(super) fn count_producer(&self, log: Log, change: i32) {
         let mut producers = self.producers.borrow_mut();
         let count = producers.entry(log).or_default();
-        *count = count.checked_add_signed(change).expect("what ends has begun");
+        *count = count.checked_add_signed(change).expect("a producer starts before it exits");
     }
 
     /// The partitions whose producers still wait for an answer.
@@ -153,7 +153,7 @@ impl Cluster {
         self.refusals.borrow().get(&log).cloned().unwrap_or_default()
     }
 
-    /// Takes a message's time.
+    /// Sleeps for the latency of one message.
     pub(super) async fn travel(&self) {
         let delay = self.draw_travel();
         self.outside.sleep(delay).await;
@@ -165,7 +165,7 @@ impl Cluster {
         Duration::from_micros(random.u64(if is_slow { SLOW_TRAVEL_US } else { TRAVEL_US }))
     }
 
-    /// Has the majority admit a stream, and tells everybody.
+    /// Commits a new stream and pushes it to all nodes.
     pub(super) fn create_stream(
         &self,
         name: &str,
@@ -187,7 +187,7 @@ impl Cluster {
         let index = self.metadata().view().index;
         for partition in 0..partitions {
             let id = grants::id_of(state::PartitionId { stream, index: partition });
-            let number = u32::try_from(self.logs.borrow().len()).expect("few partitions");
+            let number = u32::try_from(self.logs.borrow().len()).expect("the partition count fits in a u32");
             let policy = grants::policy_of(policy);
             let known = KnownLog { log: Log(number), policy, is_copied: replicas > 1 };
             self.logs.borrow_mut().insert(id, known);
@@ -197,32 +197,33 @@ impl Cluster {
         true
     }
 
-    /// Whether some node has the directory with this storage id, and not an old copy of it.
+    /// Whether some node has the directory with this storage id, rather than a stale copy of it.
     pub(super) fn is_intact(&self, storage: state::StorageId) -> bool {
         self.nodes.iter().any(|node| node.storage_id() == storage && !node.directory().is_old_copy)
     }
 
-    /// What keeps a partition from having all its copies, each with all that is committed.
+    /// Describes why a partition is not fully replicated and caught up. Returns `None` if it is.
     pub(super) fn lack_of(&self, log: Log) -> Option<String> {
         let metadata = self.metadata();
         let partition = metadata.view().partition(grants::listed(self.id_of(log)))?;
         let (epoch, open, joining) = (partition.epoch, partition.open_sets(), &partition.joining);
         if joining.is_some() || open.len() > 1 {
-            return Some(format!("in {epoch} its set still changes: {open:?}, to be {joining:?}"));
+            return Some(format!("in {epoch} the replica set is still changing: {open:?}, target {joining:?}"));
         }
         let copies = self.copies(log);
         let end_of = |copy: &OpenCopy| copy.partition.watermarks().committed;
         let end = copies.iter().map(end_of).max();
         partition.descriptor.replica_set.iter().find_map(|(node, storage)| {
             if !self.is_intact(*storage) {
-                return Some(format!("in {epoch} its set names a lost directory of n{}", node.0));
+                return Some(format!("in {epoch} the replica set includes a lost directory of n{}", node.0));
             }
             let own = copies.iter().find(|copy| copy.run.node == node.0).map(end_of);
             (own < end).then(|| format!("in {epoch} n{} is at {own:?}, not at {end:?}", node.0))
         })
     }
 
-    /// Whether the owner of an epoch serves: one of several copies may still wait for the others.
+    /// Whether the owner of an epoch serves. The owner of a replicated partition may still be
+    /// waiting for its followers.
     pub(super) fn is_ready(&self, log: Log, epoch: Epoch) -> bool {
         !self.is_copied(log) || self.ready.borrow().get(&log) == Some(&epoch)
     }
@@ -247,10 +248,10 @@ impl Cluster {
 
     fn id_of(&self, log: Log) -> PartitionId {
         let logs = self.logs.borrow();
-        *logs.iter().find(|(_, known)| known.log == log).expect("a log that was admitted").0
+        *logs.iter().find(|(_, known)| known.log == log).expect("the partition was created").0
     }
 
-    /// The copies of a partition that are open somewhere.
+    /// The open replicas of a partition.
     pub(super) fn copies(&self, log: Log) -> Vec<OpenCopy> {
         let id = self.id_of(log);
         let running = self.nodes.iter().filter_map(|node| node.running());
@@ -261,7 +262,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Where a client tries next: mostly an owner, sometimes any copy.
+    /// Picks the replica that a client tries next: usually an owner, sometimes any replica.
     pub(super) fn choose_copy(&self, log: Log) -> Option<OpenCopy> {
         let mut copies = self.copies(log);
         if self.random().u8(..10) > 0 {
@@ -271,7 +272,7 @@ impl Cluster {
         (chosen < copies.len()).then(|| copies.swap_remove(chosen))
     }
 
-    /// Sends a node what it is granted now; sometimes twice, sometimes late.
+    /// Sends a node its current grants, sometimes twice and sometimes late.
     pub(super) fn push_to(self: &Rc<Self>, node: &Rc<Node>) {
         let push = node.id().and_then(|id| self.metadata().push_for(id));
         if let Some(push) = push {
@@ -291,7 +292,7 @@ impl Cluster {
         }
     }
 
-    /// What a deposed leader still sends.
+    /// Sends the stale pushes of a deposed leader.
     pub(super) fn push_stale(&self) {
         for node in &self.nodes {
             let push = node.id().and_then(|id| self.metadata().stale_push_for(id));
@@ -312,7 +313,7 @@ impl Cluster {
         }));
     }
 
-    /// Reads the whole log of a new owner while it serves, and notes it.
+    /// Reads and records the whole log of a new owner while it serves.
     pub(super) fn read_owners_log(self: &Rc<Self>, run: NodeRun, log: Log, epoch: Epoch) {
         let cluster = self.clone();
         self.outside.spawn(Box::pin(async move {
@@ -323,13 +324,13 @@ impl Cluster {
         }));
     }
 
-    /// Notes the whole log of an owner. Returns whether it was still the owner in the end.
+    /// Records the whole log of an owner. Returns whether it was still the owner afterwards.
     pub(super) async fn note_whole(&self, log: Log, copy: &OpenCopy, epoch: Epoch) -> bool {
         let began = self.now();
         let (log_start, committed, batches) = match read_whole(&copy.partition).await {
             Ok(whole) => whole,
             Err(error) => {
-                self.refused(log, format!("its log cannot be read: {error}"));
+                self.refused(log, format!("the log cannot be read: {error}"));
                 return false;
             }
         };
@@ -341,7 +342,7 @@ impl Cluster {
         true
     }
 
-    /// Notes what every copy of a partition takes for committed.
+    /// Records the committed log of every replica of a partition.
     pub(super) async fn note_copies(&self, log: Log) {
         for copy in self.copies(log) {
             let began = self.now();
@@ -352,7 +353,7 @@ impl Cluster {
         }
     }
 
-    /// Notes partitions that several nodes would serve right now.
+    /// Records the partitions that several nodes would serve right now.
     pub(super) fn note_rivals(&self) {
         let fail_closed = self.logs();
         for (_, known) in fail_closed.iter().filter(|(_, l)| l.policy == Policy::FailClosed) {
@@ -363,7 +364,7 @@ impl Cluster {
         }
     }
 
-    /// Who would admit an append to a `fail-closed` partition at this instant.
+    /// The nodes that would accept an append to a `fail-closed` partition at this instant.
     fn authorities(&self, log: Log) -> Vec<(NodeRun, Epoch)> {
         let id = self.id_of(log);
         let running = self.nodes.iter().filter_map(|node| node.running());
@@ -373,7 +374,7 @@ impl Cluster {
     }
 }
 
-/// Reads from the log start to the committed end. Starts anew if the log is trimmed meanwhile.
+/// Reads from the log start to the committed offset. Restarts if the log is trimmed meanwhile.
 pub(super) async fn read_whole(
     partition: &Partition,
 ) -> Result<(u64, u64, Vec<super::history::Placed>), ReadError> {

@@ -1,6 +1,7 @@
-//! For each rule that the engine can be told to leave out, the few steps of real engines in which it is missed.
+//! For each rule that the engine can disable, a short script that violates an invariant on real
+//! engines without the rule.
 //!
-//! Cuts and delays put the steps in order, so no play depends on its seed.
+//! Network partitions and delays force the order of the steps, so no script depends on its seed.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ const B: usize = 1;
 const C: usize = 2;
 const D: usize = 3;
 
-/// Plays what `rule` is there for, on engines that keep `rules`.
+/// Runs the script for `rule` on engines that enforce `rules`.
 pub(super) fn play(rule: Rule, rules: Rules, seed: u64) -> History {
     let steps = match rule {
         Rule::PromiseDurable => power_fails_after_a_promise,
@@ -33,7 +34,7 @@ pub(super) fn play(rule: Rule, rules: Rules, seed: u64) -> History {
         Rule::EpochBeforeLength => older_log_is_longer,
         Rule::LearnersIgnored => only_a_learner_follows,
         Rule::FreshReadAsksQuorum => deposed_owner_is_read,
-        _ => panic!("{rule:?} needs a play"),
+        _ => panic!("{rule:?} has no script"),
     };
     let mut stage = Stage::new(seed, rules);
     steps(&mut stage);
@@ -46,7 +47,8 @@ fn power_fails_after_a_promise(stage: &mut Stage) {
     stage.start(B);
 }
 
-/// A batch of the first term comes to lie on A and B in the third, and loses to the marker of the second, which only C has.
+/// A batch of the first term reaches A and B in the third term. It then loses to the second term's
+/// marker, which only C has.
 fn marker_reaches_nobody(stage: &mut Stage) {
     stage.isolate(A);
     stage.append(A);
@@ -82,7 +84,8 @@ fn wiped_member_is_asked(stage: &mut Stage) {
 fn grant_comes_again_after_a_restart(stage: &mut Stage) {
     let start = stage.seal(&[A, B, C]);
     stage.grant(A, start);
-    // Who still follows the epoch would take the new run's messages for late ones.
+    // Restart B too: a follower still in the epoch would discard the restarted owner's messages as
+    // late.
     for node in [A, B] {
         stage.lose_power(node);
         stage.start(node);
@@ -90,7 +93,7 @@ fn grant_comes_again_after_a_restart(stage: &mut Stage) {
     stage.grant(A, start);
 }
 
-/// B has the batch, and neither A nor C when they answer.
+/// B has the batch, but A and C do not have it yet when they promise.
 fn own_write_lands_after_a_promise(stage: &mut Stage) {
     stage.isolate(C);
     let slow = Fault::new(DiskOperation::Write, FaultKind::Delay(STEP / 2));
@@ -106,7 +109,7 @@ fn owner_is_behind(stage: &mut Stage) {
     stage.elect(C, &[B, C]);
 }
 
-/// A hears what is committed while its own batch is still there.
+/// A learns the new committed offset while it still has its own uncommitted batch.
 fn follower_has_another_tail(stage: &mut Stage) {
     stage.isolate(A);
     stage.append(A);
@@ -117,8 +120,9 @@ fn follower_has_another_tail(stage: &mut Stage) {
     stage.read(A, ReadKind::Committed);
 }
 
-/// Who hears nothing for two seconds gives a connection up. A does so first, sends its batch again on a new one, and then the
-/// next; B still has the old one when the first try arrives.
+/// A connection times out after two seconds of silence. A times out first, resends its batch on a
+/// new connection, and then sends the next batch. B still has the old connection when the first
+/// attempt arrives.
 fn old_append_comes_late(stage: &mut Stage) {
     let (a, b) = (stage.cluster.host(A), stage.cluster.host(B));
     let network = stage.cluster.network().clone();
@@ -132,7 +136,8 @@ fn old_append_comes_late(stage: &mut Stage) {
     stage.pass(ms(10));
     delay(1);
     stage.pass(ms(500));
-    // What waited in the cut is answered by a reset, which must not come with the batch.
+    // The frames held by the partition trigger a reset, which must not arrive together with the
+    // batch.
     delay(1500);
     network.heal(b, a);
     delay(1);
@@ -142,7 +147,7 @@ fn old_append_comes_late(stage: &mut Stage) {
 
 fn older_log_is_longer(stage: &mut Stage) {
     stage.isolate(A);
-    // More records than any one batch has.
+    // Append more records than any single batch has.
     (0..5).for_each(|_| stage.append(A));
     stage.elect(B, &[B, C]);
     stage.append(B);
@@ -153,16 +158,16 @@ fn older_log_is_longer(stage: &mut Stage) {
 
 fn only_a_learner_follows(stage: &mut Stage) {
     let cluster = &stage.cluster;
-    let (gate, epoch) = (cluster.engine(A).gate(), cluster.copy(A).epoch().expect("it owns"));
+    let (gate, epoch) = (cluster.engine(A).gate(), cluster.copy(A).epoch().expect("A is the owner"));
     let named = cluster.run(gate.set_learners(PARTITION, epoch, cluster.set(&[D], 1).members));
-    named.expect("it owns");
+    named.expect("A is the owner");
     stage.isolate(B);
     stage.isolate(C);
     stage.append(A);
     stage.seal(&[B, C]);
 }
 
-/// Where all three acknowledge, the owner alone is a seal quorum.
+/// With an ack quorum of three, the owner alone is a seal quorum.
 fn deposed_owner_is_read(stage: &mut Stage) {
     stage.set.ack_quorum = 3;
     stage.elect(A, &[A, B, C]);
@@ -173,7 +178,7 @@ fn deposed_owner_is_read(stage: &mut Stage) {
     stage.read(A, ReadKind::Fresh);
 }
 
-/// A is gone, and of the others only B has the last batch that was acknowledged.
+/// Takes A down. Of the other replicas, only B has the last acknowledged batch.
 fn leave_c_behind(stage: &mut Stage) {
     stage.isolate(C);
     stage.append(A);

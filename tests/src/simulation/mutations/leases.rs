@@ -1,6 +1,8 @@
-//! The lease rules with real clocks' faults: one node that serves, one that takes over, and who has authority when.
+//! Tests the lease rules under worst-case clock drift, with one node that serves and one that takes
+//! over.
 //!
-//! The holder's lease and the waiter's table are the real ones; a rule is left out by what they are told.
+//! The holder's lease and the leader's lease table are production code. A rule is disabled by
+//! changing their inputs.
 
 use std::time::Duration;
 
@@ -17,29 +19,29 @@ const LEASE_MS: u64 = 4_000;
 const STEP_MS: u64 = 10;
 const END_MS: u64 = 20_000;
 
-/// The old owner renews until here; then nothing it sends arrives.
+/// The old owner renews until this time. Its later messages are lost.
 const CUT_MS: u64 = 5_000;
 
-/// How long the answer to its last renewal takes.
+/// The latency of the response to its last renewal.
 const LAST_ANSWER_MS: u64 = 1_500;
 
-/// When the old owner is heard again, and how much later it learns what was decided meanwhile.
+/// When the old owner reconnects, and how much later the push with the handover reaches it.
 const BACK_MS: u64 = 12_000;
 const PUSH_MS: u64 = 1_000;
 
 const OLD: Run = Run { node: 1, incarnation: 1 };
 
-/// Two nodes and a leader, in true milliseconds.
+/// Two nodes and a leader. Times are in true milliseconds.
 struct Handover {
     left_out: Option<Rule>,
     table: LeaseTable,
     held: Option<LeaseTerm>,
-    /// When the old owner learned that it is not any more.
+    /// When the old owner learned that it was deposed.
     told_ms: Option<u64>,
     taken_over_ms: Option<u64>,
 }
 
-/// Plays one hand-over from a node that falls silent, and notes every instant with two authorities.
+/// Runs one handover from a node that falls silent, and records every instant with two owners.
 pub(super) fn play(left_out: Option<Rule>) -> History {
     let mut handover = Handover {
         left_out,
@@ -64,7 +66,7 @@ pub(super) fn play(left_out: Option<Rule>) -> History {
     history
 }
 
-/// Without the margin for drift the waiter would wait just as long as the lease is.
+/// Without the drift margin, the leader waits exactly as long as the lease lasts.
 fn rules(left_out: Option<Rule>) -> LeaseRules {
     let whole = Duration::from_millis(LEASE_MS);
     let lease = match left_out {
@@ -74,13 +76,13 @@ fn rules(left_out: Option<Rule>) -> LeaseRules {
     LeaseRules { lease, node_silent: whole * 3 / 8, tick_gap_max: whole / 4 }
 }
 
-/// The holder's clocks are as slow as may be.
+/// The holder's clocks run as slow as the drift bound allows.
 fn holder(now: u64) -> ClockReading {
     let both = Duration::from_micros(now * u64::from(1000 - DRIFT_PER_MILLE));
     ClockReading { boottime: both, monotonic_raw: both }
 }
 
-/// The waiter's are as fast as may be.
+/// The leader's clocks run as fast as the drift bound allows.
 fn waiter(now: u64) -> Reading {
     Reading::at(Duration::from_micros(now * u64::from(1000 + DRIFT_PER_MILLE)))
 }
@@ -92,7 +94,8 @@ impl Handover {
             self.renew(now, if is_last { LAST_ANSWER_MS } else { 0 });
         }
         if now == BACK_MS && self.taken_over_ms.is_some() {
-            // It has a session again, and a lease; what was decided meanwhile is still on its way.
+            // The old owner has a session and a lease again, but the push with the handover is
+            // still in flight.
             self.told_ms = Some(now + PUSH_MS);
             self.renew_with_push_under_way(now);
         }
@@ -104,14 +107,14 @@ impl Handover {
         }
     }
 
-    /// A leader that was deposed at the cut has no majority left to confirm it, and must not renew.
+    /// A leader deposed by the network partition has no majority to confirm it, and must not renew.
     fn is_deposed_leader_believed(&self, now: u64) -> bool {
         self.left_out == Some(Rule::LeaseConfirmed) && now < BACK_MS
     }
 
     fn renew(&mut self, now: u64, answer_ms: u64) {
         if now <= CUT_MS {
-            self.table.renew(OLD, waiter(now)).expect("it is registered and heard");
+            self.table.renew(OLD, waiter(now)).expect("the node is registered and live");
         }
         let counted_from = match self.left_out {
             Some(Rule::LeaseFromSending) => now + answer_ms,
@@ -121,7 +124,7 @@ impl Handover {
         self.held = Some(LeaseTerm { sent: holder(counted_from), duration });
     }
 
-    /// The lease names the index of the hand-over; it is in use only once that has been applied.
+    /// The lease carries the index of the handover, and is usable only after that index is applied.
     fn renew_with_push_under_way(&mut self, now: u64) {
         if self.left_out == Some(Rule::LeaseIndexApplied) {
             let duration = Duration::from_millis(LEASE_MS);

@@ -1,7 +1,9 @@
-//! Proves that the checkers can fail: every rule of PROTOCOL 9 is left out once, and what happens then is caught.
+//! Mutation tests for the checkers: each rule of PROTOCOL 9 is disabled in turn, and the checkers
+//! must report a violation.
 //!
-//! The rules are played on paper, by the engine's own judgements where these are pure. Those that the engine has a
-//! switch for are played by real engines, too. Each play runs with all rules kept as well, and then nothing may be found.
+//! Every rule has an abstract script, which uses the engine's pure decision functions where
+//! possible. The rules that the engine can disable also have a script for real engines. Each script
+//! also runs with all rules enabled, and must then have no violation.
 
 mod engine_plays;
 mod leases;
@@ -14,9 +16,9 @@ use palisade_engine::replica::rules::{Rule as EngineRule, Rules};
 use super::checkers::{self, Violation};
 use super::history::History;
 
-/// A rule that can be left out, in the order of PROTOCOL 9.
+/// A rule that can be disabled, in the order of PROTOCOL 9.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[expect(missing_docs, reason = "the names are the rules; `plays` shows what each prevents")]
+#[expect(missing_docs, reason = "each variant names a rule; its script shows what the rule prevents")]
 pub enum Rule {
     PromiseDurable,
     MarkerFirst,
@@ -78,26 +80,26 @@ impl Rule {
     ];
 }
 
-/// What the checkers said of one play.
+/// The checkers' results for one rule.
 #[derive(Clone, Debug)]
 pub struct Mutation<R = Rule> {
     /// The rule.
     pub rule: R,
-    /// Found with the rule left out: at least one thing, or the checkers are blind.
+    /// The violations with the rule disabled. There must be at least one.
     pub left_out: Vec<Violation>,
-    /// Found with every rule kept: nothing, or the checkers cry wolf.
+    /// The violations with all rules enabled. Any violation here is a false positive.
     pub kept: Vec<Violation>,
 }
 
 impl<R> Mutation<R> {
-    /// Whether the broken rule was caught, and only that.
+    /// Whether the mutation was caught without a false positive.
     #[must_use]
     pub fn is_caught(&self) -> bool {
         !self.left_out.is_empty() && self.kept.is_empty()
     }
 }
 
-/// Leaves one rule out, on paper.
+/// Disables one rule in the abstract protocol.
 #[must_use]
 pub fn leave_out(rule: Rule) -> Mutation {
     let left_out = checkers::check(&play(rule, Some(rule)));
@@ -105,7 +107,7 @@ pub fn leave_out(rule: Rule) -> Mutation {
     Mutation { rule, left_out, kept }
 }
 
-/// Has real engines leave one rule out. Any seed will do.
+/// Disables one rule in real engines. The result does not depend on the seed.
 #[must_use]
 pub fn switch_off(rule: EngineRule, seed: u64) -> Mutation<EngineRule> {
     let left_out = checkers::check(&engine_plays::play(rule, Rules::without(rule), seed));

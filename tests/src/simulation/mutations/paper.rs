@@ -1,7 +1,9 @@
-//! The replication protocol on paper: one partition, a few copies, and every message sent by hand.
+//! An abstract replication protocol: one partition and a few replicas, with a script that delivers
+//! every message.
 //!
-//! Follows PROTOCOL 2 to 7 step by step, but for the one rule that is left out. A step that the rules forbid does
-//! nothing. Writes the same history as the real cluster, so that the same checkers judge it.
+//! It follows PROTOCOL 2 to 7 step by step, except for the disabled rule. A step that the rules
+//! forbid does nothing. It writes the same kind of history as the real cluster, so the same
+//! checkers apply.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +21,7 @@ use crate::simulation::history::{
 
 const LOG: Log = Log(0);
 
-/// A storage of a node, as replica sets name it.
+/// A replica set member: a node and its storage.
 type Member = (u32, u32);
 
 /// A replica set and its `w`.
@@ -30,7 +32,7 @@ pub(super) struct Set {
 }
 
 impl Set {
-    /// The first storages of `nodes`.
+    /// Builds a set from the initial storages of `nodes`.
     pub(super) fn of(nodes: &[u32], ack_quorum: usize) -> Set {
         Set { members: nodes.iter().map(|node| (*node, 0)).collect(), ack_quorum }
     }
@@ -43,7 +45,7 @@ struct Entry {
     batch: Option<BatchName>,
 }
 
-/// What was fixed with a term.
+/// The descriptor of a term.
 #[derive(Clone, Debug)]
 struct Descriptor {
     set: Set,
@@ -63,21 +65,21 @@ struct Replica {
     committed: usize,
 }
 
-/// An epoch somebody took up; its log stays what the owner had, whatever becomes of the copy.
+/// An activated epoch. It keeps the owner's log even if the owner's replica changes later.
 #[derive(Clone, Debug)]
 struct Ownership {
     epoch: Epoch,
     owner: u32,
     set: Set,
-    /// Entries before the marker.
+    /// The number of entries before the marker.
     base: usize,
     entries: Vec<Entry>,
-    /// How far each storage has it durably, as it reported.
+    /// The durable length that each member has reported.
     reported: BTreeMap<Member, usize>,
     committed: usize,
 }
 
-/// Who wants to seal what, and the answers so far.
+/// The sets that a candidate must seal, and the answers so far.
 #[derive(Clone, Debug)]
 struct Candidate {
     seal_sets: Vec<Set>,
@@ -85,13 +87,13 @@ struct Candidate {
     answers: BTreeMap<Member, Point>,
 }
 
-/// The partition on paper.
+/// The state of the abstract partition.
 #[derive(Debug)]
 pub(super) struct Paper {
     left_out: Option<Rule>,
     copies: BTreeMap<u32, Replica>,
     descriptors: BTreeMap<u32, Descriptor>,
-    /// The current set last, before it those that no marker has settled.
+    /// The sets that no marker has settled yet, followed by the current set.
     unsettled: Vec<Set>,
     candidates: BTreeMap<Epoch, Candidate>,
     owners: BTreeMap<Epoch, Ownership>,
@@ -101,7 +103,8 @@ pub(super) struct Paper {
 }
 
 impl Paper {
-    /// Node 1 owns epoch 1.0.1, and its marker is on all of `set`; other nodes up to 4 have nothing.
+    /// Node 1 owns epoch 1.0.1, and all of `set` have its marker. The other nodes up to 4 are
+    /// empty.
     pub(super) fn new(left_out: Option<Rule>, set: &Set) -> Paper {
         let first = epoch(1, 0, 1);
         let marker = Entry { epoch: first, batch: None };
@@ -142,15 +145,15 @@ impl Paper {
         self.history
     }
 
-    /// Whether somebody took the epoch up.
+    /// Whether a node has activated the epoch.
     pub(super) fn is_owned(&self, epoch: Epoch) -> bool {
         self.owners.contains_key(&epoch)
     }
 
-    /// The owner of an epoch appends a record; only in memory for now.
+    /// The owner of an epoch appends a record in memory.
     pub(super) fn append(&mut self, epoch: Epoch) {
-        let owner = self.owners.get_mut(&epoch).expect("an epoch that was taken up");
-        let copy = self.copies.get_mut(&owner.owner).expect("a node");
+        let owner = self.owners.get_mut(&epoch).expect("the epoch was activated");
+        let copy = self.copies.get_mut(&owner.owner).expect("the node exists");
         if copy.promise == epoch {
             let batch = Some(BatchName { client: 1, number: self.appended });
             self.appended += 1;
@@ -159,11 +162,12 @@ impl Paper {
         }
     }
 
-    /// The owner's own write becomes durable. It counts only while its promise is that epoch (PROTOCOL 6).
+    /// The owner's own write becomes durable. It counts only while the owner's promise equals the
+    /// epoch (PROTOCOL 6).
     pub(super) fn sync(&mut self, epoch: Epoch) {
         let counts_late = self.is_out(Rule::LateOwnWrites);
-        let owner = self.owners.get_mut(&epoch).expect("an epoch that was taken up");
-        let copy = self.copies.get_mut(&owner.owner).expect("a node");
+        let owner = self.owners.get_mut(&epoch).expect("the epoch was activated");
+        let copy = self.copies.get_mut(&owner.owner).expect("the node exists");
         copy.durable = copy.entries.len();
         if copy.promise == epoch || counts_late {
             owner.reported.insert((owner.owner, copy.storage), copy.durable);
@@ -172,17 +176,17 @@ impl Paper {
 
     /// A follower receives the owner's log up to an entry, makes it durable and reports.
     pub(super) fn send_up_to(&mut self, epoch: Epoch, to: u32, entries: usize) {
-        let owner = self.owners.get(&epoch).expect("an epoch that was taken up");
+        let owner = self.owners.get(&epoch).expect("the epoch was activated");
         let sent: Vec<Entry> = owner.entries.iter().copied().take(entries).collect();
         if let PromiseVerdict::Refuse { .. } = judge_promise(self.copies[&to].promise, epoch) {
             return;
         }
         self.bring_to(to, &sent, !self.is_out(Rule::CutAtDifference));
-        let copy = self.copies.get_mut(&to).expect("a node");
+        let copy = self.copies.get_mut(&to).expect("the node exists");
         copy.promise = epoch;
         copy.term = copy.term.max(epoch.term());
         let (member, durable) = ((to, copy.storage), copy.durable.min(sent.len()));
-        let owner = self.owners.get_mut(&epoch).expect("just seen");
+        let owner = self.owners.get_mut(&epoch).expect("the epoch was activated");
         let reported = owner.reported.entry(member).or_default();
         *reported = (*reported).max(durable);
     }
@@ -191,10 +195,11 @@ impl Paper {
         self.send_up_to(epoch, to, usize::MAX);
     }
 
-    /// The owner looks at the reports: what `w` members have is acknowledged, once its marker is among it.
+    /// The owner acknowledges the entries that `w` members have, provided that they include its
+    /// marker.
     pub(super) fn acknowledge(&mut self, epoch: Epoch) {
         let learners_count = self.is_out(Rule::LearnersDoNotCount);
-        let owner = self.owners.get(&epoch).expect("an epoch that was taken up").clone();
+        let owner = self.owners.get(&epoch).expect("the epoch was activated").clone();
         let counts = |member: &Member| owner.set.members.contains(member) || learners_count;
         let mut ends: Vec<usize> = owner
             .reported
@@ -213,18 +218,19 @@ impl Paper {
         for placed in place(&owner.entries[..committed]).into_iter().skip(known) {
             self.note(Event::Acknowledged { log: LOG, by, placed, expected: None });
         }
-        self.owners.get_mut(&epoch).expect("just seen").committed = committed;
+        self.owners.get_mut(&epoch).expect("the epoch was activated").committed = committed;
         let copy = self.copy(owner.owner);
         if copy.promise == epoch {
             copy.committed = copy.committed.max(committed);
         }
     }
 
-    /// A follower learns the owner's committed end, and moves to what it has matched in this epoch.
+    /// A follower learns the owner's committed offset, and commits as far as its log is matched in
+    /// this epoch.
     pub(super) fn tell_committed(&mut self, epoch: Epoch, to: u32) {
         let is_unmatched_fine = self.is_out(Rule::CommittedIsMatched);
         let owner = &self.owners[&epoch];
-        let copy = self.copies.get_mut(&to).expect("a node");
+        let copy = self.copies.get_mut(&to).expect("the node exists");
         let matched = owner.reported.get(&(to, copy.storage)).copied().unwrap_or(0);
         let limit = if is_unmatched_fine { copy.entries.len() } else { matched };
         if copy.promise == epoch {
@@ -232,7 +238,7 @@ impl Paper {
         }
     }
 
-    /// Somebody reads what a copy takes for committed.
+    /// A client reads a replica's committed log.
     pub(super) fn read(&mut self, node: u32) {
         let copy = &self.copies[&node];
         let batches = place(&copy.entries[..copy.committed]);
@@ -240,7 +246,8 @@ impl Paper {
         self.note(Event::Read { kind: ReadKind::Committed, found });
     }
 
-    /// A fresh read of an owner; `asked` are the members its round reaches.
+    /// A client does a linearizable read from an owner, whose confirmation round reaches the
+    /// members in `asked`.
     pub(super) fn read_fresh(&mut self, epoch: Epoch, asked: &[u32]) {
         let owner = self.owners[&epoch].clone();
         let is_held = |node: &&u32| {
@@ -259,10 +266,10 @@ impl Paper {
         }
     }
 
-    /// The metadata takes a new term, for a change of the set or for none, and asks nobody yet.
+    /// The metadata starts a new term, optionally with a new set. It requests no promises yet.
     pub(super) fn new_term(&mut self, change: Option<Set>) -> u32 {
-        let term = self.descriptors.keys().next_back().expect("the first") + 1;
-        let current = self.unsettled.last().expect("the current set").clone();
+        let term = self.descriptors.keys().next_back().expect("the first term exists") + 1;
+        let current = self.unsettled.last().expect("there is a current set").clone();
         let is_settled = self.unsettled.len() == 1 || self.is_out(Rule::OneChangeAtATime);
         let (set, seal_sets) = match change.filter(|_| is_settled) {
             Some(set) if self.is_out(Rule::OldSetSealed) => (set.clone(), vec![set]),
@@ -279,11 +286,11 @@ impl Paper {
         term
     }
 
-    /// Takes a change back: a new term with the old set, which seals both.
+    /// Withdraws a set change: starts a new term with the old set, which must seal both sets.
     pub(super) fn withdraw(&mut self) -> u32 {
-        let term = self.descriptors.keys().next_back().expect("the first") + 1;
+        let term = self.descriptors.keys().next_back().expect("the first term exists") + 1;
         self.unsettled.reverse();
-        let set = self.unsettled.last().expect("the old set").clone();
+        let set = self.unsettled.last().expect("there is an old set").clone();
         self.stand(term, set, self.unsettled.clone());
         term
     }
@@ -295,8 +302,8 @@ impl Paper {
         self.descriptors.insert(term, Descriptor { set, seal_sets, named: None });
     }
 
-    /// An owner reports that the set of its term is settled. It is believed if the marker is on `w` of that set and
-    /// the term is still the current one.
+    /// An owner reports that its term's set is settled. The metadata accepts the report if the
+    /// marker is on `w` members of that set and the term is still current.
     pub(super) fn report_settled(&mut self, epoch: Epoch) {
         let owner = &self.owners[&epoch];
         let is_current = self.descriptors.keys().next_back() == Some(&epoch.term());
@@ -305,10 +312,10 @@ impl Paper {
         }
     }
 
-    /// A copy is asked to promise, and answers with the end of its durable log.
+    /// A replica is asked to promise, and answers with the end of its durable log.
     pub(super) fn promise(&mut self, node: u32, epoch: Epoch) {
         let keeps_descriptor = !self.is_out(Rule::DescriptorWithPromise);
-        let copy = self.copies.get_mut(&node).expect("a node");
+        let copy = self.copies.get_mut(&node).expect("the node exists");
         if judge_promise(copy.promise, epoch) != PromiseVerdict::Raise {
             return;
         }
@@ -323,7 +330,8 @@ impl Paper {
         self.note(Event::Promised { log: LOG, by: self.run_of(node), epoch });
     }
 
-    /// A copy elects itself by its stored descriptor: promises first, and asks nobody yet.
+    /// A replica starts a self-election from its stored descriptor. It promises its own epoch, and
+    /// asks no other replica yet.
     pub(super) fn stand_itself(&mut self, node: u32) -> Epoch {
         let copy = &self.copies[&node];
         let stored = self.descriptors[&copy.term].clone();
@@ -340,7 +348,8 @@ impl Paper {
         own
     }
 
-    /// The metadata names the owner of a term, or a copy takes what it stood for. It starts from the winning log.
+    /// The metadata names the owner of a term, or a replica completes its self-election. The owner
+    /// starts from the winning log.
     pub(super) fn own(&mut self, asked: Epoch, node: u32) -> Epoch {
         let is_named = asked.node().is_none();
         let taken = if is_named { epoch(asked.term(), 0, node) } else { asked };
@@ -399,7 +408,8 @@ impl Paper {
         old.filter(|_| self.is_out(Rule::MarkerOnNewSet)).unwrap_or(set).clone()
     }
 
-    /// The highest answer, once every set is sealed: the engine's own rule, unless that is what is left out.
+    /// Returns the highest answer once every set is sealed. Uses the engine's seal function unless
+    /// a part of it is disabled.
     fn winner(&self, candidate: &Candidate) -> Option<Point> {
         match self.left_out {
             Some(rule @ (Rule::SealQuorum | Rule::StorageInAnswers | Rule::EpochBeforeEnd)) => {
@@ -417,7 +427,7 @@ impl Paper {
         }
     }
 
-    /// A durable log that ends, or can be cut to end, exactly there.
+    /// Finds a durable log that ends at `winner`, or can be truncated to end there.
     fn source(&self, winner: Point) -> Option<Vec<Entry>> {
         self.copies.values().find_map(|copy| {
             let ends = (0..=copy.durable).rev();
@@ -426,9 +436,10 @@ impl Paper {
         })
     }
 
-    /// Brings a copy to `entries`: it cuts at the first entry that differs. `keeps_more` keeps what lies beyond them.
+    /// Makes a replica's log match `entries`, truncating at the first entry that differs.
+    /// `keeps_more` keeps the entries beyond them.
     fn bring_to(&mut self, node: u32, entries: &[Entry], keeps_more: bool) {
-        let copy = self.copies.get_mut(&node).expect("a node");
+        let copy = self.copies.get_mut(&node).expect("the node exists");
         let pairs = copy.entries.iter().zip(entries);
         let common = pairs.take_while(|(one, other)| one == other).count();
         if common == entries.len() && keeps_more {
@@ -444,7 +455,7 @@ impl Paper {
         }
     }
 
-    /// A node crashes and starts again: it owns nothing, and has what was durable.
+    /// A node crashes and restarts. It owns nothing and keeps only its durable entries.
     pub(super) fn crash(&mut self, node: u32) {
         let forgets = self.is_out(Rule::PromiseDurable);
         let copy = self.copy(node);
@@ -456,7 +467,7 @@ impl Paper {
         }
     }
 
-    /// A node that was restarted is granted the epoch it had.
+    /// A restarted node is granted the epoch that it had before.
     pub(super) fn resume(&mut self, epoch: Epoch) {
         let owner = self.owners[&epoch].clone();
         let copy = &self.copies[&owner.owner];
@@ -477,7 +488,7 @@ impl Paper {
         };
     }
 
-    /// A node that is no member any more deletes its copy, but not its promise.
+    /// A former member deletes its replica but keeps its promise.
     pub(super) fn delete_copy(&mut self, node: u32) {
         let forgets = self.is_out(Rule::PromiseOutlivesCopy);
         let copy = self.copy(node);
@@ -501,7 +512,7 @@ impl Paper {
     }
 
     fn copy(&mut self, node: u32) -> &mut Replica {
-        self.copies.get_mut(&node).expect("a node")
+        self.copies.get_mut(&node).expect("the node exists")
     }
 
     fn is_out(&self, rule: Rule) -> bool {
@@ -514,7 +525,7 @@ impl Paper {
     }
 }
 
-/// The rule of the seal with one part of it missing.
+/// The seal rule with one part disabled.
 fn winner_without(rule: Rule, candidate: &Candidate) -> Option<Point> {
     let answered = |member: &&Member| {
         let is_same = |answer: &Member| {
@@ -541,7 +552,7 @@ fn engine_member((node, storage): &Member) -> palisade_engine::format::Member {
 }
 
 fn engine_set(set: &Set) -> ReplicaSet {
-    let ack_quorum = u8::try_from(set.ack_quorum).expect("a small set");
+    let ack_quorum = u8::try_from(set.ack_quorum).expect("the ack quorum fits in a u8");
     ReplicaSet { members: set.members.iter().map(engine_member).collect(), ack_quorum }
 }
 

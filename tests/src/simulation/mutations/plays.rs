@@ -1,6 +1,8 @@
-//! One play a rule: the steps by which the protocol loses, forks or forgets something once the rule is left out.
+//! One script per rule: the steps by which the abstract protocol loses, forks or forgets data
+//! without the rule.
 //!
-//! Nodes are A to D, 1 to 4. With every rule kept, the step that matters is refused and nothing is broken.
+//! The nodes are A to D, numbered 1 to 4. With all rules enabled, the critical step is refused and
+//! no invariant is violated.
 
 use palisade_engine::id::Epoch;
 
@@ -12,7 +14,7 @@ const B: u32 = 2;
 const C: u32 = 3;
 const D: u32 = 4;
 
-/// Plays what breaks when `rule` is left out; `None` for a rule about leases, which needs clocks.
+/// Runs the script for `rule`. Returns `None` for a lease rule, which needs clocks.
 pub(super) fn play(rule: Rule, left_out: Option<Rule>) -> Option<Paper> {
     let play = match rule {
         Rule::PromiseDurable => promise_durable,
@@ -47,12 +49,12 @@ pub(super) fn play(rule: Rule, left_out: Option<Rule>) -> Option<Paper> {
     Some(paper)
 }
 
-/// The epoch in which A begins.
+/// The initial epoch, which A owns.
 fn first() -> Epoch {
     epoch(1, 0, A)
 }
 
-/// The owner appends a record, and one follower has it: two of three.
+/// The owner appends a record and one follower syncs it, which makes two of three.
 fn append_and_acknowledge(paper: &mut Paper, owned: Epoch, follower: u32) {
     paper.append(owned);
     paper.sync(owned);
@@ -60,7 +62,7 @@ fn append_and_acknowledge(paper: &mut Paper, owned: Epoch, follower: u32) {
     paper.acknowledge(owned);
 }
 
-/// A new term for the set as it is: those who answer, and who is named.
+/// Starts a new term with the same set, collects promises from `answering`, and names the owner.
 fn elect(paper: &mut Paper, answering: &[u32], named: u32) -> Epoch {
     let term = paper.new_term(None);
     name(paper, term, answering, named)
@@ -81,7 +83,8 @@ fn promise_durable(paper: &mut Paper) {
     paper.own(asked, B);
 }
 
-/// A record of the first epoch reaches `w` in the third, without its marker; the fourth goes by the second's log.
+/// A record of the first epoch reaches `w` replicas in the third epoch, without the third's marker.
+/// The fourth epoch then starts from the second's log.
 fn marker_first(paper: &mut Paper) {
     paper.append(first());
     paper.sync(first());
@@ -191,7 +194,8 @@ fn winners_log(paper: &mut Paper) {
     elect(paper, &[A, C], C);
 }
 
-/// C leaves the set and deletes its copy; the first owner, which knows of nothing, finds it again.
+/// C leaves the set and deletes its replica. The first owner, unaware of the changes, then reaches
+/// C again.
 fn promise_outlives_copy(paper: &mut Paper) {
     let term = paper.new_term(Some(Set::of(&[B, C], 2)));
     let owned = name(paper, term, &[B, C], B);
@@ -227,7 +231,7 @@ fn cut_at_difference(paper: &mut Paper) {
     elect(paper, &[B, C], B);
 }
 
-/// A's log is longer, C's is newer.
+/// A's log is longer, but C's has a higher epoch.
 fn epoch_before_end(paper: &mut Paper) {
     paper.append(first());
     paper.append(first());
@@ -242,7 +246,8 @@ fn learners_do_not_count(paper: &mut Paper) {
     elect(paper, &[B, C], B);
 }
 
-/// Of three with `w` 3 one answer seals; the first owner, left out of the new set, would be that one for its reader.
+/// With three members and `w` 3, one answer seals. The first owner is not in the new set, but would
+/// be a seal quorum by itself for its own read.
 fn fresh_by_ack_quorum(paper: &mut Paper) {
     let term = paper.new_term(Some(Set::of(&[B, C], 2)));
     let owned = name(paper, term, &[B], B);
@@ -253,7 +258,7 @@ fn fresh_by_ack_quorum(paper: &mut Paper) {
 fn fresh_when_ready(paper: &mut Paper) {
     append_and_acknowledge(paper, first(), B);
     let owned = elect(paper, &[B, C], B);
-    // C has promised the epoch, and has not got the marker yet.
+    // C has promised the epoch, but does not have the marker yet.
     paper.promise(C, owned);
     paper.read_fresh(owned, &[B, C]);
 }

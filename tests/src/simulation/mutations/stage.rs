@@ -1,5 +1,5 @@
-//! Real engines that do one step after the other, and the history of what they say. Judges nothing: a step that is refused,
-//! or has no answer, just leaves no trace.
+//! Drives real engines step by step and records their history. It checks nothing: a step that is
+//! refused or times out records no event.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const LOG: Log = Log(0);
 /// Three members, and one that can be a learner.
 const NODES: u8 = 4;
 
-/// Whatever a step sets off has happened after so long.
+/// Every effect of a step has happened after this long.
 pub(super) const STEP: Duration = Duration::from_secs(3);
 
 /// A cluster with one partition.
@@ -42,7 +42,7 @@ pub(super) struct Stage {
     history: History,
 }
 
-/// An append on its way.
+/// An append in flight.
 pub(super) struct Sent<F> {
     node: usize,
     batch: BatchName,
@@ -50,7 +50,7 @@ pub(super) struct Sent<F> {
 }
 
 impl Stage {
-    /// The first node owns a set of three, of which two acknowledge, and all have one batch.
+    /// The first node owns a set of three with an ack quorum of two, and all three have one batch.
     pub(super) fn new(seed: u64, rules: Rules) -> Stage {
         let cluster = Cluster::with_rules(seed, NODES, rules);
         let run = |node: u8| NodeRun { node: node.into(), storage: 0, incarnation: 1 };
@@ -79,7 +79,7 @@ impl Stage {
         self.grant(owner, start);
     }
 
-    /// Takes a new term; returns the point that wins.
+    /// Starts a new term and returns the winning log point.
     pub(super) fn seal(&mut self, asked: &[usize]) -> Option<LogPoint> {
         let (descriptor, start) = self.cluster.run(self.cluster.seal(&self.set, asked));
         asked.iter().for_each(|node| self.note_promise(*node));
@@ -152,7 +152,7 @@ impl Stage {
         self.cluster.isolate(node, true);
     }
 
-    /// Ends the cuts around a node. What waited in them is lost.
+    /// Reconnects an isolated node. Frames held by the network partition are lost.
     pub(super) fn rejoin(&self, node: usize) {
         for other in (0..self.runs.len()).filter(|other| *other != node) {
             self.cluster.network().reset(self.cluster.host(node), self.cluster.host(other));
@@ -161,7 +161,7 @@ impl Stage {
         self.pass(STEP);
     }
 
-    /// Lets no write of a node come back before the play is over.
+    /// Delays every write of a node until after the end of the script.
     pub(super) fn hang_disk(&self, node: usize) {
         let hanging = Fault::new(DiskOperation::Write, FaultKind::Delay(STEP * 100));
         self.cluster.storage(node).inject(hanging.for_ever());
@@ -189,7 +189,7 @@ impl Stage {
         self.cluster.run(self.cluster.sleep(time));
     }
 
-    /// Lets a step's time pass, and notes who has become owner, with its log, and who has halted.
+    /// Waits for one step, and records new owners with their logs, and halted replicas.
     fn settle(&mut self) {
         const LOOKS: u32 = 6;
         for _ in 0..LOOKS {
@@ -216,7 +216,7 @@ impl Stage {
         let (by, began) = (self.runs[node], self.cluster.now());
         self.note(Event::Owns { log: LOG, by, epoch, point: (0, 0) });
         let whole = self.answer_of(read_whole(&self.cluster.copy(node)));
-        let (log_start, committed, batches) = whole.expect("no play damages a log");
+        let (log_start, committed, batches) = whole.expect("no script damages a log");
         let found = Found { log: LOG, by, began, committed, batches };
         self.note(Event::Whole { epoch, log_start, found });
     }
