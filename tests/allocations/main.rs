@@ -1,7 +1,7 @@
-//! Proves that an append allocates nothing in steady state, on a real ring, whoever calls.
+//! Checks that steady-state appends allocate nothing on a real ring, from any thread.
 //!
-//! Every allocation of the process counts, so these tests run one at a time, in a process of their own. With
-//! `PALISADE_ALLOCATIONS=path` the first case writes there where each allocation was made, for DHAT's viewer.
+//! The count covers the whole process, so these tests run one at a time in their own binary. With
+//! `PALISADE_ALLOCATIONS=path`, the first case writes its allocation sites there for DHAT's viewer.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::sync_channel;
@@ -19,13 +19,14 @@ use palisade_tests::{skipped, workload::batch};
 #[global_allocator]
 static ALLOCATOR: dhat::Alloc = dhat::Alloc;
 
-/// Held by the test that counts.
+/// Held by the test that is counting.
 static COUNTING: Mutex<()> = Mutex::new(());
 
-/// How often appends are counted together.
+/// The number of windows in which allocations are counted.
 const WINDOWS: usize = 201;
 
-/// Who appends, and how many appends it keeps on their way, each to the next of some partitions.
+/// A workload: where the caller runs, and how many appends it keeps in flight, round-robin over its
+/// partitions.
 #[derive(Clone, Copy)]
 struct Case {
     on_shard: bool,
@@ -34,14 +35,15 @@ struct Case {
     record_bytes: usize,
     durability: Durability,
     arena_bytes: usize,
-    /// More than four times what the case appends to a partition: the next segment is made from a quarter on, and none is to be while
-    /// it counts. Each is filled with zeros first.
+    /// More than four times the bytes appended to a partition. The next segment is preallocated and
+    /// zero-filled once a segment is a quarter full, which must not happen while counting.
     segment_bytes: u64,
-    /// Whether each batch is filled into memory of the shard's.
+    /// Whether each batch is written into a reservation.
     reserves: bool,
-    /// Appends before counting starts: queues have their length then, and pools are full.
+    /// The appends before counting starts, which let queues and pools reach their final size.
     warm_up: usize,
-    /// Appends counted together. Few where each waits for the device: the watchdog allocates ten times a second.
+    /// The appends per window. It is small if each append waits for the device, because the
+    /// watchdog allocates ten times a second.
     window: usize,
 }
 
@@ -70,7 +72,7 @@ const LONE: Case = Case {
     window: 4,
 };
 
-/// Appends as the case says, and counts the allocations of each window.
+/// Runs the case's appends, and counts the allocations in each window.
 async fn count(case: Case, partitions: Vec<Partition>) -> Vec<u64> {
     let records: [Bytes; 1] = [vec![7; case.record_bytes].into()];
     let batch: RecordBatch = batch(&records);
@@ -82,7 +84,7 @@ async fn count(case: Case, partitions: Vec<Partition>) -> Vec<u64> {
     let mut before = 0;
     for number in 0..case.warm_up + WINDOWS * case.window {
         if on_their_way.len() == case.depth {
-            let oldest = on_their_way.pop_front().expect("some are on their way");
+            let oldest = on_their_way.pop_front().expect("some are in flight");
             oldest.await.expect("it is appended");
         }
         let partition = &partitions[number % partitions.len()];
@@ -109,7 +111,7 @@ async fn count(case: Case, partitions: Vec<Partition>) -> Vec<u64> {
     windows
 }
 
-/// Runs a case on a log of its own. `None` where there is no ring.
+/// Runs a case on a new engine. Returns `None` if io_uring is unavailable.
 fn counted(case: Case) -> Option<Vec<u64>> {
     let _counting = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
     let world = RealWorld::new(env!("CARGO_TARGET_TMPDIR"));
@@ -121,7 +123,7 @@ fn counted(case: Case) -> Option<Vec<u64>> {
         first_segment_bytes: case.segment_bytes,
         ..PartitionSettings::default()
     };
-    let engine = Engine::open(config).expect("it opens");
+    let engine = Engine::open(config).expect("the open succeeds");
     if !engine.report().is_ring {
         skipped("no io_uring here, and blocking calls allocate");
         return None;
@@ -129,7 +131,7 @@ fn counted(case: Case) -> Option<Vec<u64>> {
     let partitions: Vec<Partition> = (0..case.partitions)
         .map(|number| {
             let name: PartitionName = format!("log/{number}").parse().expect("a valid name");
-            run_real(engine.open_partition(&name)).expect("it opens")
+            run_real(engine.open_partition(&name)).expect("the open succeeds")
         })
         .collect();
     let path = std::env::var_os("PALISADE_ALLOCATIONS");
@@ -142,10 +144,10 @@ fn counted(case: Case) -> Option<Vec<u64>> {
         true => {
             let (sender, receiver) = sync_channel(1);
             let task = move || async move {
-                sender.send(count(case, partitions).await).expect("somebody waits");
+                sender.send(count(case, partitions).await).expect("the test is waiting");
             };
-            engine.spawn_on(ShardIndex(0), task).expect("a shard that takes tasks");
-            receiver.recv().expect("it ends")
+            engine.spawn_on(ShardIndex(0), task).expect("the shard accepts the task");
+            receiver.recv().expect("it completes")
         }
     };
     drop(profiler);
@@ -153,8 +155,8 @@ fn counted(case: Case) -> Option<Vec<u64>> {
     Some(windows)
 }
 
-/// Checks that most windows have no allocation at all. What goes on beside appends has some: the watchdog ten times a
-/// second, the making of the next segment with each piece, and lists that grow to their length.
+/// Checks that most windows have no allocation. Background work causes some: the watchdog ten times
+/// a second, each chunk of a preallocated segment, and lists that are still growing.
 fn assert_none(case: Case) {
     let Some(windows) = counted(case) else { return };
     let mut sorted = windows.clone();
@@ -189,13 +191,14 @@ fn large_appends_allocate_nothing() {
 }
 
 #[test]
-fn appends_that_nobody_waits_for_allocate_nothing() {
+fn accepted_appends_allocate_nothing() {
     assert_none(Case { durability: Durability::Accepted, ..MANY });
 }
 
 #[test]
 fn appends_through_the_journal_allocate_nothing() {
-    // Little memory, so that frames have gone to segments, and their memory is used again, before counting starts.
+    // Use a small arena, so that frames are written back and their memory is reused before counting
+    // starts.
     assert_none(Case { partitions: 8, arena_bytes: 4 << 20, segment_bytes: 4 << 20, ..MANY });
 }
 
@@ -209,7 +212,7 @@ fn large_reservations_allocate_nothing() {
     assert_none(Case { depth: 4, record_bytes: 40_000, reserves: true, ..LARGE });
 }
 
-/// Rolls a log that is trimmed as it grows, so that all it must remember stays as long as it is.
+/// Rolls and trims a log, so that the size of its state stays constant.
 async fn roll(partition: &Partition, rolls: u64) {
     let record = batch(&[vec![7; 100].into()]);
     for number in 0..rolls {
@@ -223,24 +226,24 @@ async fn roll(partition: &Partition, rolls: u64) {
 
 /// The files below a directory that this process has open.
 fn open_files_below(directory: &std::path::Path) -> usize {
-    let open = std::fs::read_dir("/proc/self/fd").expect("Linux has it");
+    let open = std::fs::read_dir("/proc/self/fd").expect("/proc is mounted");
     let links = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
     links.filter(|path| path.starts_with(directory)).count()
 }
 
 #[test]
-fn l31_hundreds_of_rolls_on_real_files_leave_memory_and_open_files_as_they_were() {
+fn l31_hundreds_of_rolls_on_real_files_leak_no_memory_or_descriptors() {
     const GROWTH_BYTES_MAX: usize = 16 << 10;
     let _counting = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
     let world = RealWorld::new(env!("CARGO_TARGET_TMPDIR"));
     let mut config = RealWorld::config(&world.directory());
     config.settings.first_segment_bytes = 64 << 10;
     config.settings.segment_bytes = 64 << 10;
-    // What is kept for readers at the tail has its own limit, and is full before counting starts.
+    // The tail cache has its own limit, and is full before counting starts.
     config.limits.tail_bytes_max = 64 << 10;
-    let engine = Engine::open(config).expect("it opens");
+    let engine = Engine::open(config).expect("the open succeeds");
     let name: PartitionName = "log/0".parse().expect("a valid name");
-    let partition = run_real(engine.open_partition(&name)).expect("it opens");
+    let partition = run_real(engine.open_partition(&name)).expect("the open succeeds");
     let profiler = Profiler::builder().testing().build();
     let measure = || (HeapStats::get().curr_bytes, open_files_below(&world.directory()));
     run_real(roll(&partition, 100));
@@ -253,7 +256,7 @@ fn l31_hundreds_of_rolls_on_real_files_leave_memory_and_open_files_as_they_were(
     let (bytes, files) = measure();
     let growth = bytes.saturating_sub(bytes_before);
     assert!(growth <= GROWTH_BYTES_MAX, "the heap grew by {growth} bytes to {bytes}");
-    assert!(files <= files_before + 2, "{files} files are open, {files_before} were");
+    assert!(files <= files_before + 2, "{files} files are open, up from {files_before}");
     drop((profiler, partition));
     run_real(engine.close()).expect("it closes");
 }

@@ -1,4 +1,4 @@
-//! An engine on a disk of the caller's own, and one that was told to leave out a safety rule.
+//! An engine on a custom `Disk`, and an engine with a safety rule disabled.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl Disk for OwnDisk {
     }
 }
 
-/// Says which type of disk it was given.
+/// Reports the type of the disk that it runs on.
 struct NamesItsDisk(oneshot::Sender<&'static str>);
 
 impl ShardMain for NamesItsDisk {
@@ -84,7 +84,7 @@ fn servers_run_on_a_custom_disk_or_are_refused_with_an_error() {
     let listening = world.run(engine.listen_for_replicas(([0, 0, 0, 0], 7000).into()));
 
     assert!(matches!(refused, Err(SpawnError::OtherEnvironment)), "{refused:?}");
-    started.expect("these are its types");
+    started.expect("the types match");
     assert!(world.run(answer).expect("it ran").ends_with("OwnDisk"));
     assert_eq!(listening.expect("it listens").port(), 7000);
     put(&world, &engine, "s/0", "the shard goes on");

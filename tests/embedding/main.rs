@@ -1,5 +1,4 @@
-//! What a program that embeds the engine meets: names, paths, limits, and partitions that end and
-//! begin again.
+//! The engine as a library: names, paths, limits, and partitions that are closed and reopened.
 
 mod custom_disk;
 mod links;

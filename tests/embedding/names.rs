@@ -1,5 +1,5 @@
-//! Ids and names: an id is never used again, a name means one partition, and a deleted stream
-//! leaves nothing.
+//! Ids and names: an id is never reused, a name refers to one partition, and a deleted stream
+//! leaves no files.
 
 use std::fs;
 use std::path::Path;
@@ -26,23 +26,23 @@ pub(crate) fn put(
     text: &str,
     record: &'static str,
 ) -> Partition {
-    let partition = world.run(engine.open_partition(&name(text))).expect("it opens");
+    let partition = world.run(engine.open_partition(&name(text))).expect("the open succeeds");
     let append = partition.append(batch(&[record.into()]), AppendOptions::default());
-    world.run(append).expect("nothing is wrong");
+    world.run(append).expect("no fault occurs");
     partition
 }
 
 pub(crate) fn records(world: &impl World, engine: &Engine, text: &str) -> Vec<bytes::Bytes> {
-    let partition = engine.find(&name(text)).expect("it is there");
-    world.run(read_log(&partition)).expect("it is readable").whole()
+    let partition = engine.find(&name(text)).expect("it exists");
+    world.run(read_log(&partition)).expect("the read succeeds").whole()
 }
 
 pub(crate) fn streams_left(directory: &Path) -> usize {
-    fs::read_dir(directory.join("streams")).expect("it is there").count()
+    fs::read_dir(directory.join("streams")).expect("it exists").count()
 }
 
 fn delete(world: &impl World, engine: &Engine, id: PartitionId) {
-    world.run(engine.delete_partition(id)).expect("nothing is wrong");
+    world.run(engine.delete_partition(id)).expect("no fault occurs");
 }
 
 fn spec(stream: u128, index: u32, text: &str) -> PartitionSpec {
@@ -72,7 +72,7 @@ fn repeated_deletion_spares_the_next_partition_of_the_name() {
             let new = put(&world, &engine, "s/0", "new").id();
             used.iter().for_each(|old| delete(&world, &engine, *old));
 
-            assert!(!used.contains(&new), "{new} again");
+            assert!(!used.contains(&new), "{new} was reused");
             assert_eq!(records(&world, &engine, "s/0"), ["new"]);
             used.push(new);
         }
@@ -90,7 +90,7 @@ fn crash_in_a_deletion_does_not_free_the_id() {
         world.runtime().run_for(Duration::from_secs(5));
         crash_in(world, operation);
         let has_crashed = world.run_to_crash(async {
-            engine.delete_partition(old).await.expect("nothing is wrong");
+            engine.delete_partition(old).await.expect("no fault occurs");
         });
         world.crash(crash);
         drop(engine);
@@ -106,7 +106,7 @@ fn crash_in_a_deletion_does_not_free_the_id() {
 }
 
 #[test]
-fn partitions_that_are_added_after_a_restart_share_their_streams_id() {
+fn partitions_added_after_a_restart_share_their_stream_id() {
     let world = SimulatedWorld::new(2);
     let engine = world.open();
     let first = put(&world, &engine, "s/0", "one").id();
@@ -132,7 +132,7 @@ fn name_that_is_opened_during_its_deletion_gets_a_new_partition() {
     };
     let (deleted, opened) = world.run(join(engine.delete_partition(old), open));
 
-    deleted.expect("nothing is wrong");
+    deleted.expect("no fault occurs");
     assert_ne!(opened.expect("the name is free").id(), old);
 }
 
@@ -157,7 +157,7 @@ fn id_that_disagrees_with_its_name_is_refused() {
 }
 
 #[test]
-fn creation_that_nobody_waits_for_is_listed() {
+fn creation_that_is_not_awaited_is_listed() {
     let world = SimulatedWorld::new(5);
     let engine = world.open();
 
@@ -171,7 +171,7 @@ fn creation_that_nobody_waits_for_is_listed() {
 }
 
 #[test]
-fn name_that_two_partitions_have_is_refused_until_one_is_deleted() {
+fn duplicate_name_is_refused_until_one_partition_is_deleted() {
     let (world, backup) = (RealWorld::new(TARGET), RealWorld::new(TARGET));
     let restored = put(&backup, &backup.open(), "s/0", "restored").id();
     let newer = put(&world, &world.open(), "s/0", "newer").id();
@@ -184,13 +184,14 @@ fn name_that_two_partitions_have_is_refused_until_one_is_deleted() {
             })
         };
 
-    let report = offline::verify(&world.directory(), None).expect("it can be walked");
+    let report = offline::verify(&world.directory(), None).expect("verification runs");
     assert!(report.has_damage());
     assert!(report.partitions.iter().all(|it| it.faults[0].kind.word() == "duplicate_name"));
     assert!(matches!(read("s/0"), Err(OfflineError::AmbiguousName { .. })));
-    assert_eq!(read(&restored.to_string()).expect("its id is its own").end.0, 1);
+    assert_eq!(read(&restored.to_string()).expect("the id is unique").end.0, 1);
     let engine = world.open_as(|config| config.shards = 2).expect("the engine opens");
-    let refused = world.run(engine.open_partition(&name("s/0"))).expect_err("which one?");
+    let refused =
+        world.run(engine.open_partition(&name("s/0"))).expect_err("the name is ambiguous");
     assert!(matches!(&refused, CreateError::NameAmbiguous { ids, .. } if ids.len() == 2));
     assert!(engine.find(&name("s/0")).is_none());
 
@@ -200,7 +201,7 @@ fn name_that_two_partitions_have_is_refused_until_one_is_deleted() {
 }
 
 #[test]
-fn stream_directory_goes_with_its_last_partition() {
+fn stream_directory_is_removed_with_its_last_partition() {
     for io in [IoChoice::Auto, IoChoice::Blocking] {
         let world = RealWorld::with_io(TARGET, io);
         let open = || world.open_as(|config| config.shards = 3).expect("the engine opens");
@@ -225,7 +226,7 @@ fn open_removes_the_directories_of_streams_that_were_deleted_before() {
     for stream in 1..20 {
         let left = if stream % 2 == 0 { "" } else { "3.deleted" };
         let path = world.directory().join(format!("streams/{}/{left}", StreamId(stream)));
-        fs::create_dir_all(path).expect("it takes directories");
+        fs::create_dir_all(path).expect("the directory is writable");
     }
 
     let engine = world.open_as(|config| config.shards = 3).expect("the engine opens");

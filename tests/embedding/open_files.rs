@@ -1,5 +1,5 @@
-//! At the limit on open files every call is answered, nothing stops, and everything goes on once
-//! there are files again.
+//! At the limit on open files, every call gets a response, no partition stops, and work resumes
+//! once descriptors are free.
 
 use std::time::Duration;
 
@@ -26,10 +26,10 @@ fn exhaust(world: &SimulatedWorld, spared: u64) {
     world.storage().inject(fault);
 }
 
-/// The descriptors run out at each open in turn: in the start of the log, and at every step of its
+/// Descriptors run out at each file open in turn: while the log starts, and at every step of its
 /// rolls.
 #[test]
-fn append_without_descriptors_is_answered_and_the_log_goes_on_later() {
+fn append_without_descriptors_returns_an_error_and_the_log_resumes_later() {
     for spared in 0..16 {
         let _name = RunName::new(format!("{spared} opens spared"));
         let world = SimulatedWorld::new(spared);
@@ -55,11 +55,12 @@ fn append_without_descriptors_is_answered_and_the_log_goes_on_later() {
         world.storage().clear_faults();
         world.runtime().run_for(Duration::from_secs(1));
         for more in 0..20 {
-            let appended = append(&world, &log, 20_000).expect("there are descriptors again");
+            let appended = append(&world, &log, 20_000).expect("descriptors are free again");
             assert_eq!(appended.base_offset, Offset(records + more));
         }
         world.kill(engine);
-        let found = world.run(read_log(&world.partition(&world.open()))).expect("it is readable");
+        let found =
+            world.run(read_log(&world.partition(&world.open()))).expect("the read succeeds");
         assert_eq!(found.whole().len() as u64, records + 20);
     }
 }
@@ -82,7 +83,7 @@ fn creation_and_changes_without_descriptors_are_refused() {
     world.close(engine);
 }
 
-/// The child of the test below: the limit belongs to the whole process.
+/// The child process of the next test, because the limit is per process.
 #[test]
 fn child_starts_partitions_up_to_its_limit() {
     let Some(directory) = Child::directory() else { return };
@@ -106,15 +107,15 @@ fn child_starts_partitions_up_to_its_limit() {
     for _ in 0..20 {
         append(&world, &started[0], 20_000).expect("a started partition rolls");
     }
-    world.run(started[1].close_partition()).expect("nothing is wrong");
-    append(&world, &last, 1).expect("a place is free");
+    world.run(started[1].close_partition()).expect("no fault occurs");
+    append(&world, &last, 1).expect("a slot is free");
     world.close(engine);
     drop(world);
     Child::say("closed");
 }
 
 #[test]
-fn partitions_beyond_the_limit_are_refused_and_the_others_go_on() {
+fn partitions_beyond_the_limit_are_refused_and_the_others_keep_working() {
     let world = RealWorld::new(TARGET);
 
     let test = "open_files::child_starts_partitions_up_to_its_limit";

@@ -1,5 +1,4 @@
-//! A partition that was closed or has stopped is opened again while the engine runs, with every
-//! acknowledged record.
+//! A closed or stopped partition is reopened in a running engine, with every acknowledged record.
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
@@ -22,14 +21,14 @@ fn closed_and_opened_again(world: &impl World) {
     let engine = world.open();
     let old = put(world, &engine, "s/0", "before");
     let epoch = old.epoch();
-    world.run(old.close_partition()).expect("nothing is wrong");
+    world.run(old.close_partition()).expect("no fault occurs");
 
     let wanted = name("s/0");
     let (one, other) =
         world.run(join(engine.open_partition(&wanted), engine.reopen_partition(old.id())));
 
     for partition in [one, other] {
-        let partition = partition.expect("it opens");
+        let partition = partition.expect("the open succeeds");
         let append = partition.append(batch(&["after".into()]), AppendOptions::default());
         assert!(Some(world.run(append).expect("it is open").epoch) > epoch);
     }
@@ -41,7 +40,7 @@ fn closed_and_opened_again(world: &impl World) {
 }
 
 #[test]
-fn closed_partition_is_opened_again_in_a_new_epoch() {
+fn closed_partition_is_reopened_in_a_new_epoch() {
     closed_and_opened_again(&SimulatedWorld::new(1));
     for io in [IoChoice::Auto, IoChoice::Blocking] {
         closed_and_opened_again(&RealWorld::with_io(TARGET, io));
@@ -52,8 +51,7 @@ fn open_with_short_journal(world: &SimulatedWorld) -> Engine {
     world.open_as(|config| config.limits.journal_bytes = 256 << 10).expect("the engine opens")
 }
 
-/// Several partitions with small appends, so that the journal is used, and what each has
-/// acknowledged.
+/// Several partitions whose small appends use the journal, and their acknowledged records.
 struct Served {
     partitions: Vec<Partition>,
     acknowledged: Vec<Vec<(u64, Bytes)>>,
@@ -75,7 +73,7 @@ impl Served {
     fn open(&mut self, world: &SimulatedWorld, engine: &Engine) {
         let names: Vec<_> = (0..4).map(|index| name(&format!("s/{index}"))).collect();
         let opened = world.run(join_all(names.iter().map(|name| engine.open_partition(name))));
-        self.partitions = opened.into_iter().map(|it| it.expect("it opens")).collect();
+        self.partitions = opened.into_iter().map(|it| it.expect("the open succeeds")).collect();
     }
 
     /// Appends to every partition at once. Returns whether all of them acknowledged.
@@ -91,7 +89,7 @@ impl Served {
 
     fn check(&self, world: &SimulatedWorld) {
         for (partition, acknowledged) in self.partitions.iter().zip(&self.acknowledged) {
-            let found = world.run(read_log(partition)).expect("it is readable").records();
+            let found = world.run(read_log(partition)).expect("the read succeeds").records();
             assert!(acknowledged.iter().all(|(offset, record)| found.get(offset) == Some(record)));
         }
     }
@@ -105,7 +103,7 @@ impl Served {
 }
 
 #[test]
-fn stopped_partition_is_opened_again_with_what_only_the_journal_holds() {
+fn stopped_partition_is_reopened_with_its_journal_only_records() {
     for seed in 0..24 {
         let _name = RunName::new(format!("seed {seed}"));
         let world = SimulatedWorld::new(seed);
@@ -202,8 +200,8 @@ fn reopened_replica_keeps_its_promise_and_needs_a_new_grant() {
     let append =
         |log: &Partition| world.run(log.append(batch(&["x".into()]), AppendOptions::default()));
     let old = world.run(engine.create_partition(spec)).expect("it is new");
-    grant(1).expect("nobody else owns it");
-    append(&old).expect("nothing is wrong");
+    grant(1).expect("the partition has no other owner");
+    append(&old).expect("no fault occurs");
     world.storage().inject(Fault::new(DiskOperation::Write, FaultKind::Io));
     append(&old).expect_err("the device fails");
 

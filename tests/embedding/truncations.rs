@@ -1,5 +1,4 @@
-//! What readers and producers see of a standalone log that is truncated, closed or deleted under
-//! them.
+//! What readers and producers see when a standalone log is truncated, closed or deleted.
 
 use futures_util::future::join;
 use palisade_engine::engine::{IoChoice, Partition, Reader};
@@ -17,7 +16,7 @@ async fn fill(log: &Partition, text: &'static str, count: usize) -> Appended {
     for _ in 0..count {
         last = Some(log.append(batch(&[text.into()]), AppendOptions::default()).await);
     }
-    last.expect("at least one").expect("nothing is wrong")
+    last.expect("at least one").expect("no fault occurs")
 }
 
 async fn cut(log: &Partition, to: u64) {
@@ -28,7 +27,7 @@ async fn cut(log: &Partition, to: u64) {
 async fn rest(reader: &mut Reader) -> Vec<String> {
     let mut found = Vec::new();
     while let Some(batch) = reader.next().await {
-        let batch = batch.expect("it is readable");
+        let batch = batch.expect("the read succeeds");
         found.extend(batch.iter().map(|(_, record)| String::from_utf8_lossy(record).into_owned()));
     }
     found
@@ -49,10 +48,10 @@ fn readers_over_a_cut(world: &impl World, prepare: fn(Reader) -> Reader) {
     let log = world.partition(&engine);
     world.run(async {
         let old = fill(&log, "old", 10).await;
-        log.roll().await.expect("nothing is wrong");
+        log.roll().await.expect("no fault occurs");
         let [mut behind, mut ahead] = [3, 9].map(|from| prepare(log.reader(Offset(from))));
         for reader in [&mut behind, &mut ahead] {
-            reader.next().await.expect("there is more").expect("it is readable");
+            reader.next().await.expect("there is more").expect("the read succeeds");
         }
 
         cut(&log, 5).await;
@@ -64,14 +63,14 @@ fn readers_over_a_cut(world: &impl World, prepare: fn(Reader) -> Reader) {
         assert_eq!(log.read(latest).await.expect("it is the owner").batches.len(), 1);
         assert_eq!(rest(&mut behind).await, [vec!["old"], vec!["new"; 7]].concat());
         assert!(is_told(&mut ahead, 5).await);
-        assert!(is_told(&mut ahead, 5).await, "it stays where it is");
+        assert!(is_told(&mut ahead, 5).await, "the reader does not advance");
         ahead.seek(Offset(5));
         assert_eq!(rest(&mut ahead).await, ["new"; 7]);
     });
 }
 
 #[test]
-fn reader_between_reads_is_told_of_a_cut_behind_it_and_follows_one_ahead() {
+fn truncation_is_reported_only_to_readers_that_have_passed_it() {
     readers_over_a_cut(&SimulatedWorld::new(1), |reader| reader);
     for io in [IoChoice::Auto, IoChoice::Blocking] {
         readers_over_a_cut(&RealWorld::with_io(TARGET, io), Reader::mapping_closed);
@@ -79,7 +78,7 @@ fn reader_between_reads_is_told_of_a_cut_behind_it_and_follows_one_ahead() {
 }
 
 #[test]
-fn tailing_reader_is_told_of_a_cut_and_ends_with_its_partition() {
+fn tailing_reader_sees_a_truncation_and_ends_with_its_partition() {
     let world = SimulatedWorld::new(2);
     let engine = world.open();
     let log = world.partition(&engine);
@@ -90,8 +89,8 @@ fn tailing_reader_is_told_of_a_cut_and_ends_with_its_partition() {
         assert!(join(is_told(&mut reader, 5), cut(&log, 5)).await.0);
         reader.seek(Offset(5));
         let (read, new) = join(reader.next(), fill(&log, "new", 1)).await;
-        assert_eq!(read.expect("it waits").expect("it is readable").epoch(), new.epoch);
-        engine.delete_partition(log.id()).await.expect("nothing is wrong");
+        assert_eq!(read.expect("it waits").expect("the read succeeds").epoch(), new.epoch);
+        engine.delete_partition(log.id()).await.expect("no fault occurs");
 
         assert!(matches!(reader.next().await, Some(Err(ReadError::Closed))));
         assert!(reader.next().await.is_none());
@@ -99,39 +98,39 @@ fn tailing_reader_is_told_of_a_cut_and_ends_with_its_partition() {
 }
 
 #[test]
-fn reader_from_before_a_reopening_is_told_of_a_cut() {
+fn reader_from_before_a_reopen_sees_a_truncation() {
     let world = SimulatedWorld::new(7);
     let engine = world.open();
     let log = world.partition(&engine);
     world.run(async {
         fill(&log, "old", 10).await;
         let mut reader = log.reader(Offset(6));
-        reader.next().await.expect("there is more").expect("it is readable");
-        log.close_partition().await.expect("nothing is wrong");
+        reader.next().await.expect("there is more").expect("the read succeeds");
+        log.close_partition().await.expect("no fault occurs");
 
-        cut(&engine.reopen_partition(log.id()).await.expect("it opens"), 5).await;
+        cut(&engine.reopen_partition(log.id()).await.expect("the open succeeds"), 5).await;
 
         assert!(is_told(&mut reader, 5).await);
     });
 }
 
 #[test]
-fn cut_inside_a_batch_names_the_batch() {
+fn truncation_inside_a_batch_is_refused_and_names_the_batch() {
     let world = SimulatedWorld::new(3);
     let engine = world.open();
     let log = world.partition(&engine);
     let five = batch(&vec!["record".into(); 5]);
-    world.run(log.append(five, AppendOptions::default())).expect("nothing is wrong");
+    world.run(log.append(five, AppendOptions::default())).expect("no fault occurs");
 
     let refused = world.run(log.truncate(Offset(4))).expect_err("it is inside");
 
     assert!(refused.to_string().contains("inside the batch from 0 to 5"), "{refused}");
 }
 
-/// Producer 1 writes offsets 0 to 3 and from 30 on, producer 2 what lies between, and producer 3
-/// only behind the cut.
+/// Producer 1 writes offsets 0 to 3 and from 30 on, producer 2 those in between, and producer 3
+/// only above the truncation point.
 #[test]
-fn cut_of_many_batches_leaves_producers_where_the_log_ends() {
+fn truncation_of_many_batches_rewinds_producers_to_the_log_end() {
     for is_killed in [false, true] {
         let world = SimulatedWorld::new(4);
         let mut engine = world.open();
@@ -139,9 +138,9 @@ fn cut_of_many_batches_leaves_producers_where_the_log_ends() {
         world.run(async {
             for (id, sequences) in [(1, 0..4), (2, 0..13), (2, 13..26), (1, 4..14), (3, 0..8)] {
                 for sequence in sequences {
-                    send(&log, id, sequence).await.expect("it is due");
+                    send(&log, id, sequence).await.expect("it is in sequence");
                 }
-                log.roll().await.expect("nothing is wrong");
+                log.roll().await.expect("no fault occurs");
             }
             cut(&log, 19).await;
         });
@@ -152,26 +151,26 @@ fn cut_of_many_batches_leaves_producers_where_the_log_ends() {
 
         let log = world.partition(&engine);
         world.run(async {
-            assert_eq!(send(&log, 1, 0).await.expect("it is repeated"), 0);
-            assert_eq!(send(&log, 2, 10).await.expect("it is repeated"), 14);
+            assert_eq!(send(&log, 1, 0).await.expect("it is a retry"), 0);
+            assert_eq!(send(&log, 2, 10).await.expect("it is a retry"), 14);
             assert!(matches!(send(&log, 2, 0).await, Err(AppendError::AlreadyAppended { .. })));
-            assert_eq!(send(&log, 1, 4).await.expect("it is due"), 19);
-            assert_eq!(send(&log, 2, 15).await.expect("it is due"), 20);
-            assert_eq!(send(&log, 3, 0).await.expect("it is due"), 21);
+            assert_eq!(send(&log, 1, 4).await.expect("it is in sequence"), 19);
+            assert_eq!(send(&log, 2, 15).await.expect("it is in sequence"), 20);
+            assert_eq!(send(&log, 3, 0).await.expect("it is in sequence"), 21);
         });
     }
 }
 
 #[test]
-fn producer_whose_remaining_batches_are_trimmed_does_not_begin_again() {
+fn producer_whose_remaining_batches_are_trimmed_cannot_restart_at_zero() {
     let world = SimulatedWorld::new(5);
     let engine = world.open();
     let log = world.partition(&engine);
     world.run(async {
         for sequence in 0..20 {
-            send(&log, 1, sequence).await.expect("it is due");
+            send(&log, 1, sequence).await.expect("it is in sequence");
         }
-        log.trim(Offset(10)).await.expect("nothing is wrong");
+        log.trim(Offset(10)).await.expect("no fault occurs");
 
         cut(&log, 10).await;
 
@@ -180,11 +179,11 @@ fn producer_whose_remaining_batches_are_trimmed_does_not_begin_again() {
 }
 
 #[test]
-fn sequence_that_comes_again_with_more_records_is_refused() {
+fn sequence_reused_with_more_records_is_refused() {
     let world = SimulatedWorld::new(6);
     let engine = world.open();
     let log = world.partition(&engine);
-    world.run(send(&log, 1, 0)).expect("it is due");
+    world.run(send(&log, 1, 0)).expect("it is in sequence");
     let producer = Producer { id: 1, epoch: 0, sequence: 0 };
 
     let other = batch(&["one".into(), "two".into()]);

@@ -1,5 +1,6 @@
-//! Random lives of three copies: appends while nodes die, lose power, are cut off and replaced. What was acknowledged is at
-//! its offset in the end, on every copy.
+//! Random histories of three replicas: appends while nodes are killed, lose power or are
+//! partitioned, and owners change. At the end, every replica has each acknowledged record at its
+//! offset.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,7 +18,7 @@ use crate::append;
 
 const STEPS: usize = 25;
 
-/// One cluster with what it has acknowledged.
+/// One cluster and its acknowledged records.
 struct History {
     cluster: Cluster,
     set: ReplicaSet,
@@ -30,7 +31,7 @@ struct History {
 
 impl History {
     fn new(seed: u64, rules: Rules) -> History {
-        // On every other one the journals take most of what is appended.
+        // With even seeds, most appends go through the journals.
         let cluster = match seed.is_multiple_of(2) {
             true => Cluster::crowded(seed, 3, rules),
             false => Cluster::with_rules(seed, 3, rules),
@@ -41,7 +42,8 @@ impl History {
         History { cluster, set, random, owner: 0, acknowledged: BTreeMap::new(), next_name: 0 }
     }
 
-    /// Appends records at once, and returns which were acknowledged where; gives up on those that take long.
+    /// Appends records concurrently, with a timeout. Returns the offset and name of each
+    /// acknowledged one.
     async fn append_all(&self, names: Range<u64>) -> Vec<(u64, u64)> {
         let copy = self.cluster.copy(self.owner);
         let appends = names.map(|name| {
@@ -61,7 +63,7 @@ impl History {
         let names = self.next_name..self.next_name + self.random.u64(1..12);
         self.next_name = names.end;
         for (offset, name) in self.cluster.run(self.append_all(names)) {
-            assert_eq!(self.acknowledged.insert(offset, name), None, "{offset} was given twice");
+            assert_eq!(self.acknowledged.insert(offset, name), None, "{offset} was assigned twice");
         }
     }
 
@@ -79,7 +81,7 @@ impl History {
                 self.replace_owner(node);
             }
             2 => {
-                // The owner is cut off while another one is elected, and appends on.
+                // The old owner is partitioned and keeps appending while another one is elected.
                 let (old, new) = (self.owner, (self.owner + 1 + node % 2) % 3);
                 self.cluster.isolate(old, true);
                 let late = self.cluster.copy(old);
@@ -111,21 +113,21 @@ impl History {
         }
     }
 
-    /// Everything acknowledged is in the log of the last owner, and the others have the same.
+    /// Checks that the last owner has every acknowledged record, and that all logs are equal.
     fn check(&mut self) {
         self.owner = self.random.usize(..3);
         let (cluster, owner) = (&self.cluster, self.owner);
         cluster.run(async {
             cluster.elect_and_wait(owner, &self.set).await;
             let last = append(&cluster.copy(owner), u64::MAX, Durability::Committed).await;
-            cluster.committed_on(&[0, 1, 2], last.expect("all are there") + 1).await;
+            cluster.committed_on(&[0, 1, 2], last.expect("all replicas are up") + 1).await;
             let mut logs = Vec::new();
             for node in 0..3 {
-                logs.push(read_log(&cluster.copy(node)).await.expect("it is readable").whole());
+                logs.push(read_log(&cluster.copy(node)).await.expect("the read succeeds").whole());
             }
-            assert!(logs[0] == logs[1] && logs[1] == logs[2], "the copies differ");
+            assert!(logs[0] == logs[1] && logs[1] == logs[2], "the replicas differ");
             for (offset, name) in &self.acknowledged {
-                let found = &logs[0][usize::try_from(*offset).expect("short logs")];
+                let found = &logs[0][usize::try_from(*offset).expect("the log is short")];
                 assert_eq!(*found, Bytes::from(format!("record {name}")), "at {offset}");
             }
         });
@@ -148,16 +150,17 @@ fn live(seed: u64, rules: Rules) {
     history.check();
 }
 
-/// The check above can fail: it sees owners that start from their own logs, not from the one that won.
+/// Shows that the check can fail: it detects owners that start from their own log instead of the
+/// winning one.
 #[test]
-fn owners_that_do_not_start_from_the_winner_are_noticed() {
+fn owners_that_do_not_start_from_the_winning_log_are_detected() {
     let is_noticed = |seed: &u64| {
         let rules = Rules::without(Rule::StartsFromWinner);
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| live(*seed, rules))).is_err()
     };
 
-    // Odd seeds have no busy neighbours. With them, a cluster that the broken rule has wedged would
-    // simulate two minutes of their writes before it is given up.
+    // Odd seeds have no busy neighbours. With neighbours, a cluster wedged by the disabled rule
+    // would simulate two minutes of their writes before it times out.
     assert!((101..141).step_by(2).any(|seed| is_noticed(&seed)));
 }
 

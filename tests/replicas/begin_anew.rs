@@ -1,4 +1,5 @@
-//! Logs whose beginning is gone: followers drop what their owner drops, and who lacks it begins anew.
+//! Trimmed logs: followers trim when their owner does, and a replica that ends below the log start
+//! is reset.
 
 use std::time::Duration;
 
@@ -17,25 +18,25 @@ async fn append_threes(partition: &Partition, end: u64) {
         let records: Vec<_> =
             (first..first + 3).map(|name| Bytes::from(name.to_string())).collect();
         let appended = partition.append(batch(&records), AppendOptions::default()).await;
-        assert_eq!(appended.expect("enough replicas are there").base_offset.0, first);
+        assert_eq!(appended.expect("an ack quorum is up").base_offset.0, first);
     }
 }
 
-/// Waits until the log of every one of `nodes` begins at `start`, and checks that they hold the same.
+/// Waits until the logs of all `nodes` start at `start`, and checks that they are equal.
 async fn expect_same_logs(cluster: &Cluster, nodes: &[usize], start: u64) {
     let begins_there = |node: &usize| cluster.copy(*node).watermarks().log_start.0 == start;
     cluster.until(|| nodes.iter().all(begins_there)).await;
     let mut logs = Vec::new();
     for node in nodes {
-        logs.push(read_log(&cluster.copy(*node)).await.expect("it is readable").records());
+        logs.push(read_log(&cluster.copy(*node)).await.expect("the read succeeds").records());
     }
     assert!(!logs[0].is_empty());
     assert!(logs.windows(2).all(|pair| pair[0] == pair[1]), "{logs:?}");
 }
 
-/// Nothing is appended any more, so nothing else tells the followers.
+/// There are no more appends, so no append message carries the new log start to the followers.
 #[test]
-fn idle_followers_drop_what_their_owner_drops() {
+fn idle_followers_trim_when_their_owner_trims() {
     let cluster = Cluster::new(31, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -49,9 +50,9 @@ fn idle_followers_drop_what_their_owner_drops() {
     });
 }
 
-/// A consumer's position may lie inside a batch: a follower that lacks the batch gets all of it.
+/// The log start may lie inside a batch. A follower that lacks the batch receives all of it.
 #[test]
-fn follower_begins_anew_with_the_batch_that_holds_the_log_start() {
+fn follower_is_reset_to_the_batch_that_holds_the_log_start() {
     let cluster = Cluster::new(32, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -64,7 +65,7 @@ fn follower_begins_anew_with_the_batch_that_holds_the_log_start() {
         cluster.copy(0).trim(Offset(250)).await.expect("it is committed");
         append_threes(&cluster.copy(0), 330).await;
     });
-    // A new run has nothing in memory.
+    // After a restart, the tail cache is empty.
     cluster.kill(0);
     cluster.start(0);
     cluster.start(2);
@@ -74,16 +75,17 @@ fn follower_begins_anew_with_the_batch_that_holds_the_log_start() {
         append_threes(&cluster.copy(0), 360).await;
         cluster.committed_on(&[0, 1, 2], 360).await;
         expect_same_logs(&cluster, &[0, 1, 2], 250).await;
-        // Met again, it lacks nothing.
+        // After a reconnect, the follower lacks nothing.
         cluster.network().reset(cluster.host(0), cluster.host(2));
         append_threes(&cluster.copy(0), 390).await;
         cluster.committed_on(&[0, 1, 2], 390).await;
     });
 }
 
-/// A copy ends at the offset where that batch begins, and lacks the markers in front of it. It follows, or is elected.
+/// A replica ends at the offset where that batch begins, and lacks the markers before it. It then
+/// follows or is elected.
 #[test]
-fn copy_catches_up_when_the_log_starts_inside_the_first_batch_of_an_epoch() {
+fn replica_catches_up_when_the_log_starts_inside_the_first_batch_of_an_epoch() {
     for (end, owner) in [(0, 0), (30, 0), (0, 2), (30, 2)] {
         let cluster = Cluster::new(38, 3);
         let set = cluster.set(&[0, 1, 2], 2);
@@ -98,7 +100,7 @@ fn copy_catches_up_when_the_log_starts_inside_the_first_batch_of_an_epoch() {
             cluster.copy(0).trim(Offset(end + 1)).await.expect("it is committed");
             cluster.sleep(Duration::from_secs(1)).await;
         });
-        // A new run has nothing in memory.
+        // After a restart, the tail cache is empty.
         (0..2).for_each(|node| cluster.kill(node));
         (0..3).for_each(|node| cluster.start(node));
 
@@ -112,16 +114,16 @@ fn copy_catches_up_when_the_log_starts_inside_the_first_batch_of_an_epoch() {
     }
 }
 
-/// The table of producers is not in what is left of the log, so it comes with the reset.
+/// The remaining log does not contain the producer table, so the reset carries it.
 #[test]
-fn producers_of_what_is_gone_are_known_to_who_begins_anew() {
+fn reset_replica_knows_the_producers_of_trimmed_batches() {
     let cluster = Cluster::new(33, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     let producer = Producer { id: 9, epoch: 1, sequence: 0 };
     let send = async |node: usize| {
         let options = AppendOptions { producer, ..AppendOptions::default() };
         let record = batch(&[Bytes::from_static(b"once")]);
-        cluster.copy(node).append(record, options).await.expect("enough replicas are there")
+        cluster.copy(node).append(record, options).await.expect("an ack quorum is up")
     };
     cluster.run(cluster.elect_and_wait(0, &set));
     cluster.kill(2);
@@ -144,9 +146,9 @@ fn producers_of_what_is_gone_are_known_to_who_begins_anew() {
     });
 }
 
-/// Who is to own the partition lacks what the others have dropped: it begins anew, too, and fetches the rest.
+/// The new owner lacks records that the others have trimmed. It is reset too, and fetches the rest.
 #[test]
-fn owner_that_ends_below_the_log_start_begins_anew() {
+fn owner_that_ends_below_the_log_start_is_reset() {
     let cluster = Cluster::new(34, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -172,9 +174,9 @@ fn owner_that_ends_below_the_log_start_begins_anew() {
     });
 }
 
-/// A follower's disk is full; what the owner drops meanwhile is the room it waits for.
+/// A follower's disk is full. The owner's trim frees the space that the follower waits for.
 #[test]
-fn full_follower_goes_on_once_its_owner_drops_something() {
+fn full_follower_resumes_once_its_owner_trims() {
     let cluster = Cluster::new(35, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -185,7 +187,7 @@ fn full_follower_goes_on_once_its_owner_drops_something() {
         let large = async || {
             let record = batch(&[Bytes::from(vec![7; 60_000])]);
             let appended = cluster.copy(0).append(record, AppendOptions::default()).await;
-            appended.expect("two have room").base_offset.0 + 1
+            appended.expect("two have space").base_offset.0 + 1
         };
         let mut end = 5;
         while end < 100 {
@@ -201,9 +203,9 @@ fn full_follower_goes_on_once_its_owner_drops_something() {
     });
 }
 
-/// Nothing new is acknowledged while all followers are full, and what the owner drops is the only room there is.
+/// While all followers are full, nothing new commits, and only the owner's trims can free space.
 #[test]
-fn owner_drops_something_though_all_its_followers_are_full() {
+fn owner_trims_although_all_its_followers_are_full() {
     let cluster = Cluster::new(36, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -217,7 +219,7 @@ fn owner_drops_something_though_all_its_followers_are_full() {
         let owner = cluster.copy(0);
         for _ in 5..100 {
             let record = batch(&[Bytes::from(vec![7; 60_000])]);
-            owner.append(record, options).await.expect("its own disk has room");
+            owner.append(record, options).await.expect("its own disk has space");
         }
         cluster.sleep(Duration::from_secs(5)).await;
         assert!(owner.watermarks().committed.0 < 100, "they are not full");

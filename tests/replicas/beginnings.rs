@@ -1,4 +1,4 @@
-//! Owners that cannot begin their epoch, or must not any more.
+//! Owners that cannot begin their epoch, or are no longer allowed to.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use palisade_tests::cluster::PARTITION;
 
 use crate::{append, append_all, check_log};
 
-/// What was said to be released stays so, also when the epoch was still being prepared.
+/// A released epoch stays released, even if the owner was still reconciling its log.
 #[test]
-fn epoch_given_back_before_it_began_never_begins() {
+fn epoch_released_before_it_began_never_begins() {
     let cluster = Cluster::new(41, 3);
     cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
@@ -27,7 +27,7 @@ fn epoch_given_back_before_it_began_never_begins() {
         assert!(!outcome.ready);
 
         let gate = cluster.engine(2).gate();
-        gate.revoke(PARTITION, outcome.epoch).await.expect("it is given back");
+        gate.revoke(PARTITION, outcome.epoch).await.expect("it is released");
         cluster.isolate(2, false);
         cluster.sleep(Duration::from_secs(5)).await;
 
@@ -38,9 +38,10 @@ fn epoch_given_back_before_it_began_never_begins() {
     });
 }
 
-/// The log of the new owner must be cut first, and its disk has no room to say so: another term finds it well again.
+/// The new owner must truncate its log first, but has no space for the checkpoint. A later term
+/// succeeds.
 #[test]
-fn owner_without_room_to_begin_says_so() {
+fn owner_without_space_to_begin_reports_it() {
     let cluster = Cluster::new(42, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -61,7 +62,7 @@ fn owner_without_room_to_begin_says_so() {
             match events.next().await.expect("the engine is open") {
                 GateEvent::NotBegun { epoch, .. } => break epoch,
                 GateEvent::Stopped { reason, .. } => {
-                    panic!("a full disk is no broken one: {reason}")
+                    panic!("a full disk must not stop the replica: {reason}")
                 }
                 _ => {}
             }
@@ -77,9 +78,10 @@ fn owner_without_room_to_begin_says_so() {
     });
 }
 
-/// No copy has stopped there, so nobody would tell of it or restart the node, and its connections stay.
+/// No replica has stopped on that node, so nothing reports the failure or restarts the node, and
+/// its connections stay open.
 #[test]
-fn copy_that_a_failed_write_kept_from_being_made_is_made_later() {
+fn replica_whose_creation_failed_is_created_later() {
     let cluster = Cluster::new(44, 3);
     cluster.run(async {
         cluster.storage(2).inject(Fault::new(DiskOperation::Write, FaultKind::Io));

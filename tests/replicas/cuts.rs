@@ -1,4 +1,4 @@
-//! Copies that have what their owner has not: they give up that, and nothing else.
+//! A replica truncates the entries that its owner does not have, and no others.
 
 use std::time::Duration;
 
@@ -13,12 +13,14 @@ use palisade_tests::world::small_segments;
 
 use crate::{append, append_all, check_log};
 
-/// A cut is refused because its epoch is over, while that of the next owner is under way: this one is done, and once.
+/// One truncation is refused because its epoch has ended, while the next owner's truncation is
+/// pending. The second one must run, exactly once.
 ///
-/// The copy has a marker that nobody else has, and is still writing it: that holds up the second cut. A change of settings holds
-/// up everything until a higher epoch waits to be promised in front of the first one.
+/// The replica has a marker that no other replica has, and is still writing it, which delays the
+/// second truncation. A settings change blocks everything until a higher promise is queued ahead of
+/// the first truncation.
 #[test]
-fn cut_of_an_epoch_that_is_over_takes_nothing_from_the_next_one() {
+fn truncation_of_an_ended_epoch_removes_nothing_from_the_next_one() {
     for records in 0..4 {
         let cluster = Cluster::new(80 + records, 3);
         let set = cluster.set(&[0, 1, 2], 2);
@@ -54,7 +56,7 @@ fn cut_of_an_epoch_that_is_over_takes_nothing_from_the_next_one() {
             let settings = PartitionSettings { segment_bytes: 1 << 20, ..small_segments() };
             let (altered, elected) =
                 join(copy.alter(settings), cluster.elect(1, &set, &[0, 1])).await;
-            altered.expect("nothing is wrong");
+            altered.expect("no fault occurs");
             cluster.ready(1, elected.expect("the grant is the newest").epoch).await;
             cluster.isolate(0, true);
 
@@ -70,10 +72,10 @@ fn cut_of_an_epoch_that_is_over_takes_nothing_from_the_next_one() {
     }
 }
 
-/// The set shrinks to one copy and grows again while nothing is appended. The one that was away knows of a marker that was
-/// committed, and so must the one that went on alone.
+/// The set shrinks to one replica and grows again without any append. The removed replica knows
+/// that a marker was committed, so the remaining replica must remember that too.
 #[test]
-fn marker_that_was_committed_is_remembered_by_a_copy_that_goes_on_alone() {
+fn committed_marker_is_remembered_by_a_replica_that_continues_alone() {
     let cluster = Cluster::new(90, 2);
     let both = |ack_quorum| cluster.set(&[0, 1], ack_quorum);
     cluster.run(async {

@@ -1,4 +1,4 @@
-//! Owners that die, are cut off, or come back.
+//! Owners that die, are partitioned, or come back.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use palisade_tests::cluster::PARTITION;
 use crate::{append, append_all, check_log};
 
 #[test]
-fn committed_records_are_the_same_on_every_copy() {
+fn committed_records_are_the_same_on_every_replica() {
     let cluster = Cluster::new(1, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -28,7 +28,8 @@ fn committed_records_are_the_same_on_every_copy() {
     });
 }
 
-/// The owner is killed again and again; whoever has what was acknowledged takes over, and the old one follows.
+/// The owner is killed repeatedly. Each new owner has all acknowledged records, and the old one
+/// follows it.
 #[test]
 fn killed_owners_lose_nothing_acknowledged() {
     let cluster = Cluster::new(2, 3);
@@ -54,10 +55,10 @@ fn killed_owners_lose_nothing_acknowledged() {
     });
 }
 
-/// An owner that is cut off from the others goes on appending; none of it is acknowledged as committed, another owner
-/// takes its place, and on return its own records give way.
+/// A partitioned owner keeps appending, but none of those records commit. Another owner replaces
+/// it, and it truncates them when it rejoins.
 #[test]
-fn records_of_an_owner_that_was_cut_off_give_way() {
+fn uncommitted_records_of_a_partitioned_owner_are_truncated() {
     let cluster = Cluster::new(3, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -87,7 +88,7 @@ fn records_of_an_owner_that_was_cut_off_give_way() {
         for node in 0..3 {
             check_log(&cluster, node, 0..30).await;
         }
-        // Everything else it might still try is over, too (SCENARIOS M17).
+        // The deposed owner's other operations are refused too (M17 in `docs/TESTING.md`).
         let deposed = cluster.copy(0);
         for refused in [deposed.trim(Offset(5)).await, deposed.apply_retention().await] {
             let is_over =
@@ -97,9 +98,10 @@ fn records_of_an_owner_that_was_cut_off_give_way() {
     });
 }
 
-/// An owner that reaches too few copies says so, and drops nothing on its own word: another one may have been named.
+/// An owner that reaches too few replicas reports that. It does not trim, because another owner may
+/// have been named.
 #[test]
-fn owner_without_its_copies_says_so_and_trims_nothing() {
+fn owner_without_a_quorum_reports_it_and_trims_nothing() {
     let cluster = Cluster::new(6, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -110,7 +112,7 @@ fn owner_without_its_copies_says_so_and_trims_nothing() {
 
         cluster.isolate(1, true);
         cluster.sleep(Duration::from_secs(10)).await;
-        assert_eq!(cluster.copy(0).trim(Offset(3)).await.expect("two of three are there").0, 3);
+        assert_eq!(cluster.copy(0).trim(Offset(3)).await.expect("two of three are up").0, 3);
         cluster.isolate(2, true);
 
         let told = events.next().await.expect("the engine is open");
@@ -119,12 +121,12 @@ fn owner_without_its_copies_says_so_and_trims_nothing() {
         assert!(matches!(refused, Err(ChangeError::Busy { .. })), "{refused:?}");
         cluster.isolate(2, false);
         cluster.ready(0, owned).await;
-        assert_eq!(cluster.copy(0).trim(Offset(5)).await.expect("two of three are there").0, 5);
+        assert_eq!(cluster.copy(0).trim(Offset(5)).await.expect("two of three are up").0, 5);
     });
 }
 
 #[test]
-fn owner_that_never_had_its_copies_shows_as_cut_off() {
+fn owner_that_never_reached_a_quorum_shows_as_cut_off() {
     let cluster = Cluster::new(6, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 3);
@@ -141,10 +143,10 @@ fn owner_that_never_had_its_copies_shows_as_cut_off() {
     });
 }
 
-/// What the next owner appends does not reach the last one. Who waits there for more is told, whether the coordinator takes
-/// the epoch back or asks for a higher promise.
+/// The new owner's appends do not reach the old one. A reader waiting at the old owner gets an
+/// error, whether the coordinator revokes the epoch or asks for a higher promise.
 #[test]
-fn reader_that_waits_at_an_owner_is_told_when_its_epoch_ends() {
+fn reader_waiting_at_an_owner_gets_an_error_when_the_epoch_ends() {
     for asked in [&[1, 2][..], &[0, 1, 2][..]] {
         let cluster = Cluster::new(7, 3);
         cluster.run(async {
@@ -171,7 +173,8 @@ fn reader_that_waits_at_an_owner_is_told_when_its_epoch_ends() {
     }
 }
 
-/// The node that is named owner has less than another one that answered: it fetches the rest first.
+/// The named owner has a shorter log than another replica that promised, so it fetches the rest
+/// first.
 #[test]
 fn owner_fetches_what_it_lacks_before_it_begins() {
     let cluster = Cluster::new(4, 3);
@@ -200,9 +203,10 @@ fn owner_fetches_what_it_lacks_before_it_begins() {
     });
 }
 
-/// With one of three gone and `w` of two, every append needs both that are left; a pause of one holds up nothing for ever.
+/// With one of three replicas down and `w` 2, every append needs both others. A temporary partition
+/// of one only delays appends.
 #[test]
-fn dead_follower_costs_nothing_while_enough_others_answer() {
+fn dead_follower_does_not_block_appends_while_a_quorum_answers() {
     let cluster = Cluster::new(5, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(cluster.elect_and_wait(0, &set));

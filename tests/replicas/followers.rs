@@ -1,4 +1,4 @@
-//! Followers that were away, are slow, have lost something, or are not who they were.
+//! Followers that were down, are slow, have lost data, or have a new disk.
 
 use std::time::Duration;
 
@@ -16,9 +16,10 @@ use palisade_tests::{Cluster, batch};
 
 use crate::{append, append_all, check_log};
 
-/// What a follower missed is long out of memory: it comes from the segments, while appends go on.
+/// The records that a follower missed have left the tail cache. It gets them from the segments
+/// while appends continue.
 #[test]
-fn follower_that_was_away_catches_up_from_the_segments() {
+fn follower_that_was_down_catches_up_from_the_segments() {
     let cluster = Cluster::new(11, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -27,7 +28,7 @@ fn follower_that_was_away_catches_up_from_the_segments() {
     });
     cluster.lose_power(2);
     cluster.run(append_all(&cluster.copy(0), 20..1_500));
-    // A new run has nothing in memory.
+    // After a restart, the tail cache is empty.
     cluster.kill(0);
     cluster.start(0);
     cluster.run(async {
@@ -46,9 +47,10 @@ fn follower_that_was_away_catches_up_from_the_segments() {
     });
 }
 
-/// The rate for catching up limits what a copy gains on the log. Else one of a stream that grows faster would stay behind for good.
+/// The catch-up rate limits how fast a replica gains on the log. Otherwise it could never catch up
+/// with a stream that grows faster than that rate.
 #[test]
-fn follower_catches_up_with_a_stream_that_is_faster_than_the_rate_for_that() {
+fn follower_catches_up_with_a_stream_faster_than_the_catch_up_rate() {
     let cluster = Cluster::new(21, 3);
     cluster.kill(0);
     cluster.start_as(0, |config| {
@@ -56,15 +58,12 @@ fn follower_catches_up_with_a_stream_that_is_faster_than_the_rate_for_that() {
         config.limits.tail_bytes_max = 64 << 10;
     });
     cluster.run(cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)));
-    // Twice that rate, for so many fiftieths of a second.
+    // Appends at twice that rate, for `count` periods of 20 ms.
     let produce = async |count| {
         for _ in 0..count {
             let records = batch(&[Bytes::from(vec![7; 20 << 10])]);
             let appended = cluster.copy(0).append(records, AppendOptions::default());
-            join(appended, cluster.sleep(Duration::from_millis(20)))
-                .await
-                .0
-                .expect("two are there");
+            join(appended, cluster.sleep(Duration::from_millis(20))).await.0.expect("two are up");
         }
     };
     let durable = |node| cluster.copy(node).watermarks().durable.0;
@@ -76,13 +75,14 @@ fn follower_catches_up_with_a_stream_that_is_faster_than_the_rate_for_that() {
     let behind_at_first = durable(0) - durable(2);
     cluster.run(produce(450));
 
-    assert!(behind_at_first > 25, "it gained too fast: {behind_at_first}");
+    assert!(behind_at_first > 25, "it caught up too fast: {behind_at_first}");
     assert!(durable(0) - durable(2) < 5, "{} of {}", durable(2), durable(0));
 }
 
-/// A node that ends while it is cut off says no goodbye: its connections look well to those who hold the other end.
+/// A node that dies while partitioned does not close its connections, so they still look healthy to
+/// its peers.
 #[test]
-fn follower_that_ended_while_it_was_cut_off_is_met_again() {
+fn follower_that_died_while_partitioned_reconnects() {
     let cluster = Cluster::new(15, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -103,9 +103,9 @@ fn follower_that_ended_while_it_was_cut_off_is_met_again() {
     });
 }
 
-/// What a follower missed has been trimmed meanwhile: it begins anew where the owner's log begins.
+/// The records that a follower missed have been trimmed, so it is reset to the owner's log start.
 #[test]
-fn follower_behind_the_log_start_begins_anew() {
+fn follower_below_the_log_start_is_reset() {
     let cluster = Cluster::new(12, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -132,7 +132,8 @@ fn follower_behind_the_log_start_begins_anew() {
     });
 }
 
-/// A follower whose disk was replaced answers under another storage id: it counts for nothing.
+/// A follower whose disk was replaced has a new storage id, so it does not count towards the
+/// quorum.
 #[test]
 fn replaced_disk_does_not_count() {
     let mut cluster = Cluster::new(13, 3);
@@ -152,9 +153,9 @@ fn replaced_disk_does_not_count() {
     });
 }
 
-/// The connection breaks again and again; what was on its way arrives twice, late or never.
+/// The connection breaks repeatedly, so messages in flight arrive twice, late or never.
 #[test]
-fn broken_connections_lose_and_repeat_nothing() {
+fn broken_connections_lose_and_duplicate_nothing() {
     let cluster = Cluster::new(14, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 3);
@@ -173,7 +174,7 @@ fn broken_connections_lose_and_repeat_nothing() {
             };
             let (answers, ()) = futures_util::future::join(appends, breaks).await;
             for (name, answer) in (round * 10..).zip(answers) {
-                assert_eq!(answer.expect("all are there"), name);
+                assert_eq!(answer.expect("all replicas are up"), name);
             }
         }
         cluster.committed_on(&[0, 1, 2], 200).await;
@@ -183,9 +184,10 @@ fn broken_connections_lose_and_repeat_nothing() {
     });
 }
 
-/// A new copy is brought up while it counts for nothing; once it follows, a change of the set makes it a member.
+/// A learner catches up without counting towards the quorum. Once it follows, a set change makes it
+/// a member.
 #[test]
-fn learner_is_brought_up_and_becomes_a_member() {
+fn learner_catches_up_and_becomes_a_member() {
     let cluster = Cluster::new(15, 4);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -196,7 +198,8 @@ fn learner_is_brought_up_and_becomes_a_member() {
         let is_ready = async || {
             let copies = gate.set_learners(PARTITION, epoch, vec![learner]).await;
             let copies = copies.expect("it is the owner");
-            let copy = copies.iter().find(|copy| copy.member == learner).expect("just named");
+            let copy =
+                copies.iter().find(|copy| copy.member == learner).expect("it was just added");
             assert!(!copy.is_voter);
             copy.is_following && copy.matched.end.0 == 200
         };
@@ -212,9 +215,10 @@ fn learner_is_brought_up_and_becomes_a_member() {
     });
 }
 
-/// The disk of a member was replaced: the node has a copy that counts no more, and a learner under its new storage id.
+/// A member's disk was replaced. The old member no longer counts, and the node is a learner under
+/// its new storage id.
 #[test]
-fn replaced_disk_of_a_member_is_brought_up_anew() {
+fn member_with_a_replaced_disk_catches_up_as_a_learner() {
     let mut cluster = Cluster::new(16, 3);
     let epoch = cluster.run(async {
         let epoch = cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
@@ -230,7 +234,8 @@ fn replaced_disk_of_a_member_is_brought_up_anew() {
         loop {
             let copies = gate.set_learners(PARTITION, epoch, vec![learner]).await;
             let copies = copies.expect("it is the owner");
-            let copy = copies.iter().find(|copy| copy.member == learner).expect("just named");
+            let copy =
+                copies.iter().find(|copy| copy.member == learner).expect("it was just added");
             if copy.is_following && copy.matched.end.0 == 50 {
                 break;
             }
@@ -242,10 +247,10 @@ fn replaced_disk_of_a_member_is_brought_up_anew() {
     });
 }
 
-/// A batch that its owner has room for may be longer than another node's memory: that one says so and lets the others go on,
-/// and it takes the batch once it has more memory.
+/// A batch may fit in the owner's arena but not in a follower's. That follower reports it without
+/// blocking the others, and accepts the batch once it has more memory.
 #[test]
-fn batch_too_long_for_a_follower_is_refused_and_taken_with_more_memory() {
+fn batch_too_large_for_a_follower_is_accepted_once_it_has_more_memory() {
     const LITTLE: usize = 1 << 20;
     let cluster = Cluster::new(17, 3);
     cluster.kill(2);
@@ -261,7 +266,7 @@ fn batch_too_long_for_a_follower_is_refused_and_taken_with_more_memory() {
     let refused = cluster.run(async {
         let long = batch(&[Bytes::from(vec![7; LITTLE])]);
         let appended = cluster.copy(0).append(long, AppendOptions::default()).await;
-        assert_eq!(appended.expect("two have room for it").base_offset, Offset(5));
+        assert_eq!(appended.expect("two have enough memory").base_offset, Offset(5));
         let events = cluster.engine(2).gate().events();
         loop {
             if let Some(GateEvent::TooLittleMemory { bytes, .. }) = events.next().await {
@@ -281,9 +286,10 @@ fn batch_too_long_for_a_follower_is_refused_and_taken_with_more_memory() {
     cluster.run(cluster.committed_on(&[0, 1, 2], 10));
 }
 
-/// Its log has no segment yet, and none is made below the reserve: what its owner sends may not have it try again and again.
+/// The follower has no segment yet, and cannot create one while free space is below the reserve.
+/// The owner's messages must not make it retry in a tight loop.
 #[test]
-fn follower_without_room_to_start_looks_for_some_now_and_then() {
+fn follower_without_space_to_start_retries_at_intervals() {
     let cluster = Cluster::new(49, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -305,9 +311,10 @@ fn follower_without_room_to_start_looks_for_some_now_and_then() {
     cluster.run(cluster.committed_on(&[2], 20));
 }
 
-/// A close and what the owner has dropped may arrive together. A trim after the close would have the next open recover.
+/// A close and the owner's trim may arrive together. A trim after the close would leave the log
+/// unclean.
 #[test]
-fn follower_that_closes_while_its_owner_trims_is_closed_in_order() {
+fn follower_that_closes_while_its_owner_trims_closes_cleanly() {
     for seed in 50..80 {
         let cluster = Cluster::crowded(seed, 3, Rules::default());
         let set = cluster.set(&[0, 1, 2], 2);
@@ -322,7 +329,7 @@ fn follower_that_closes_while_its_owner_trims_is_closed_in_order() {
                 cluster.sleep(Duration::from_millis(50)).await;
                 cluster.pause(2, false);
             };
-            join(engine.close(), goes_on).await.0.expect("nothing is wrong")
+            join(engine.close(), goes_on).await.0.expect("no fault occurs")
         });
         assert!(closed.unclean.is_empty(), "seed {seed}: {closed:?}");
 
@@ -335,9 +342,9 @@ fn follower_that_closes_while_its_owner_trims_is_closed_in_order() {
     }
 }
 
-/// Its owner no longer knows when an old marker was written, and sends it without a time.
+/// The owner no longer knows when an old marker was written, and sends it without a time.
 #[test]
-fn records_of_a_copy_that_was_brought_up_from_disk_expire_by_age() {
+fn records_of_a_replica_that_caught_up_from_disk_expire_by_age() {
     let cluster = Cluster::new(51, 3);
     let age = Duration::from_secs(30);
     let set = cluster.set(&[0, 1, 2], 2);
@@ -348,7 +355,7 @@ fn records_of_a_copy_that_was_brought_up_from_disk_expire_by_age() {
         cluster.elect_and_wait(0, &set).await;
         cluster.elect_and_wait(1, &set).await;
     });
-    // A new run has nothing in memory.
+    // After a restart, the tail cache is empty.
     cluster.kill(1);
     cluster.start(1);
     cluster.start(2);
@@ -357,18 +364,19 @@ fn records_of_a_copy_that_was_brought_up_from_disk_expire_by_age() {
         cluster.committed_on(&[2], 5).await;
         cluster.elect_and_wait(2, &set).await;
         let copy = cluster.copy(2);
-        copy.roll().await.expect("nothing is wrong");
+        copy.roll().await.expect("no fault occurs");
         let retention = RetentionLimits { age_max: Some(age), ..RetentionLimits::default() };
-        copy.alter(PartitionSettings { retention, ..small_segments() }).await.expect("it works");
+        copy.alter(PartitionSettings { retention, ..small_segments() }).await.expect("it succeeds");
         cluster.sleep(2 * age).await;
 
-        assert_eq!(copy.apply_retention().await.expect("it works"), Offset(5));
+        assert_eq!(copy.apply_retention().await.expect("it succeeds"), Offset(5));
     });
 }
 
-/// What the last owner had acknowledged is there, and the next one learns so with its own first entry.
+/// The new owner has the records that the old one acknowledged, but only learns that they are
+/// committed when its own marker commits.
 #[test]
-fn read_at_the_end_of_an_owner_that_has_not_begun_is_to_be_repeated() {
+fn read_at_the_end_of_an_owner_that_is_not_ready_returns_busy() {
     let cluster = Cluster::new(52, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {

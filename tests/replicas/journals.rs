@@ -1,4 +1,4 @@
-//! Copies whose small groups are durable in their shard's journal before they are in a segment.
+//! Replicas whose small groups are durable in the shard's journal before they reach a segment.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,18 +15,18 @@ use palisade_tests::world::small_segments;
 
 use crate::{append_all, check_log};
 
-/// Where the epochs of the shared partition begin, as a node's checkpoint has it.
+/// The epoch history of the replicated partition in a node's checkpoint.
 fn stored_epochs(cluster: &Cluster, node: usize) -> Vec<(u32, u64)> {
     let path = format!("/data/streams/{}/{}/checkpoint", PARTITION.stream, PARTITION.index);
-    let slots = cluster.storage(node).read_file(Path::new(&path)).expect("it has one");
-    let epochs = believe_slots(&slots).expect("it is whole").checkpoint.epochs;
+    let slots = cluster.storage(node).read_file(Path::new(&path)).expect("the checkpoint exists");
+    let epochs = believe_slots(&slots).expect("it is intact").checkpoint.epochs;
     epochs.iter().map(|entry| (entry.epoch.term(), entry.start.0)).collect()
 }
 
-/// A follower's segments are slow and its journal is not: a checkpoint remembers an epoch that begins behind records which
-/// only the journal has.
+/// A follower's segment writes are slow but its journal is not. Its checkpoint records an epoch
+/// that begins after journal-only records.
 #[test]
-fn epoch_that_a_checkpoint_remembers_begins_where_it_did_after_a_crash() {
+fn checkpointed_epoch_keeps_its_start_offset_after_a_crash() {
     for (seed, wait_us) in (71..).zip((0..6_000).step_by(500)) {
         let cluster = Cluster::crowded(seed, 3, Rules::default());
         let set = cluster.set(&[0, 1, 2], 2);
@@ -42,12 +42,12 @@ fn epoch_that_a_checkpoint_remembers_begins_where_it_did_after_a_crash() {
             append_all(&cluster.copy(0), 40..50).await;
             cluster.elect_and_wait(0, &set).await;
             append_all(&cluster.copy(0), 50..60).await;
-            // Two copies are enough for all that, and this may be the third.
+            // Two replicas suffice for those appends, so this one may still be behind.
             cluster.until(|| cluster.copy(1).watermarks().durable > Offset(50)).await;
             cluster.sleep(Duration::from_micros(wait_us)).await;
-            // Has it write a checkpoint.
+            // Force a checkpoint.
             let settings = PartitionSettings { segment_bytes: 1 << 20, ..small_segments() };
-            cluster.copy(1).alter(settings).await.expect("nothing is wrong");
+            cluster.copy(1).alter(settings).await.expect("no fault occurs");
         });
         let remembered = stored_epochs(&cluster, 1);
         assert_eq!(remembered, [(1, 0), (2, 50)], "seed {seed}");
@@ -68,9 +68,9 @@ fn epoch_that_a_checkpoint_remembers_begins_where_it_did_after_a_crash() {
     }
 }
 
-/// The new owner lacks a few records, and fetches them. That its journal has them must do.
+/// The new owner fetches a few missing records. Having them in its journal must be enough to begin.
 #[test]
-fn owner_that_lacks_a_little_begins_soon_beside_busy_partitions() {
+fn slightly_lagging_owner_begins_quickly_alongside_busy_partitions() {
     for seed in 91..97 {
         let cluster = Cluster::crowded(seed, 3, Rules::default());
         let set = cluster.set(&[0, 1, 2], 2);
@@ -80,7 +80,7 @@ fn owner_that_lacks_a_little_begins_soon_beside_busy_partitions() {
             cluster.committed_on(&[0, 1, 2], 40).await;
             cluster.isolate(2, true);
             append_all(&cluster.copy(0), 40..45).await;
-            // Whom the old owner reaches is brought up to date by it.
+            // Rejoin only after the promises, or the old owner would catch this replica up.
             let outcome =
                 cluster.elect(2, &set, &[0, 1, 2]).await.expect("the grant is the newest");
             cluster.isolate(2, false);

@@ -1,5 +1,5 @@
-//! Records that may have been acknowledged are never dropped in silence: a replica keeps them aside
-//! after an accepted loss, and halts where no loss was accepted.
+//! Records that may have been acknowledged are never dropped silently. A replica saves them after
+//! an unclean election, and halts if there was none.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ fn cluster_with_a_replica_behind(seed: u64) -> Cluster {
     cluster
 }
 
-/// Nodes 0 and 1 are away while the partition goes on from node 2, and then come back.
+/// Nodes 0 and 1 are down during an unclean election of node 2, and then restart.
 fn accept_loss(cluster: &Cluster) {
     cluster.lose_power(0);
     cluster.lose_power(1);
@@ -37,7 +37,9 @@ fn accept_loss(cluster: &Cluster) {
         cluster.start_from(2, true);
         cluster.elect_and_wait(2, &cluster.set(&[2], 1)).await;
         for name in 1_080..1_110 {
-            append(&cluster.copy(2), name, Durability::Committed).await.expect("it is alone");
+            append(&cluster.copy(2), name, Durability::Committed)
+                .await
+                .expect("it is the sole replica");
         }
     });
     cluster.start(0);
@@ -48,7 +50,8 @@ fn files_aside(cluster: &Cluster, node: usize) -> Vec<PathBuf> {
     cluster.storage(node).files(Path::new("/data/set-aside"))
 }
 
-/// Reads a node's only file as an operator would, after `change` has had its way with the bytes.
+/// Reads a node's only file of kept records as an operator would, after `change` has modified its
+/// bytes.
 fn read_kept(
     cluster: &Cluster,
     node: usize,
@@ -57,13 +60,15 @@ fn read_kept(
     let [path] = &files_aside(cluster, node)[..] else {
         panic!("node {node} has {:?}", files_aside(cluster, node));
     };
-    let mut bytes = cluster.storage(node).read_file(path).expect("it is readable");
+    let mut bytes = cluster.storage(node).read_file(path).expect("the read succeeds");
     change(&mut bytes);
-    let scratch = tempfile::tempdir().expect("there is room");
+    let scratch = tempfile::tempdir().expect("the disk has space");
     let real = scratch.path().join(path.file_name().expect("it is a file"));
-    std::fs::write(&real, bytes).expect("there is room");
+    std::fs::write(&real, bytes).expect("the disk has space");
     let mut records = Vec::new();
-    for batch in KeptFile::at(&real).expect("it has such a name").batches().expect("it opens") {
+    for batch in
+        KeptFile::at(&real).expect("the file name is valid").batches().expect("the open succeeds")
+    {
         match batch {
             Ok(batch) => {
                 records.extend(batch.iter().map(|(at, it)| (at.0, Bytes::copy_from_slice(it))));
@@ -85,7 +90,7 @@ fn assert_kept(cluster: &Cluster, node: usize, names: Range<u64>) {
 }
 
 #[test]
-fn records_cut_after_an_accepted_loss_are_kept_durably() {
+fn records_truncated_after_an_unclean_election_are_kept_durably() {
     let cluster = cluster_with_a_replica_behind(71);
     accept_loss(&cluster);
 
@@ -102,7 +107,7 @@ fn records_cut_after_an_accepted_loss_are_kept_durably() {
 }
 
 #[test]
-fn replica_that_is_removed_after_an_accepted_loss_keeps_its_whole_log() {
+fn replica_removed_after_an_unclean_election_keeps_its_whole_log() {
     let cluster = cluster_with_a_replica_behind(72);
     cluster.run(async {
         cluster.copy(0).trim(Offset(30)).await.expect("it is committed");
@@ -110,9 +115,9 @@ fn replica_that_is_removed_after_an_accepted_loss_keeps_its_whole_log() {
     accept_loss(&cluster);
 
     cluster.run(async {
-        // The term of the loss still names the old set as one to seal.
+        // The unclean election's term still lists the old set as one to seal.
         cluster.elect_and_wait(2, &cluster.set(&[2], 1)).await;
-        cluster.remove_copy(0, &cluster.last_term()).await.expect("no set counts on it");
+        cluster.remove_copy(0, &cluster.last_term()).await.expect("no set includes it");
     });
 
     assert_eq!(cluster.copy(0).watermarks().log_end, Offset::ZERO);
@@ -120,7 +125,7 @@ fn replica_that_is_removed_after_an_accepted_loss_keeps_its_whole_log() {
 }
 
 #[test]
-fn damaged_file_of_kept_records_is_reported_behind_the_good_ones() {
+fn damage_in_kept_records_is_reported_after_the_intact_ones() {
     let cluster = cluster_with_a_replica_behind(73);
     accept_loss(&cluster);
     cluster.run(async {
@@ -139,12 +144,12 @@ fn damaged_file_of_kept_records_is_reported_behind_the_good_ones() {
 }
 
 #[test]
-fn replica_without_room_to_keep_records_drops_none_until_it_has_room() {
+fn replica_without_space_to_keep_records_drops_none_until_it_has_space() {
     let cluster = cluster_with_a_replica_behind(74);
     accept_loss(&cluster);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
-        cluster.ask(0, &set).await.expect("it has room for a promise");
+        cluster.ask(0, &set).await.expect("it has space for a promise");
     });
     let space = cluster.storage(0).space();
     cluster.storage(0).set_capacity_bytes(space.total_bytes - space.available_bytes + (16 << 10));
@@ -162,7 +167,7 @@ fn replica_without_room_to_keep_records_drops_none_until_it_has_room() {
 }
 
 #[test]
-fn ordinary_fail_over_keeps_nothing_aside() {
+fn ordinary_failover_saves_no_records() {
     let cluster = Cluster::new(75, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -170,7 +175,7 @@ fn ordinary_fail_over_keeps_nothing_aside() {
         append_all(&cluster.copy(0), 0..10).await;
         cluster.committed_on(&[1, 2], 10).await;
         cluster.isolate(0, true);
-        append(&cluster.copy(0), 999, Durability::Local).await.expect("its own disk is well");
+        append(&cluster.copy(0), 999, Durability::Local).await.expect("its own disk is fine");
     });
     cluster.kill(0);
 
@@ -188,9 +193,9 @@ fn ordinary_fail_over_keeps_nothing_aside() {
     assert_eq!(files_aside(&cluster, 0), [] as [PathBuf; 0]);
 }
 
-/// An election that starts below what was acknowledged stands for a rollback that nobody noticed.
+/// An election that starts below the acknowledged offset models an undetected rollback.
 #[test]
-fn killed_replicas_that_were_idle_halt_instead_of_cutting_what_was_acknowledged() {
+fn restarted_idle_replicas_halt_instead_of_truncating_acknowledged_records() {
     let cluster = cluster_with_a_replica_behind(76);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(cluster.sleep(Duration::from_secs(2)));

@@ -1,4 +1,5 @@
-//! L25 where the damage is in the last thing that a copy wrote: no later header says that it had been durable.
+//! L25 with the damage in a replica's last write, which no later header proves to have been
+//! durable.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use palisade_tests::{Cluster, Workload, batch};
 
 use crate::{append, append_all, check_log};
 
-/// Node 0 owns twenty records, of which node 2 lacks the last and stays cut off.
+/// Node 0 owns twenty records. Node 2 lacks the last one and stays partitioned.
 fn last_record_on_two(cluster: &Cluster) {
     last_record_on_two_after(cluster, None);
 }
@@ -31,15 +32,17 @@ fn last_record_on_two_after(cluster: &Cluster, pause: Option<Duration>) {
     });
 }
 
-/// Flips a bit in each of twelve bytes on node 1 in every write of the last record, where `place` says, given where the record is. Returns the kinds of files.
+/// Damages every copy of the last record on node 1, by flipping a bit in each of twelve bytes.
+/// `place` maps the record's position to the first of them. Returns the extensions of the damaged
+/// files.
 fn damage_last(cluster: &Cluster, place: impl Fn(usize) -> usize) -> Vec<String> {
     let (storage, record) = (cluster.storage(1), b"record 19");
     let mut kinds = Vec::new();
     for path in storage.files(Path::new("/data")) {
-        let bytes = storage.read_file(&path).expect("it is readable");
+        let bytes = storage.read_file(&path).expect("the read succeeds");
         if let Some(at) = bytes.windows(record.len()).position(|found| found == record) {
             for byte in place(at)..place(at) + 12 {
-                storage.flip_bit(&path, Position(byte as u64)).expect("it is as long");
+                storage.flip_bit(&path, Position(byte as u64)).expect("the file is long enough");
             }
             kinds.extend(path.extension().map(|kind| kind.to_string_lossy().into_owned()));
         }
@@ -48,7 +51,7 @@ fn damage_last(cluster: &Cluster, place: impl Fn(usize) -> usize) -> Vec<String>
     kinds
 }
 
-/// Where node 1 says that its log ends, for a new term; `None` if it doubts that.
+/// The log end that node 1 reports when it promises a new term, or `None` if it is suspect.
 fn answer(cluster: &Cluster) -> Option<u64> {
     match cluster.run(cluster.ask(1, &cluster.set(&[0, 1, 2], 2))) {
         Ok(promised) => Some(promised.last.end.0),
@@ -58,8 +61,8 @@ fn answer(cluster: &Cluster) -> Option<u64> {
 }
 
 #[test]
-fn killed_copy_doubts_its_end_wherever_its_last_group_is_damaged() {
-    // Every field of the group's header and of the batch's, and the record.
+fn killed_replica_is_suspect_wherever_its_last_group_is_damaged() {
+    // Cover every field of the group and batch headers, and the record.
     for byte in (0..200).step_by(2) {
         let cluster = Cluster::new(byte as u64, 3);
         // The log has just rolled. If the checkpoint of that roll came after the last record, it
@@ -76,7 +79,7 @@ fn killed_copy_doubts_its_end_wherever_its_last_group_is_damaged() {
 }
 
 #[test]
-fn killed_copy_doubts_its_end_when_the_last_frame_of_its_journal_is_damaged() {
+fn killed_replica_is_suspect_when_its_last_journal_frame_is_damaged() {
     let mut in_journal_alone = 0;
     for seed in 0..24 {
         let cluster = Cluster::crowded(seed, 3, Rules::default());
@@ -89,12 +92,13 @@ fn killed_copy_doubts_its_end_when_the_last_frame_of_its_journal_is_damaged() {
 
         assert_eq!(answer(&cluster), None, "seed {seed}");
     }
-    assert!(in_journal_alone > 0, "the journal was never tried");
+    assert!(in_journal_alone > 0, "no run damaged only the journal");
 }
 
-/// Were it doubted, a power cut and one node that stays away would leave nobody to seal.
+/// If the replica became suspect, a power cut and one node that stays down would leave no seal
+/// quorum.
 #[test]
-fn write_that_a_power_cut_may_have_torn_is_dropped_without_doubt() {
+fn write_torn_by_a_power_cut_is_dropped_without_suspicion() {
     let cluster = Cluster::new(1, 3);
     last_record_on_two(&cluster);
     cluster.lose_power(1);
@@ -106,9 +110,10 @@ fn write_that_a_power_cut_may_have_torn_is_dropped_without_doubt() {
     assert_eq!(answer(&cluster), Some(19));
 }
 
-/// Were it doubted, a device error on one node and the loss of another would leave nobody to seal.
+/// If the replica became suspect, a device error on one node and the loss of another would leave no
+/// seal quorum.
 #[test]
-fn write_that_failed_half_way_is_dropped_without_doubt() {
+fn partially_failed_write_is_dropped_without_suspicion() {
     let mut torn = 0;
     for seed in 0..16 {
         let cluster = Cluster::new(seed, 3);
@@ -131,12 +136,12 @@ fn write_that_failed_half_way_is_dropped_without_doubt() {
         cluster.run(cluster.sleep(Duration::from_secs(1)));
         assert!(cluster.storage(1).files(Path::new("/data/journals")).is_empty());
     }
-    assert!(torn > 0, "no write was left half way");
+    assert!(torn > 0, "no write was torn");
 }
 
-/// The next term may come only because the owner has died, and then needs this copy's answer.
+/// The next term may only come when the owner has died, and will then need this replica's promise.
 #[test]
-fn copy_that_does_not_know_how_much_it_lost_is_believed_again_in_the_same_term() {
+fn replica_with_a_loss_of_unknown_size_is_trusted_again_in_the_same_term() {
     let cluster = Cluster::new(2, 3);
     last_record_on_two(&cluster);
     cluster.kill(1);
@@ -150,14 +155,15 @@ fn copy_that_does_not_know_how_much_it_lost_is_believed_again_in_the_same_term()
     cluster.run(check_log(&cluster, 1, 0..20));
 }
 
-/// All three have to sync. One does and loses that; it cannot write when the last one does.
+/// All three replicas must sync. One follower syncs, loses that write, and is unable to write again
+/// when the other follower syncs.
 #[test]
-fn owner_forgets_the_reports_of_a_copy_that_lost_its_end() {
+fn owner_forgets_the_reports_of_a_replica_that_lost_its_tail() {
     let cluster = Cluster::new(3, 3);
     let _waiting = cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 3)).await;
         append_all(&cluster.copy(0), 0..19).await;
-        // A checkpoint for the next segment would vouch for the last record.
+        // Wait for the next segment's checkpoint, which would otherwise vouch for the last record.
         cluster.sleep(Duration::from_secs(1)).await;
         cluster.isolate(2, true);
         let waiting = append(&cluster.copy(0), 19, Durability::Committed);
@@ -169,7 +175,7 @@ fn owner_forgets_the_reports_of_a_copy_that_lost_its_end() {
     damage_last(&cluster, |at| at);
     cluster.start(1);
     assert_eq!(cluster.copy(1).watermarks().durable.0, 19);
-    // It begins a segment by itself, and would promise nothing while that hangs.
+    // Let it start its new segment first. It would promise nothing while that write hangs.
     cluster.run(cluster.sleep(Duration::from_secs(5)));
     let hung = Fault::new(DiskOperation::Write, FaultKind::Hang).with_extension("segment");
     cluster.storage(1).inject(hung.for_ever());

@@ -1,4 +1,4 @@
-//! Copies that lost what they had reported, and partitions that go on after an accepted loss.
+//! Replicas that lost records that they had reported, and unclean elections.
 
 use std::path::Path;
 
@@ -9,17 +9,18 @@ use palisade_tests::cluster::PARTITION;
 
 use crate::{append, append_all, check_log};
 
-/// Cuts the last groups off the segment that a closed log would have gone on with.
+/// Truncates the last groups off the active segment of a closed log.
 fn cut_last_groups(cluster: &Cluster, node: usize) {
     let storage = cluster.storage(node);
     let files = storage.files(Path::new("/data/streams"));
-    let checkpoint = files.iter().find(|path| path.ends_with("checkpoint")).expect("it has one");
-    let slots = storage.read_file(checkpoint).expect("it is readable");
-    let active = believe_slots(&slots).expect("it is whole").checkpoint.active;
+    let checkpoint =
+        files.iter().find(|path| path.ends_with("checkpoint")).expect("the checkpoint exists");
+    let slots = storage.read_file(checkpoint).expect("the read succeeds");
+    let active = believe_slots(&slots).expect("it is intact").checkpoint.active;
     let active = active.expect("it was not full");
     let name = active.segment.to_string();
     let is_active = |path: &&std::path::PathBuf| path.to_string_lossy().contains(&name);
-    let segment = files.iter().find(is_active).expect("the checkpoint names it");
+    let segment = files.iter().find(is_active).expect("the checkpoint references it");
     storage.cut(segment, active.durable.position.0 - 3 * 4096).expect("it is longer");
 }
 
@@ -27,9 +28,9 @@ fn is_unknown<T>(answer: &Result<T, PromiseError>, expected: UnknownLog) -> bool
     matches!(answer, Err(PromiseError::Unknown { reason }) if *reason == expected)
 }
 
-/// The second start finds a log that is whole, and must not forget that the first one did not.
+/// The second start finds an intact log, and must still remember the loss that the first one found.
 #[test]
-fn copy_that_lost_its_end_counts_only_when_it_has_it_again() {
+fn replica_that_lost_its_tail_counts_only_after_it_has_caught_up() {
     let cluster = Cluster::new(51, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -63,10 +64,10 @@ fn copy_that_lost_its_end_counts_only_when_it_has_it_again() {
     });
 }
 
-/// Whoever elects forgets what two of three had committed. They halt, and still do after a restart; only an operator who
-/// accepts the loss ends that.
+/// A faulty coordinator ignores records that two of three replicas had committed. Those replicas
+/// halt, even across a restart, until an operator accepts the loss.
 #[test]
-fn copies_that_were_asked_to_give_up_what_is_committed_halt_until_the_loss_is_accepted() {
+fn replicas_asked_to_truncate_committed_records_halt_until_an_unclean_election() {
     let cluster = Cluster::new(52, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -84,7 +85,7 @@ fn copies_that_were_asked_to_give_up_what_is_committed_halt_until_the_loss_is_ac
             let events = cluster.engine(node).gate().events();
             while !matches!(events.next().await, Some(GateEvent::Halted { .. })) {}
         }
-        // The alarm is raised at once; that it was is on disk soon after.
+        // The event is raised immediately, and the halt is persisted soon after.
         cluster.sleep(std::time::Duration::from_secs(1)).await;
     });
     assert_eq!(cluster.engine(1).failed_copies(), [(PARTITION, CopyFault::Halted)]);
@@ -100,7 +101,7 @@ fn copies_that_were_asked_to_give_up_what_is_committed_halt_until_the_loss_is_ac
         cluster.elect_and_wait(2, &set).await;
         for name in 1_010..1_030 {
             let appended = append(&cluster.copy(2), name, Durability::Committed).await;
-            appended.expect("all are there");
+            appended.expect("all replicas are up");
         }
         cluster.committed_on(&[0, 1, 2], 30).await;
         for node in 0..3 {
@@ -110,10 +111,11 @@ fn copies_that_were_asked_to_give_up_what_is_committed_halt_until_the_loss_is_ac
     });
 }
 
-/// Two of three seem lost with what they had committed, and the partition goes on from the third. Then they come back:
-/// with more than it had, and perhaps without what they would have to compare.
+/// Two of three replicas seem lost with their committed records, and the third is elected
+/// uncleanly. The two then return with longer logs, and may have trimmed the entries needed for log
+/// matching.
 #[test]
-fn copies_that_come_back_after_an_accepted_loss_give_way() {
+fn replicas_that_return_after_an_unclean_election_adopt_the_new_log() {
     for trimmed in [0, 95] {
         let cluster = Cluster::new(53 + trimmed, 3);
         let set = cluster.set(&[0, 1, 2], 2);
@@ -132,7 +134,7 @@ fn copies_that_come_back_after_an_accepted_loss_give_way() {
         let append_some = async |names: std::ops::Range<u64>| {
             for name in names {
                 let appended = append(&cluster.copy(2), name, Durability::Committed).await;
-                assert_eq!(appended.expect("enough are there"), name - 1_000);
+                assert_eq!(appended.expect("an ack quorum is up"), name - 1_000);
             }
         };
         cluster.run(async {

@@ -1,4 +1,4 @@
-//! Copies whose files are gone: an empty directory in their place must not speak for them.
+//! Replicas whose files are gone. An empty replacement must not promise on their behalf.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use palisade_tests::cluster::PARTITION;
 
 use crate::{append_all, check_log};
 
-/// Three copies of which two acknowledge, and their set. The second follower is down and has 10 records of 100; the first has
-/// all of them and loses its files.
+/// Sets up three replicas with an ack quorum of two, and returns their set. The second follower is
+/// down and has 10 of 100 records. The first has all of them and loses its files.
 fn lose_a_copy(cluster: &Cluster) -> ReplicaSet {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -30,38 +30,35 @@ fn lose_a_copy(cluster: &Cluster) -> ReplicaSet {
     set
 }
 
-/// Moves the directory of a node's copy away.
+/// Moves the directory of a node's replica away.
 fn tidy_up(cluster: &Cluster, node: usize) {
     let copy = format!("/data/streams/{}/{}", PARTITION.stream, PARTITION.index);
     let moved = cluster.storage(node).move_away(Path::new(&copy), Path::new("/moved"));
-    moved.expect("the copy was there");
+    moved.expect("the replica existed");
 }
 
 fn bring_back(cluster: &Cluster, node: usize) {
     let copy = format!("/data/streams/{}/{}", PARTITION.stream, PARTITION.index);
     let moved = cluster.storage(node).move_away(Path::new("/moved"), Path::new(&copy));
-    moved.expect("nothing has taken its place");
+    moved.expect("the path is free");
 }
 
 async fn is_missed(cluster: &Cluster, node: usize, set: &ReplicaSet) {
     let answer = cluster.ask(node, set).await;
     let missing = PromiseError::Unknown { reason: UnknownLog::Missing };
-    assert_eq!(
-        format!("{:?}", answer.expect_err("it has lost what it knew")),
-        format!("{missing:?}")
-    );
+    assert_eq!(format!("{:?}", answer.expect_err("it has lost its state")), format!("{missing:?}"));
     assert_eq!(cluster.engine(node).missing_copies(), [PARTITION]);
 }
 
 #[test]
-fn lost_copy_does_not_vote_as_one_that_never_had_a_record() {
+fn lost_replica_does_not_vote_as_an_empty_one() {
     let cluster = Cluster::new(41, 3);
     let set = lose_a_copy(&cluster);
     cluster.kill(0);
     cluster.start(2);
     cluster.run(async {
         is_missed(&cluster, 1, &set).await;
-        // Nor does a successor find it at its side.
+        // It does not count in a self-election either.
         let alone = cluster.engine(2).gate().self_elect(PARTITION).await;
         assert!(matches!(alone, Err(SelfElectError::NotSealed { .. })), "{alone:?}");
     });
@@ -75,7 +72,7 @@ fn lost_copy_does_not_vote_as_one_that_never_had_a_record() {
 }
 
 #[test]
-fn lost_copy_is_missed_until_its_files_are_back() {
+fn lost_replica_is_missing_until_its_files_are_back() {
     let cluster = Cluster::new(42, 3);
     let set = lose_a_copy(&cluster);
     cluster.run(is_missed(&cluster, 1, &set));
@@ -95,7 +92,7 @@ fn lost_copy_is_missed_until_its_files_are_back() {
 }
 
 #[test]
-fn lost_copy_begins_anew_once_the_others_do_without_it() {
+fn lost_replica_is_reset_once_it_has_left_the_set() {
     let cluster = Cluster::new(43, 3);
     lose_a_copy(&cluster);
     cluster.start(2);
@@ -105,7 +102,7 @@ fn lost_copy_begins_anew_once_the_others_do_without_it() {
         cluster.elect_and_wait(0, &cluster.set(&[0, 2], 2)).await;
         let term = cluster.last_term();
 
-        cluster.remove_copy(1, &term).await.expect("no set counts on it");
+        cluster.remove_copy(1, &term).await.expect("no set includes it");
 
         assert!(cluster.engine(1).missing_copies().is_empty());
         assert_eq!(cluster.engine(1).partitions()[0].promised.term(), term.term);
@@ -123,7 +120,7 @@ fn lost_copy_begins_anew_once_the_others_do_without_it() {
 }
 
 #[test]
-fn accepted_loss_lets_an_empty_copy_take_the_place_of_a_lost_one() {
+fn unclean_election_lets_an_empty_replica_replace_a_lost_one() {
     let cluster = Cluster::new(44, 3);
     let set = lose_a_copy(&cluster);
     cluster.kill(0);
@@ -136,21 +133,21 @@ fn accepted_loss_lets_an_empty_copy_take_the_place_of_a_lost_one() {
         cluster.committed_on(&[1, 2], 20).await;
     });
 
-    // What is lost now was not accepted.
+    // The unclean election does not cover this second loss.
     cluster.kill(1);
     let elsewhere = cluster.storage(1).move_away(Path::new("/moved"), Path::new("/elsewhere"));
-    elsewhere.expect("it lies there");
+    elsewhere.expect("the directory was moved there");
     tidy_up(&cluster, 1);
     cluster.start(1);
     cluster.run(is_missed(&cluster, 1, &set));
 }
 
 #[test]
-fn deleted_copies_are_not_missed() {
+fn deleted_replicas_are_not_missing() {
     let cluster = Cluster::new(45, 3);
     lose_a_copy(&cluster);
     for node in [0, 1] {
-        cluster.run(cluster.engine(node).delete_partition(PARTITION)).expect("nothing is wrong");
+        cluster.run(cluster.engine(node).delete_partition(PARTITION)).expect("no fault occurs");
         assert!(cluster.engine(node).missing_copies().is_empty());
         cluster.lose_power(node);
         cluster.start(node);
@@ -158,13 +155,13 @@ fn deleted_copies_are_not_missed() {
     }
 }
 
-/// A node cannot tell what its journals hold of a copy whose checkpoint is gone.
+/// Without a replica's checkpoint, a node cannot tell which journal frames the replica still needs.
 #[test]
-fn journals_are_kept_for_a_copy_until_its_files_are_back() {
+fn journals_are_retained_for_a_replica_until_its_files_are_back() {
     let cluster = Cluster::crowded(45, 3, Rules::default());
     lose_a_copy(&cluster);
     cluster.kill(0);
-    // Time for what an open leaves to the background.
+    // Give the open's background work time to finish.
     cluster.run(cluster.sleep(Duration::from_secs(1)));
 
     cluster.kill(1);

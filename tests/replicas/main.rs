@@ -1,4 +1,5 @@
-//! Copies of one partition on several engines: what is acknowledged survives whatever happens to an owner.
+//! One partition replicated over several engines. Acknowledged records survive any failure of the
+//! owner.
 
 mod any_history;
 mod begin_anew;
@@ -26,11 +27,11 @@ use palisade_tests::{Cluster, batch, read_log};
 pub(crate) async fn append_all(partition: &Partition, names: std::ops::Range<u64>) {
     for name in names {
         let appended = append(partition, name, Durability::Committed).await;
-        assert_eq!(appended.expect("enough replicas are there"), name);
+        assert_eq!(appended.expect("an ack quorum is up"), name);
     }
 }
 
-/// Appends the record that says `name`: submitted by this call. Resolves to its offset.
+/// Submits the record `name` immediately. The future resolves to its offset.
 pub(crate) fn append(
     partition: &Partition,
     name: u64,
@@ -44,7 +45,7 @@ pub(crate) fn append(
 
 /// Checks that the committed log of a node is exactly the records with these names, in order.
 pub(crate) async fn check_log(cluster: &Cluster, node: usize, names: impl Iterator<Item = u64>) {
-    let log = read_log(&cluster.copy(node)).await.expect("it is readable");
+    let log = read_log(&cluster.copy(node)).await.expect("the read succeeds");
     let records: Vec<_> = log.whole();
     let expected: Vec<_> = names.map(|name| Bytes::from(format!("record {name}"))).collect();
     assert!(records == expected, "node {node} has {records:?}");

@@ -1,4 +1,4 @@
-//! The same over real files and sockets, once.
+//! One failover over real files and sockets.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ fn node(number: u32) -> NodeId {
     NodeId::new(number).expect("numbers begin at 1")
 }
 
-/// Has `engines` promise a term, and the first of them own it.
+/// Makes `engines` promise a term, and grants it to the first of them.
 async fn elect(engines: &[(NodeId, Engine)], set: &ReplicaSet, term: u32) {
     let seal_sets = if term == 1 { Vec::new() } else { vec![set.clone()] };
     let descriptor = Descriptor {
@@ -40,7 +40,8 @@ async fn elect(engines: &[(NodeId, Engine)], set: &ReplicaSet, term: u32) {
             descriptor: descriptor.clone(),
             settings: small_segments(),
         };
-        let promised = engine.gate().promise(vec![request]).await.remove(0).expect("it is lower");
+        let promised =
+            engine.gate().promise(vec![request]).await.remove(0).expect("the term is new");
         let member = Member { node: *node, storage: promised.storage };
         answers.push(Answer { member, last: promised.last });
     }
@@ -66,13 +67,13 @@ async fn elect(engines: &[(NodeId, Engine)], set: &ReplicaSet, term: u32) {
 }
 
 #[test]
-fn owner_on_real_sockets_is_replaced_without_a_loss() {
+fn owner_on_real_sockets_is_replaced_without_data_loss() {
     let worlds: Vec<_> = (0..3).map(|_| RealWorld::new(TARGET)).collect();
     let mut engines = Vec::new();
     for (number, world) in (1..).zip(&worlds) {
         let coordinator = Coordinator { node: node(number), cluster: 7 };
         let engine = world.open_as(|config| config.coordinator = Some(coordinator));
-        engines.push((node(number), engine.expect("it opens")));
+        engines.push((node(number), engine.expect("the open succeeds")));
     }
     run_real(async {
         let mut peers = BTreeMap::new();
@@ -86,15 +87,15 @@ fn owner_on_real_sockets_is_replaced_without_a_loss() {
             |(node, engine): &(NodeId, Engine)| Member { node: *node, storage: engine.storage() };
         let set = ReplicaSet { members: engines.iter().map(member).collect(), ack_quorum: 2 };
         elect(&engines, &set, 1).await;
-        let owner = engines[0].1.partition(&PARTITION).expect("it was made with its promise");
+        let owner = engines[0].1.partition(&PARTITION).expect("the promise created it");
         append_all(&owner, 0..200).await;
 
         engines.remove(0).1.close().await.expect("it closes");
         elect(&engines, &set, 2).await;
 
-        let owner = engines[0].1.partition(&PARTITION).expect("it was made with its promise");
+        let owner = engines[0].1.partition(&PARTITION).expect("the promise created it");
         append_all(&owner, 200..300).await;
-        let log = read_log(&owner).await.expect("it is readable");
+        let log = read_log(&owner).await.expect("the read succeeds");
         assert_eq!(log.whole().len(), 300);
         for (_, engine) in engines {
             engine.close().await.expect("it closes");

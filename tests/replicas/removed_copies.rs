@@ -1,4 +1,5 @@
-//! Copies that were moved to other nodes: their records go, their promises stay, and a late order harms nothing.
+//! Replicas that were reassigned to other nodes. Their records are removed, their promises stay,
+//! and a late removal request is harmless.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +9,7 @@ use palisade_tests::cluster::PARTITION;
 
 use crate::{append_all, check_log};
 
-/// Three copies, and a fourth that takes the place of the first follower.
+/// Starts with three replicas, and replaces the first follower with a fourth.
 async fn move_a_copy(cluster: &Cluster) {
     cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
     append_all(&cluster.copy(0), 0..300).await;
@@ -19,11 +20,11 @@ async fn move_a_copy(cluster: &Cluster) {
 
 fn segments(cluster: &Cluster, node: usize) -> u64 {
     let partitions = cluster.engine(node).partitions();
-    partitions.iter().find(|copy| copy.id == PARTITION).expect("its promise is here").segments
+    partitions.iter().find(|copy| copy.id == PARTITION).expect("its promise remains").segments
 }
 
 #[test]
-fn removed_copy_gives_its_room_back_and_keeps_its_promise() {
+fn removed_replica_frees_its_space_and_keeps_its_promise() {
     let cluster = Cluster::new(31, 4);
     cluster.run(async {
         move_a_copy(&cluster).await;
@@ -32,8 +33,8 @@ fn removed_copy_gives_its_room_back_and_keeps_its_promise() {
 
         let member = cluster.remove_copy(0, &term).await;
         assert!(matches!(member, Err(PromiseError::IsMember { .. })), "{member:?}");
-        cluster.remove_copy(1, &term).await.expect("no set counts on it");
-        cluster.remove_copy(1, &term).await.expect("nothing is left to do");
+        cluster.remove_copy(1, &term).await.expect("no set includes it");
+        cluster.remove_copy(1, &term).await.expect("removal is idempotent");
     });
     let is_of_segment =
         |path: &&PathBuf| path.extension().is_some_and(|extension| extension == "segment");
@@ -51,12 +52,12 @@ fn removed_copy_gives_its_room_back_and_keeps_its_promise() {
 }
 
 #[test]
-fn order_to_remove_a_copy_that_is_a_member_again_comes_too_late() {
+fn late_removal_of_a_replica_that_is_a_member_again_is_refused() {
     let cluster = Cluster::new(32, 4);
     cluster.run(async {
         move_a_copy(&cluster).await;
         let late = cluster.last_term();
-        cluster.remove_copy(1, &late).await.expect("no set counts on it");
+        cluster.remove_copy(1, &late).await.expect("no set includes it");
         cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
         append_all(&cluster.copy(0), 310..320).await;
         cluster.committed_on(&[0, 1, 2], 320).await;

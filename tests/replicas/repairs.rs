@@ -1,4 +1,4 @@
-//! Records that a device has lost come back from whoever has them.
+//! Damaged records are repaired from another replica.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use crate::{append_all, check_log};
 /// Overwrites a record in every segment of a node that holds it.
 fn damage(cluster: &Cluster, node: usize, name: u64) {
     let record = format!("record {name}");
-    // As it lies in a batch: its length before it.
+    // In a batch, each record is preceded by its length.
     let length = u32::try_from(record.len()).expect("it is short").to_le_bytes();
     let wanted = [&length[..], record.as_bytes()].concat();
     let storage = cluster.storage(node);
     let mut places = 0;
     for path in storage.files(Path::new("/data/streams")) {
-        let bytes = storage.read_file(&path).expect("it is readable");
+        let bytes = storage.read_file(&path).expect("the read succeeds");
         let found = bytes.windows(wanted.len()).enumerate().filter(|(_, found)| *found == wanted);
         for (at, _) in found {
-            storage.corrupt(&path, Position(at as u64 + 4), b"lost it").expect("it is there");
+            storage.corrupt(&path, Position(at as u64 + 4), b"lost it").expect("it exists");
             places += 1;
         }
     }
@@ -33,21 +33,22 @@ fn damaged_segments(cluster: &Cluster, node: usize) -> u64 {
     cluster.engine(node).partitions()[0].damaged_segments
 }
 
-/// What a run of this node has mended.
+/// The number of records that the node has repaired since it started.
 fn repaired_records(cluster: &Cluster, node: usize) -> u64 {
     cluster.engine(node).metrics().shards[0].repaired_records
 }
 
-/// Kills all nodes, damages some of them, and starts them again: nothing is in memory then.
+/// Kills all nodes, damages some, and restarts them, so that nothing is cached.
 fn restart_with(cluster: &Cluster, damaged: &[(usize, u64)]) {
     (0..3).for_each(|node| cluster.kill(node));
     damaged.iter().for_each(|(node, name)| damage(cluster, *node, *name));
     (0..3).for_each(|node| cluster.start(node));
 }
 
-/// Two of three have lost the same record, the owner among them. It learns so from a reader, and gets it from the third.
+/// The owner and one follower have lost the same record. A read reveals the damage to the owner,
+/// which fetches the record from the third replica.
 #[test]
-fn damaged_record_comes_back_from_the_copy_that_has_it() {
+fn damaged_record_is_repaired_from_the_replica_that_has_it() {
     let cluster = Cluster::new(61, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -60,14 +61,14 @@ fn damaged_record_comes_back_from_the_copy_that_has_it() {
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
         let events = cluster.engine(0).gate().events();
-        let log = read_log(&cluster.copy(0)).await.expect("it answers");
-        assert_eq!(log.damage.len(), 1, "the reader is told");
+        let log = read_log(&cluster.copy(0)).await.expect("the read completes");
+        assert_eq!(log.damage.len(), 1, "the read reports the damage");
         assert!(log.damage[0].offsets.contains(&3));
         for node in [0, 1] {
-            // The second learns of its own damage when the first asks it for the record.
+            // The follower discovers its own damage when the owner asks it for the record.
             cluster.until(|| repaired_records(&cluster, node) > 0).await;
             cluster.until(|| damaged_segments(&cluster, node) == 0).await;
-            assert_eq!(repaired_records(&cluster, node), 1, "no more was fetched than was lost");
+            assert_eq!(repaired_records(&cluster, node), 1, "only the lost record was fetched");
             check_log(&cluster, node, 0..200).await;
         }
         loop {
@@ -79,7 +80,7 @@ fn damaged_record_comes_back_from_the_copy_that_has_it() {
         }
         append_all(&cluster.copy(0), 200..210).await;
     });
-    // What was mended is so for the next run, too, and chained to what lies behind it.
+    // The repair survives a restart, and its chain matches the following groups.
     restart_with(&cluster, &[]);
     cluster.run(async {
         cluster.elect_and_wait(1, &set).await;
@@ -90,9 +91,9 @@ fn damaged_record_comes_back_from_the_copy_that_has_it() {
     });
 }
 
-/// Recovery puts a damaged record of the newest segment under quarantine; it comes back without anybody asking for it.
+/// Recovery quarantines a damaged record in the newest segment. It is repaired without any read.
 #[test]
-fn quarantined_records_come_back_by_themselves() {
+fn quarantined_records_are_repaired_automatically() {
     let cluster = Cluster::new(62, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -114,9 +115,10 @@ fn quarantined_records_come_back_by_themselves() {
     });
 }
 
-/// Nobody reads the old records of a follower: scrubbing finds what is damaged, or gone, at the rate it may use.
+/// A follower's old records are never read. Scrubbing finds damaged or missing ones, within its
+/// rate limit.
 #[test]
-fn scrubbing_finds_damage_that_nobody_has_met() {
+fn scrubbing_finds_damage_that_no_read_has_hit() {
     let cluster = Cluster::new(63, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -143,9 +145,10 @@ fn scrubbing_finds_damage_that_nobody_has_met() {
     });
 }
 
-/// The power goes at each operation of a repair in turn: then either the damage is still known, or the record is there.
+/// Power fails at each operation of a repair in turn. Afterwards the damage is still known or the
+/// record is repaired.
 #[test]
-fn power_cut_during_a_repair_costs_nothing() {
+fn power_cut_during_a_repair_loses_nothing() {
     let cluster = Cluster::new(64, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
@@ -160,7 +163,7 @@ fn power_cut_during_a_repair_costs_nothing() {
         storage.crash_at(storage.operations() + operation);
         let has_crashed = cluster.run(async {
             let mending = async {
-                // The damage is met here, unless recovery has found it.
+                // This read finds the damage, unless recovery already has.
                 drop(read_log(&cluster.copy(2)).await);
                 cluster.until(|| repaired_records(&cluster, 2) > 0).await;
             };
@@ -174,7 +177,7 @@ fn power_cut_during_a_repair_costs_nothing() {
             storage.cancel_crash();
         }
         cluster.run(async {
-            while !read_log(&cluster.copy(2)).await.expect("it answers").damage.is_empty() {
+            while !read_log(&cluster.copy(2)).await.expect("the read completes").damage.is_empty() {
                 cluster.sleep(Duration::from_millis(100)).await;
             }
             cluster.committed_on(&[2], 60).await;

@@ -1,4 +1,5 @@
-//! A node is asked for the promises of many partitions at once: they cost little more than one, and none is forgotten.
+//! Promises for many partitions at once. They cost little more than one promise, and none is
+//! forgotten.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use palisade_tests::{SimulatedWorld, Workload, World, batch};
 
 fn open(world: &SimulatedWorld) -> Engine {
     let coordinator = Coordinator { node: NodeId::STANDALONE, cluster: 7 };
-    world.open_as(|config| config.coordinator = Some(coordinator)).expect("it opens")
+    world.open_as(|config| config.coordinator = Some(coordinator)).expect("the open succeeds")
 }
 
 fn partition(index: u32) -> PartitionId {
@@ -38,7 +39,7 @@ fn descriptor(term: u32, members: Vec<Member>, ack_quorum: u8) -> Descriptor {
     }
 }
 
-/// Has the node own each partition alone.
+/// Grants each partition to the node as its sole replica.
 async fn take_up(
     engine: &Engine,
     partitions: u32,
@@ -58,7 +59,7 @@ async fn take_up(
     join_all((0..partitions).map(|index| gate.grant(grant(index)))).await
 }
 
-/// Has the node own new partitions, in term 3.
+/// Opens an engine that owns new partitions in term 3.
 fn open_with_owners(world: &SimulatedWorld, partitions: u32) -> Engine {
     let engine = open(world);
     assert!(world.run(promise(&engine, partitions, 2)).iter().all(Result::is_ok));
@@ -89,7 +90,7 @@ async fn promise(
     engine.gate().promise((0..partitions).map(request).collect()).await
 }
 
-/// What each partition refuses a lower term with.
+/// The promised term of each partition, as reported when it refuses a lower one.
 async fn promised_terms(engine: &Engine, partitions: u32) -> Vec<u32> {
     let term_of = |answer| match answer {
         Err(PromiseError::Refused { promised, descriptor }) => {
@@ -97,13 +98,13 @@ async fn promised_terms(engine: &Engine, partitions: u32) -> Vec<u32> {
             assert_eq!(descriptor.term, promised.term());
             promised.term()
         }
-        other => panic!("no promise is left: {other:?}"),
+        other => panic!("the promise was lost: {other:?}"),
     };
     promise(engine, partitions, 1).await.into_iter().map(term_of).collect()
 }
 
 #[test]
-fn thousand_promises_share_a_durable_write_and_outlive_a_power_cut() {
+fn thousand_promises_share_a_durable_write_and_survive_a_power_cut() {
     let world = SimulatedWorld::new(61);
     let engine = open(&world);
     assert!(world.run(promise(&engine, 1_000, 2)).iter().all(Result::is_ok));
@@ -113,16 +114,17 @@ fn thousand_promises_share_a_durable_write_and_outlive_a_power_cut() {
     let operations = world.storage().operations() - before;
 
     assert!(answers.iter().all(Result::is_ok));
-    assert!(operations < 40, "{operations} operations of the disk");
+    assert!(operations < 40, "{operations} disk operations");
     drop(engine);
     world.crash(Crash::LoseUnsynced);
     let engine = open(&world);
     assert_eq!(world.run(promised_terms(&engine, 1_000)), vec![3; 1_000]);
 }
 
-/// Partitions that are new, or take up an epoch, need files and names made durable: many share the syncs for that.
+/// New partitions and new epochs need durable files and directory entries. Many partitions share
+/// those syncs.
 #[test]
-fn thousand_new_partitions_share_syncs_and_outlive_a_power_cut() {
+fn thousand_new_partitions_share_syncs_and_survive_a_power_cut() {
     const PARTITIONS: u32 = 1_000;
     let world = SimulatedWorld::new(62);
     let engine = open(&world);
@@ -141,20 +143,20 @@ fn thousand_new_partitions_share_syncs_and_outlive_a_power_cut() {
     assert_eq!(world.run(promised_terms(&engine, PARTITIONS)), vec![3; 1_000]);
 }
 
-/// All that is left for each to write is its marker.
+/// Each partition only writes its own marker.
 #[test]
 fn thousand_owners_share_the_promise_of_the_next_epoch() {
     const PARTITIONS: u32 = 1_000;
     let world = SimulatedWorld::new(64);
     let engine = open_with_owners(&world, PARTITIONS);
-    // Until the journal is made.
+    // Wait until the journal has been created.
     world.run(world.runtime().sleep(Duration::from_secs(2)));
 
     let before = world.storage().operations();
     assert!(world.run(take_up(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
     let operations = world.storage().operations() - before;
 
-    assert!(operations < 1_100, "{operations} operations of the disk for {PARTITIONS} owners");
+    assert!(operations < 1_100, "{operations} disk operations for {PARTITIONS} owners");
     drop(engine);
     world.crash(Crash::LoseUnsynced);
     let engine = open(&world);
@@ -162,7 +164,7 @@ fn thousand_owners_share_the_promise_of_the_next_epoch() {
 }
 
 #[test]
-fn elections_of_idle_partitions_make_no_segments() {
+fn elections_of_idle_partitions_create_no_segments() {
     const PARTITIONS: u32 = 20;
     let world = SimulatedWorld::new(68);
     let engine = open_with_owners(&world, PARTITIONS);
@@ -173,14 +175,14 @@ fn elections_of_idle_partitions_make_no_segments() {
     }
 
     assert_eq!(engine.metrics().shards[0].next_segment_bytes, 0);
-    // Until markers fill them.
+    // Continue until the markers fill the segments.
     for term in 10..60 {
         assert!(world.run(take_up(&engine, PARTITIONS, term)).iter().all(Result::is_ok));
     }
     world.close(engine);
 }
 
-/// The first partition is the last to want a next segment, and those before it get none.
+/// The first partition is the last to request a next segment, and the earlier requests hang.
 #[test]
 fn election_does_not_wait_for_the_next_segments_of_other_partitions() {
     const PARTITIONS: u32 = 20;
@@ -190,9 +192,9 @@ fn election_does_not_wait_for_the_next_segments_of_other_partitions() {
     world.storage().inject(hung.for_ever());
     let records = batch(&[Workload::new(69).record(20_000)]);
     for index in (0..PARTITIONS).rev() {
-        let partition = engine.partition(&partition(index)).expect("it is here");
+        let partition = engine.partition(&partition(index)).expect("it exists");
         let appended = partition.append(records.clone(), AppendOptions::default());
-        world.run(appended).expect("it has room");
+        world.run(appended).expect("the disk has space");
     }
 
     let taken = world.run(take_up(&engine, 1, 4));
@@ -200,10 +202,10 @@ fn election_does_not_wait_for_the_next_segments_of_other_partitions() {
     assert!(taken.iter().all(Result::is_ok), "{taken:?}");
 }
 
-/// A log that went down with its process goes on in a new segment, and thousands that make theirs when they are elected keep everybody
-/// waiting.
+/// After a crash, a log continues in a new segment. If thousands of partitions created theirs only
+/// when elected, failover would be slow.
 #[test]
-fn copies_begin_segments_after_a_crash_before_they_are_needed() {
+fn replicas_preallocate_segments_after_a_crash() {
     const PARTITIONS: u32 = 200;
     let world = SimulatedWorld::new(65);
     let engine = open_with_owners(&world, PARTITIONS);
@@ -216,7 +218,7 @@ fn copies_begin_segments_after_a_crash_before_they_are_needed() {
     assert!(world.run(take_up(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
     let operations = world.storage().operations() - before;
 
-    assert!(operations < 300, "{operations} operations of the disk for {PARTITIONS} owners");
+    assert!(operations < 300, "{operations} disk operations for {PARTITIONS} owners");
     world.close(engine);
 }
 
@@ -239,15 +241,16 @@ fn markers_that_share_syncs_are_durable_when_their_owners_are_ready() {
     }
 }
 
-/// However long the last ones were: a disk full of zeros that nobody needs helps nobody.
+/// They are small even if the previous segments were large, so that unused zeros do not fill the
+/// disk.
 #[test]
-fn segments_that_are_begun_before_they_are_needed_are_short() {
+fn segments_preallocated_after_a_crash_are_small() {
     const PARTITIONS: u32 = 4;
     let world = SimulatedWorld::new(66);
     let engine = open_with_owners(&world, PARTITIONS);
     let mut workload = Workload::new(66);
     for index in 0..PARTITIONS {
-        let partition = engine.partition(&partition(index)).expect("it is here");
+        let partition = engine.partition(&partition(index)).expect("it exists");
         for _ in 0..100 {
             let appended =
                 partition.append(batch(&[workload.record(8_000)]), AppendOptions::default());
@@ -265,9 +268,9 @@ fn segments_that_are_begun_before_they_are_needed_are_short() {
     world.close(engine);
 }
 
-/// The disk fails between the promise and the checkpoint that is to have it.
+/// The disk fails between the promise and the checkpoint that would record it.
 #[test]
-fn shared_promise_of_a_partition_that_stopped_and_was_closed_stands() {
+fn shared_promise_survives_when_its_partition_stops_and_is_closed() {
     const PARTITIONS: u32 = 8;
     let world = SimulatedWorld::new(67);
     let engine = open(&world);
@@ -278,7 +281,7 @@ fn shared_promise_of_a_partition_that_stopped_and_was_closed_stands() {
 
     assert!(world.run(take_up(&engine, 1, 4)).iter().all(Result::is_err));
     assert!(
-        world.run(engine.partition(&partition(0)).expect("it is here").close_partition()).is_err()
+        world.run(engine.partition(&partition(0)).expect("it exists").close_partition()).is_err()
     );
     world.run(engine.close()).expect("the engine closes");
     drop(engine);
@@ -288,9 +291,9 @@ fn shared_promise_of_a_partition_that_stopped_and_was_closed_stands() {
     assert_eq!(world.run(promised_terms(&engine, PARTITIONS)), vec![3; 8]);
 }
 
-/// Where a sync for all fails, each partition is synced by itself.
+/// If the shared sync fails, each partition is synced separately.
 #[test]
-fn new_partitions_are_synced_one_by_one_where_a_sync_for_all_fails() {
+fn new_partitions_are_synced_individually_if_the_shared_sync_fails() {
     const PARTITIONS: u32 = 40;
     let world = SimulatedWorld::new(63);
     let engine = open(&world);
@@ -305,9 +308,10 @@ fn new_partitions_are_synced_one_by_one_where_a_sync_for_all_fails() {
     assert_eq!(world.run(promised_terms(&engine, PARTITIONS)), vec![3; 40]);
 }
 
-/// Also while the partitions' own checkpoints take the promises over, and the file goes.
+/// This includes the time when the partitions' checkpoints take over the promises and the promise
+/// batch is deleted.
 #[test]
-fn promise_that_was_given_stands_whenever_the_machine_crashes() {
+fn promise_survives_a_crash_at_any_operation() {
     const PARTITIONS: u32 = 8;
     crash_everywhere(|world, operation, crash| {
         let engine = open(world);
@@ -338,9 +342,9 @@ fn promise_that_was_given_stands_whenever_the_machine_crashes() {
     });
 }
 
-/// Some are given while the engine closes, for partitions that are created meanwhile.
+/// Some promises are given while the engine closes, for partitions that are created meanwhile.
 #[test]
-fn promise_that_was_given_while_the_engine_closed_stands() {
+fn promise_given_while_the_engine_closes_is_kept() {
     const PARTITIONS: u32 = 8;
     let mut given = 0;
     for delay_us in (0..40_000).step_by(500) {
@@ -348,7 +352,7 @@ fn promise_that_was_given_while_the_engine_closed_stands() {
         let engine = open(&world);
         let close = async {
             world.runtime().sleep(Duration::from_micros(delay_us)).await;
-            engine.close().await.expect("it ends");
+            engine.close().await.expect("it completes");
         };
         let (answers, ()) = world.run(join(promise(&engine, PARTITIONS, 2), close));
         drop(engine);

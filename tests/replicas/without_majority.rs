@@ -1,4 +1,4 @@
-//! Nobody coordinates: a successor elects itself, and reads that must be fresh ask the replicas.
+//! Without a coordinator, a successor elects itself, and linearizable reads ask the replicas.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ fn successor_takes_over_and_the_old_owner_follows_it() {
     cluster.kill(0);
 
     cluster.run(async {
-        let outcome = self_elect(&cluster, 1).await.expect("two of three are there");
+        let outcome = self_elect(&cluster, 1).await.expect("two of three are up");
         assert_eq!((outcome.epoch.term(), outcome.epoch.ballot()), (1, 1));
         cluster.ready(1, outcome.epoch).await;
         append_all(&cluster.copy(1), 40..60).await;
@@ -45,7 +45,7 @@ fn successor_takes_over_and_the_old_owner_follows_it() {
     });
 }
 
-/// A replica alone cannot know what the others have; two that try at once do not both win.
+/// An isolated replica cannot seal. Two concurrent candidates never win the same epoch.
 #[test]
 fn successors_need_a_seal_and_do_not_share_an_epoch() {
     let cluster = Cluster::new(22, 3);
@@ -75,7 +75,7 @@ fn successors_need_a_seal_and_do_not_share_an_epoch() {
                 _ => None,
             };
         }
-        let (owner, epoch) = owner.expect("just found");
+        let (owner, epoch) = owner.expect("the loop found an owner");
         cluster.ready(owner, epoch).await;
         append_all(&cluster.copy(owner), 10..20).await;
         cluster.committed_on(&[1, 2], 20).await;
@@ -84,10 +84,10 @@ fn successors_need_a_seal_and_do_not_share_an_epoch() {
     });
 }
 
-/// A successor that tried in vain refuses its owner from then on. The owner goes on with the other one, and says so: only
-/// a new term brings the third copy back.
+/// After a failed self-election, a successor refuses its owner. The owner continues with the other
+/// follower and reports the refusal. Only a new term brings the third replica back.
 #[test]
-fn owner_tells_of_a_member_that_refuses_it() {
+fn owner_reports_a_member_that_refuses_it() {
     let cluster = Cluster::new(24, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -114,9 +114,9 @@ fn owner_tells_of_a_member_that_refuses_it() {
     });
 }
 
-/// Only the newest event of an epoch is kept, and whoever listens may be away for long.
+/// Only the newest event of an epoch is kept, and the listener may not poll for a long time.
 #[test]
-fn refusal_that_came_before_the_owner_was_ready_is_still_told() {
+fn refusal_before_the_owner_was_ready_is_still_reported() {
     let cluster = Cluster::new(28, 3);
     cluster.run(async {
         (1..3).for_each(|node| cluster.isolate(node, true));
@@ -135,9 +135,10 @@ fn refusal_that_came_before_the_owner_was_ready_is_still_told() {
     });
 }
 
-/// A deposed owner that knows nothing of it may still say what it knows to be committed, but not that it is the latest.
+/// An owner that does not know that it was deposed still serves committed reads, but not
+/// linearizable ones.
 #[test]
-fn fresh_read_of_a_deposed_owner_has_no_answer() {
+fn deposed_owner_refuses_linearizable_reads() {
     let cluster = Cluster::new(23, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -152,21 +153,22 @@ fn fresh_read_of_a_deposed_owner_has_no_answer() {
         cluster.isolate(0, true);
         let outcome = cluster.elect(1, &set, &[1, 2]).await.expect("the grant is the newest");
         cluster.ready(1, outcome.epoch).await;
-        append(&cluster.copy(1), 5, Durability::Committed).await.expect("two of three are there");
+        append(&cluster.copy(1), 5, Durability::Committed).await.expect("two of three are up");
 
         let stale = cluster.copy(0).read(latest).await;
         assert!(matches!(stale, Err(ReadError::NotConfirmed { .. })), "{stale:?}");
-        let known = cluster.copy(0).read(Read::from(Offset(0))).await.expect("it never changes");
+        let known =
+            cluster.copy(0).read(Read::from(Offset(0))).await.expect("committed data is served");
         assert_eq!(known.next_offset, Offset(5));
         let fresh = cluster.copy(1).read(latest).await.expect("it is the owner");
         assert_eq!(fresh.next_offset, Offset(6));
     });
 }
 
-/// An owner whose device has failed promises nothing any more, so it never learns who came after it: it owns nothing from then
-/// on, neither for readers nor for the successors that ask.
+/// After a device failure, an owner gives no more promises, so it never learns of its successor. It
+/// must stop presenting itself as the owner, both to readers and to successors.
 #[test]
-fn owner_that_its_device_has_stopped_owns_nothing() {
+fn owner_stopped_by_a_device_error_owns_nothing() {
     let cluster = Cluster::new(25, 3);
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
@@ -179,7 +181,7 @@ fn owner_that_its_device_has_stopped_owns_nothing() {
 
         let outcome = cluster.elect(1, &set, &[1, 2]).await.expect("the grant is the newest");
         cluster.ready(1, outcome.epoch).await;
-        append(&cluster.copy(1), 6, Durability::Committed).await.expect("two of three are there");
+        append(&cluster.copy(1), 6, Durability::Committed).await.expect("two of three are up");
 
         assert_eq!(cluster.engine(0).partitions()[0].owned, None);
         let latest = Read { freshness: Freshness::Latest, ..Read::from(Offset(0)) };
@@ -188,7 +190,8 @@ fn owner_that_its_device_has_stopped_owns_nothing() {
     });
 }
 
-/// Without a majority nobody takes its epoch back, and the other successors ask it whether it still serves.
+/// Without a majority, no coordinator revokes its epoch, and the other successors ask it whether it
+/// still serves.
 #[test]
 fn owner_that_follows_a_successor_owns_nothing() {
     let cluster = Cluster::new(26, 3);
@@ -197,7 +200,7 @@ fn owner_that_follows_a_successor_owns_nothing() {
         cluster.elect_and_wait(0, &set).await;
         append_all(&cluster.copy(0), 0..5).await;
         cluster.isolate(0, true);
-        let outcome = self_elect(&cluster, 1).await.expect("two of three are there");
+        let outcome = self_elect(&cluster, 1).await.expect("two of three are up");
         cluster.ready(1, outcome.epoch).await;
         cluster.isolate(0, false);
 
@@ -208,9 +211,9 @@ fn owner_that_follows_a_successor_owns_nothing() {
     });
 }
 
-/// One partition whose disk hangs must not keep a node from giving back what it was asked for.
+/// A partition with a hung disk must not keep the node from releasing a revoked epoch.
 #[test]
-fn epoch_is_given_back_although_the_disk_hangs() {
+fn epoch_is_released_although_the_disk_hangs() {
     let cluster = Cluster::new(27, 1);
     cluster.run(async {
         let epoch = cluster.elect_and_wait(0, &cluster.set(&[0], 1)).await;
@@ -230,6 +233,6 @@ fn epoch_is_given_back_although_the_disk_hangs() {
         let (appended, took) = join(append(&copy, 5, Durability::Committed), given_back).await;
 
         assert!(took < Duration::from_secs(5), "{took:?}");
-        assert!(appended.is_err(), "nothing is acknowledged in it afterwards: {appended:?}");
+        assert!(appended.is_err(), "a released epoch must not acknowledge: {appended:?}");
     });
 }

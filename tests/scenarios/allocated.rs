@@ -1,4 +1,5 @@
-//! Segments that large groups fill faster than zeros are written: they are only allocated, and keep what is acknowledged all the same.
+//! When large groups fill segments faster than they can be zero-filled, segments are only
+//! allocated. They must still keep every acknowledged record.
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -16,7 +17,7 @@ use palisade_tests::{
 const LARGE_BYTES: usize = 250_000;
 const SMALL_BYTES: usize = 2_000;
 
-/// One partition, and what was acknowledged in it.
+/// One partition and its acknowledged records.
 struct Served {
     engine: Engine,
     partition: Partition,
@@ -32,7 +33,7 @@ impl Served {
             config.settings.segment_bytes = 4 << 20;
         });
         let engine = engine.expect("the engine opens");
-        let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+        let partition = world.run(engine.open_partition(&name("s/0"))).expect("the open succeeds");
         Served { engine, partition, workload: Workload::new(1), acknowledged: Vec::new() }
     }
 
@@ -40,7 +41,7 @@ impl Served {
         self.engine.metrics().shards[0]
     }
 
-    /// Appends `count` records at once; a full disk may refuse some.
+    /// Appends `count` records concurrently. A full disk may refuse some.
     async fn append(&mut self, count: usize, record_bytes: usize) {
         let records: Vec<_> = (0..count).map(|_| self.workload.record(record_bytes)).collect();
         let append = |one| self.partition.append(batch(one), AppendOptions::default());
@@ -53,7 +54,7 @@ impl Served {
         }
     }
 
-    /// Appends more than the first segment takes, so that the second one is waited for.
+    /// Appends more than fits in the first segment, so that appends wait for the second.
     async fn outrun(&mut self) {
         self.append(5, LARGE_BYTES).await;
     }
@@ -67,13 +68,13 @@ impl Served {
 
 fn assert_kept(world: &impl World, acknowledged: &[Bytes]) {
     let reopened = Served::open(world);
-    let log = world.run(read_log(&reopened.partition)).expect("it is readable");
+    let log = world.run(read_log(&reopened.partition)).expect("the read succeeds");
     assert!(log.whole().starts_with(acknowledged));
     world.close(reopened.engine);
 }
 
 #[test]
-fn crash_anywhere_around_an_allocated_segment_loses_nothing() {
+fn crash_around_an_allocated_segment_loses_nothing() {
     crash_everywhere(|world, operation, crash| {
         let mut served = Served::open(world);
         crash_in(world, operation);
@@ -91,7 +92,7 @@ fn crash_anywhere_around_an_allocated_segment_loses_nothing() {
 }
 
 #[test]
-fn small_groups_get_their_zeros() {
+fn small_groups_get_zero_filled_segments() {
     let world = SimulatedWorld::new(1);
     let mut served = Served::open(&world);
 
@@ -102,9 +103,10 @@ fn small_groups_get_their_zeros() {
     assert_eq!((served.metrics().allocated_segments, served.metrics().journal_frames), (0, 0));
 }
 
-/// The sync of another file does not make them durable in such a segment: not in the run that made it, and not in the next one.
+/// In an allocated segment, a sync of another file does not make small groups durable. That also
+/// holds after a restart.
 #[test]
-fn small_groups_behind_large_ones_take_the_journal_and_outlive_a_power_cut() {
+fn small_groups_after_large_ones_use_the_journal_and_survive_a_power_cut() {
     for is_reopened in [false, true] {
         let world = SimulatedWorld::new(2);
         let mut served = Served::open(&world);
@@ -114,10 +116,11 @@ fn small_groups_behind_large_ones_take_the_journal_and_outlive_a_power_cut() {
             served = Served { acknowledged: served.acknowledged, ..Served::open(&world) };
         }
 
-        // A shard has a journal from the second partition on.
-        let other = world.run(served.engine.open_partition(&name("s/1"))).expect("it opens");
+        // A shard creates its journal once it has a second partition.
+        let other =
+            world.run(served.engine.open_partition(&name("s/1"))).expect("the open succeeds");
         let record = batch(&[served.workload.record(1)]);
-        world.run(other.append(record, AppendOptions::default())).expect("it is taken");
+        world.run(other.append(record, AppendOptions::default())).expect("the append succeeds");
 
         world.run(served.trickle());
 
@@ -128,7 +131,7 @@ fn small_groups_behind_large_ones_take_the_journal_and_outlive_a_power_cut() {
 }
 
 #[test]
-fn allocation_that_finds_no_room_refuses_appends_until_there_is_some() {
+fn allocation_on_a_full_disk_refuses_appends_until_space_is_free() {
     let world = SimulatedWorld::new(3);
     let mut served = Served::open(&world);
     let fault = Fault::new(DiskOperation::Length, FaultKind::NoSpace);
@@ -144,12 +147,13 @@ fn allocation_that_finds_no_room_refuses_appends_until_there_is_some() {
     assert_kept(&world, &served.acknowledged);
 }
 
-/// Not on XFS, which may lose what it has called durable in such a segment (ADR-0035).
+/// XFS is excluded because it can lose synced writes to such a segment
+/// (`docs/design/segment-allocation.md`).
 #[test]
-fn real_segments_are_allocated_on_ext4_alone_and_keep_their_records() {
+fn real_segments_are_allocated_only_on_ext4_and_keep_their_records() {
     for (kind, is_trusted) in [(FileSystem { bytes: 200 << 20, ..EXT4 }, true), (XFS, false)] {
         let Some(mounted) = Mounted::make(kind, crate::TARGET) else { continue };
-        let world = RealWorld::new(mounted.path().to_str().expect("a plain path"));
+        let world = RealWorld::new(mounted.path().to_str().expect("the path is UTF-8"));
         let mut served = Served::open(&world);
 
         world.run(served.append(20, LARGE_BYTES));

@@ -1,4 +1,4 @@
-//! L19: the checkpoint is replaced while power is lost; the old or the new one loads.
+//! L19: power fails while the checkpoint file is replaced. Either the old or the new one loads.
 
 use palisade_engine::Engine;
 use palisade_engine::id::Offset;
@@ -8,17 +8,17 @@ use palisade_tests::{Crash, RealWorld, SimulatedWorld, Workload, World, read_log
 use crate::TARGET;
 use crate::promises::Promises;
 
-/// A closed segment takes some sixty bytes of a checkpoint; this many fill the first slot, and more.
+/// A closed segment takes about 60 bytes of a checkpoint. This many overflow the initial slot.
 const ROLLS: usize = 170;
 
 /// Rolls until the checkpoint has outgrown its file.
 async fn grow(engine: &Engine, promises: &mut Promises) {
-    let partition = engine.open_partition(&name("s/0")).await.expect("nothing is wrong");
+    let partition = engine.open_partition(&name("s/0")).await.expect("no fault occurs");
     let mut workload = Workload::new(19);
     for _ in 0..ROLLS {
         let records = vec![workload.record(8)];
-        promises.append_at_once(&partition, vec![records]).await.expect("nothing is wrong");
-        partition.roll().await.expect("nothing is wrong");
+        promises.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
+        partition.roll().await.expect("no fault occurs");
     }
 }
 
@@ -28,7 +28,7 @@ fn checkpoint_bytes(world: &impl World) -> usize {
     world.read_file(path).len()
 }
 
-/// Runs without a crash; returns the operations around the one that made the larger file.
+/// Runs without a crash, and returns the range of disk operations that replace the file.
 fn operations_of_the_replacement() -> std::ops::Range<u64> {
     let world = SimulatedWorld::new(19);
     let engine = world.open();
@@ -40,8 +40,8 @@ fn operations_of_the_replacement() -> std::ops::Range<u64> {
     for _ in 0..ROLLS {
         world.run(async {
             let records = vec![workload.record(8)];
-            promises.append_at_once(&partition, vec![records]).await.expect("nothing is wrong");
-            partition.roll().await.expect("nothing is wrong");
+            promises.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
+            partition.roll().await.expect("no fault occurs");
         });
         let now = world.storage().operations();
         if checkpoint_bytes(&world) > start_bytes {
@@ -53,7 +53,7 @@ fn operations_of_the_replacement() -> std::ops::Range<u64> {
 }
 
 #[test]
-fn l19_power_lost_while_the_checkpoint_is_replaced_leaves_the_old_or_the_new_one() {
+fn l19_power_loss_during_checkpoint_replacement_leaves_the_old_or_the_new_one() {
     let operations = operations_of_the_replacement();
     assert!(operations.end - operations.start < 100, "{operations:?}");
     let mut struck = 0;
@@ -73,14 +73,14 @@ fn l19_power_lost_while_the_checkpoint_is_replaced_leaves_the_old_or_the_new_one
 
             assert!(engine.report().set_aside.is_empty(), "{crash:?} at {operation}");
             let partition = world.partition(&engine);
-            promises.check(&world.run(read_log(&partition)).expect("it is readable"));
+            promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
             let end = promises.asked_end();
-            let trimmed = world.run(partition.trim(Offset(end))).expect("a trim works");
+            let trimmed = world.run(partition.trim(Offset(end))).expect("the trim succeeds");
             assert_eq!(trimmed, Offset(end));
             world.close(engine);
         }
     }
-    assert!(struck > 0, "no crash fell into the replacement");
+    assert!(struck > 0, "no crash hit the replacement");
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn l19_checkpoint_on_real_files_outgrows_its_file() {
     world.kill(engine);
     let engine = world.open();
     let partition = world.partition(&engine);
-    promises.check(&world.run(read_log(&partition)).expect("it is readable"));
+    promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
     assert_eq!(segment_files(&world).len(), ROLLS);
     world.close(engine);
 }

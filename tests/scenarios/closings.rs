@@ -1,4 +1,4 @@
-//! What an orderly close leaves behind: a log that the next open neither walks nor doubts, and no file that nothing names.
+//! A clean close leaves a log that needs no recovery scan, and no unreferenced files.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::partition::{AppendError, AppendOptions};
 use palisade_tests::{SimulatedWorld, World, batch, read_log};
 
-/// Ten records in segments of two.
+/// Appends ten records, two per segment.
 fn in_five_segments(world: &SimulatedWorld) -> (Engine, Partition) {
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -19,18 +19,18 @@ fn in_five_segments(world: &SimulatedWorld) -> (Engine, Partition) {
         for record in 0..10 {
             let record = Bytes::from(format!("record {record}"));
             let append = partition.append(batch(&[record]), AppendOptions::default());
-            let appended = append.await.expect("nothing is wrong");
+            let appended = append.await.expect("no fault occurs");
             if appended.base_offset.0 % 2 == 1 {
-                partition.roll().await.expect("nothing is wrong");
+                partition.roll().await.expect("no fault occurs");
             }
         }
     });
     (engine, partition)
 }
 
-/// An append that is refused starts the log, and a cut before the next one ends that again.
+/// A refused append starts the log, and a truncation before the next append stops it again.
 #[test]
-fn log_that_was_cut_before_its_first_append_is_closed_clean() {
+fn log_truncated_before_its_first_append_closes_cleanly() {
     let world = SimulatedWorld::new(71);
     let (engine, partition) = in_five_segments(&world);
     world.run(async {
@@ -48,41 +48,46 @@ fn log_that_was_cut_before_its_first_append_is_closed_clean() {
     let opened = &engine.report().partitions[0];
     assert!(opened.recovery.is_none(), "{opened:?}");
     assert_eq!(
-        world.run(read_log(&world.partition(&engine))).expect("it is readable").committed,
+        world.run(read_log(&world.partition(&engine))).expect("the read succeeds").committed,
         7
     );
     world.close(engine);
 }
 
 #[test]
-fn files_that_could_not_be_removed_go_with_the_next_open() {
+fn files_that_could_not_be_removed_are_removed_at_the_next_open() {
     let world = SimulatedWorld::new(72);
     let (engine, partition) = in_five_segments(&world);
     for operation in [DiskOperation::Remove, DiskOperation::Rename] {
         let broken = Fault::new(operation, FaultKind::Io).with_extension("segment").for_ever();
         world.storage().inject(broken);
     }
-    world.run(partition.trim(Offset(6))).expect("the files may stay");
+    world.run(partition.trim(Offset(6))).expect("a failed removal does not fail the trim");
     world.storage().clear_faults();
     drop(partition);
     world.close(engine);
 
     let engine = world.open();
-    // Soon, and not before the open is over.
+    // The files are removed in the background, after the open has returned.
     world.runtime().run_for(Duration::from_secs(1));
 
     let files = world.files();
-    let checkpoint = files.iter().find(|path| path.ends_with("checkpoint")).expect("it has one");
-    let checkpoint = believe_slots(&world.read_file(checkpoint)).expect("it is whole").checkpoint;
+    let checkpoint =
+        files.iter().find(|path| path.ends_with("checkpoint")).expect("the checkpoint exists");
+    let checkpoint = believe_slots(&world.read_file(checkpoint)).expect("it is intact").checkpoint;
     let named = checkpoint.closed.iter().map(|closed| closed.segment);
     let named = named.chain(checkpoint.active.iter().map(|active| active.segment));
     let named = named.chain(checkpoint.next.iter().map(|next| next.segment));
     let named: Vec<_> = named.map(|segment| format!("{segment}.segment")).collect();
     let segments = files.iter().filter(|path| path.extension().is_some_and(|e| e == "segment"));
     for path in segments {
-        assert!(named.iter().any(|name| path.ends_with(name)), "{} is left", path.display());
+        assert!(
+            named.iter().any(|name| path.ends_with(name)),
+            "{} was not removed",
+            path.display()
+        );
     }
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert_eq!((log.log_start, log.committed), (6, 10));
     world.close(engine);
 }

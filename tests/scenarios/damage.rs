@@ -1,4 +1,4 @@
-//! L1, L3, L4, L24: files cut, indexes lost, bits flipped.
+//! L1, L3, L4, L24: truncated files, lost indexes and flipped bits.
 
 use std::path::PathBuf;
 
@@ -23,7 +23,7 @@ fn ten_batches(world: &impl World) -> (Engine, Promises, Workload) {
     world.run(async {
         for _ in 0..10 {
             let records = vec![workload.record(300), workload.record(20)];
-            promises.append_at_once(&partition, vec![records]).await.expect("nothing is wrong");
+            promises.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
         }
     });
     (engine, promises, workload)
@@ -35,20 +35,20 @@ fn only_segment(world: &impl World) -> SegmentFile {
     segments.remove(0)
 }
 
-/// The last batch is gone, the nine before it are there, and the next append takes its place.
+/// Checks that only the last batch is lost, and that the next append reuses its offset.
 fn nine_are_left(world: &impl World) {
     let engine = world.open();
     let partition = world.partition(&engine);
     let reports = &engine.report().partitions;
 
-    assert_eq!(world.run(read_log(&partition)).expect("it is readable").whole().len(), 18);
+    assert_eq!(world.run(read_log(&partition)).expect("the read succeeds").whole().len(), 18);
     let lost: Vec<_> = reports.iter().filter_map(|report| report.recovery.as_ref()).collect();
     assert_eq!(lost.len(), 1, "{reports:?}");
     assert!(lost[0].torn_bytes > 0, "{lost:?}");
     let appended = partition.append(batch(&["new".into()]), AppendOptions::default());
-    let appended = world.run(appended).expect("the log takes appends");
+    let appended = world.run(appended).expect("the log accepts appends");
     assert_eq!(appended.base_offset, Offset(18));
-    let whole = world.run(read_log(&partition)).expect("it is readable").whole();
+    let whole = world.run(read_log(&partition)).expect("the read succeeds").whole();
     assert_eq!(whole.last().expect("19 records"), "new");
     world.close(engine);
 }
@@ -76,7 +76,7 @@ fn cut_after_kill(world: &impl World, bytes: u64) {
 }
 
 #[test]
-fn l1_last_batch_cut_off_by_hand_is_reported_and_its_offset_used_again() {
+fn l1_externally_truncated_last_batch_is_reported_and_its_offset_reused() {
     for bytes in [1, 7, 100, 300] {
         cut_after_close(&SimulatedWorld::new(bytes), bytes);
         cut_after_kill(&SimulatedWorld::new(bytes), bytes);
@@ -85,15 +85,15 @@ fn l1_last_batch_cut_off_by_hand_is_reported_and_its_offset_used_again() {
     cut_after_kill(&RealWorld::new(TARGET), 7);
 }
 
-/// L1 with a restart in between: the cut takes the start of the last epoch away, too.
+/// L1 with a restart in between: the truncation also removes the start of the last epoch.
 #[test]
-fn l1_file_cut_below_the_start_of_its_last_epoch_takes_appends() {
+fn l1_file_truncated_below_the_start_of_its_last_epoch_accepts_appends() {
     let world = SimulatedWorld::new(12);
     let (engine, _, _) = ten_batches(&world);
     world.close(engine);
     let engine = world.open();
     let append = world.partition(&engine).append(batch(&["next".into()]), AppendOptions::default());
-    world.run(append).expect("nothing is wrong");
+    world.run(append).expect("no fault occurs");
     world.close(engine);
     let segment = only_segment(&world);
     let fifth = segment.groups.iter().find(|group| group.offsets.end == 10).expect("five batches");
@@ -102,11 +102,11 @@ fn l1_file_cut_below_the_start_of_its_last_epoch_takes_appends() {
 
     let engine = world.open();
     let append = world.partition(&engine).append(batch(&["new".into()]), AppendOptions::default());
-    assert_eq!(world.run(append).expect("the log takes appends").base_offset, Offset(10));
+    assert_eq!(world.run(append).expect("the log accepts appends").base_offset, Offset(10));
     world.close(engine);
 }
 
-/// Five closed segments and an active one; returns the end of each.
+/// Writes five closed segments and an active one. Returns the end offset of each.
 fn six_segments(world: &impl World, promises: &mut Promises) -> Vec<u64> {
     let mut workload = Workload::new(3);
     let engine = world.open();
@@ -117,7 +117,7 @@ fn six_segments(world: &impl World, promises: &mut Promises) -> Vec<u64> {
             promises.append(&partition, &mut workload, 6).await;
             ends.push(promises.asked_end());
             if ends.len() < 6 {
-                partition.roll().await.expect("nothing is wrong");
+                partition.roll().await.expect("no fault occurs");
             }
         }
         ends
@@ -127,16 +127,16 @@ fn six_segments(world: &impl World, promises: &mut Promises) -> Vec<u64> {
     ends
 }
 
-/// Every record, and for each batch the offset that its time leads to.
+/// Returns every record, and the result of a seek to each batch's time.
 fn answers(world: &impl World) -> (Vec<bytes::Bytes>, Vec<Offset>) {
     let engine = world.open();
     let partition = world.partition(&engine);
-    let log = world.run(read_log(&partition)).expect("it is readable");
+    let log = world.run(read_log(&partition)).expect("the read succeeds");
     let times: Vec<WallTime> = log.batches.iter().map(|batch| batch.append_time()).collect();
     let found = world.run(async {
         let mut found = Vec::new();
         for time in times {
-            found.push(partition.offset_at(time).await.expect("nothing is wrong"));
+            found.push(partition.offset_at(time).await.expect("no fault occurs"));
         }
         found
     });
@@ -151,7 +151,7 @@ fn lost_indexes_are_rebuilt(world: &impl World) {
     let segments = segment_files(world);
     let closed = &segments[..5];
 
-    // The last one is cut off, then every one is: cut off, overwritten, or zeroed.
+    // Destroy one index after another, starting with the last: truncate, overwrite or zero it.
     for (number, segment) in closed.iter().enumerate().rev() {
         let end = segment.end_position();
         match number % 3 {
@@ -169,7 +169,7 @@ fn l3_lost_indexes_are_rebuilt_from_the_groups() {
     lost_indexes_are_rebuilt(&RealWorld::new(TARGET));
 }
 
-/// Flips one bit inside the groups of the middle segment; everything outside the damaged range stays.
+/// Flips one bit in a group of the middle segment. All records outside that group stay readable.
 fn flipped_bit_is_reported(world: &impl World, position_in_group: u64) {
     let mut promises = Promises::default();
     six_segments(world, &mut promises);
@@ -183,33 +183,33 @@ fn flipped_bit_is_reported(world: &impl World, position_in_group: u64) {
 
     let engine = world.open();
     let partition = world.partition(&engine);
-    let log = world.run(read_log(&partition)).expect("damage is reported as such");
+    let log = world.run(read_log(&partition)).expect("only corruption is reported");
     assert_eq!(log.damage.len(), 1, "{:?}", log.damage);
     let damage = &log.damage[0];
     assert_eq!(damage.path, segment.path);
     assert!(damage.positions.start.0 <= position && position < damage.positions.end.0);
-    // Nothing but that group is lost: before it and after it all is readable.
+    // Only that group is lost.
     assert!(damage.offsets.start >= group.offsets.start, "{damage:?} {group:?}");
     assert!(damage.offsets.end <= group.offsets.end, "{damage:?} {group:?}");
     for (offset, record) in log.records() {
-        assert_eq!(record, before[usize::try_from(offset).expect("a few")]);
+        assert_eq!(record, before[usize::try_from(offset).expect("it fits")]);
     }
     let appended = partition.append(batch(&["new".into()]), AppendOptions::default());
-    let appended = world.run(appended).expect("the log takes appends");
+    let appended = world.run(appended).expect("the log accepts appends");
     assert_eq!(appended.base_offset.0, before.len() as u64);
     world.close(engine);
 }
 
 #[test]
-fn l4_flipped_bit_is_reported_and_all_around_it_stays_readable() {
-    // Through the group's header, the batch's header and the records.
+fn l4_flipped_bit_is_reported_and_other_records_stay_readable() {
+    // The positions cover the group header, the batch header and the records.
     for position in (0..300).step_by(7) {
         flipped_bit_is_reported(&SimulatedWorld::new(position), position);
     }
     flipped_bit_is_reported(&RealWorld::new(TARGET), 230);
 }
 
-/// Every copy of a file's bytes from the first group on, wherever it lies now.
+/// Finds every file that contains these groups, wherever it has been moved.
 fn holders_of(world: &impl World, groups: &[u8]) -> Vec<PathBuf> {
     let holds = |path: &PathBuf| {
         world.read_file(path).get(4096..).is_some_and(|bytes| bytes.starts_with(groups))
@@ -238,31 +238,32 @@ fn unreadable_header_deletes_nothing(world: &impl World, was_killed: bool) {
 
     let engine = world.open();
     let partition = world.partition(&engine);
-    let log = world.run(read_log(&partition)).expect("damage is reported as such");
+    let log = world.run(read_log(&partition)).expect("only corruption is reported");
     let damaged: u64 =
         log.damage.iter().map(|damage| damage.offsets.end - damage.offsets.start).sum();
     assert!(damaged <= ends[1] - ends[0], "{:?}", log.damage);
-    let start = world.run(partition.trim(Offset(ends[3]))).expect("a trim goes over it");
+    let start = world.run(partition.trim(Offset(ends[3]))).expect("a trim can pass the damage");
     assert_eq!(start, Offset(ends[3]));
     world.close(engine);
     let engine = world.open();
     assert_eq!(holders_of(world, &groups).len(), 1, "{:?}", world.files());
     let partition = world.partition(&engine);
-    let log = world.run(read_log(&partition)).expect("what was kept is readable");
+    let log = world.run(read_log(&partition)).expect("the rest is readable");
     assert_eq!((log.log_start, log.damage), (ends[3], Vec::new()));
     world.close(engine);
 }
 
 #[test]
-fn l24_segment_with_an_unreadable_header_is_set_aside_and_never_deleted() {
+fn l24_segment_with_an_unreadable_header_is_kept_and_never_deleted() {
     unreadable_header_deletes_nothing(&SimulatedWorld::new(24), false);
     unreadable_header_deletes_nothing(&SimulatedWorld::new(25), true);
     unreadable_header_deletes_nothing(&RealWorld::new(TARGET), false);
 }
 
-/// A segment that no checkpoint names and that is not understood is no garbage: recovery sets it aside and says why.
+/// An unreadable segment that no checkpoint references is not deleted. Recovery moves it to
+/// `set-aside/` and reports the reason.
 #[test]
-fn l24_segment_that_no_checkpoint_names_is_set_aside_if_its_header_is_unreadable() {
+fn l24_unreferenced_segment_with_an_unreadable_header_is_moved_aside() {
     for damage in [[0xff; 4096], [0; 4096]] {
         let world = RealWorld::new(TARGET);
         let (engine, mut promises, _) = ten_batches(&world);
@@ -271,7 +272,7 @@ fn l24_segment_that_no_checkpoint_names_is_set_aside_if_its_header_is_unreadable
         let end = usize::try_from(named.end_position()).expect("small");
         let groups = world.read_file(&named.path)[4096..end].to_vec();
         let unnamed = named.path.with_file_name("00000000000000ab.segment");
-        std::fs::copy(&named.path, &unnamed).expect("the directory takes files");
+        std::fs::copy(&named.path, &unnamed).expect("the directory is writable");
         world.overwrite(&unnamed, 0, &damage);
 
         let engine = world.open();
@@ -280,7 +281,7 @@ fn l24_segment_that_no_checkpoint_names_is_set_aside_if_its_header_is_unreadable
         assert!(matches!(aside.reason, SetAsideReason::BadSegmentHeader(_)), "{aside:?}");
         assert!(aside.path.starts_with(world.directory().join("set-aside")), "{aside:?}");
         assert!(!unnamed.exists());
-        promises.check(&world.run(read_log(&world.partition(&engine))).expect("it is readable"));
+        promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
         world.close(engine);
         assert!(holders_of(&world, &groups).contains(&aside_path(&world)), "{:?}", world.files());
     }
@@ -288,18 +289,19 @@ fn l24_segment_that_no_checkpoint_names_is_set_aside_if_its_header_is_unreadable
 
 fn aside_path(world: &impl World) -> PathBuf {
     let aside = |path: &PathBuf| path.to_string_lossy().contains("set-aside");
-    world.files().into_iter().find(aside).expect("it was set aside")
+    world.files().into_iter().find(aside).expect("the file was moved aside")
 }
 
-/// A partition without a checkpoint has lost its name, too. A new one of that name would hide its records.
+/// A partition's name is lost with its checkpoint. A new partition with that name would hide the
+/// old records.
 #[test]
-fn name_of_a_partition_that_was_set_aside_is_refused_until_it_is_back() {
+fn name_of_an_offline_partition_is_refused_until_it_is_restored() {
     let world = SimulatedWorld::new(27);
     let engine = world.open();
     let append = |engine: &Engine, text: &str| {
         let partition = world.run(engine.open_partition(&name(text)))?;
         let append = partition.append(batch(&["kept".into()]), AppendOptions::default());
-        world.run(append).expect("nothing is wrong");
+        world.run(append).expect("no fault occurs");
         Ok::<_, CreateError>(())
     };
     for text in ["s/0", "s/1"] {
@@ -309,29 +311,30 @@ fn name_of_a_partition_that_was_set_aside_is_refused_until_it_is_back() {
     world.close(engine);
     let directory = format!("{}/{}", of_first.stream, of_first.index);
     let checkpoint = |path: &PathBuf| path.ends_with(format!("{directory}/checkpoint"));
-    let checkpoint = world.files().into_iter().find(checkpoint).expect("it is there");
+    let checkpoint = world.files().into_iter().find(checkpoint).expect("it exists");
     let before = world.read_file(&checkpoint);
     world.overwrite(&checkpoint, 0, &vec![0xff; before.len()]);
 
     let engine = world.open();
 
-    let refused = append(&engine, "s/0").expect_err("it lies there");
+    let refused = append(&engine, "s/0").expect_err("the name is in use");
     let CreateError::NameSetAside { path, .. } = &refused else { panic!("{refused}") };
     assert!(path.ends_with(&directory), "{refused}");
-    // Its stream is known by the other partition, so no other name can be meant.
-    append(&engine, "s/1").expect("it is whole");
+    // The other partition identifies the stream, so the offline partition cannot have any other
+    // name.
+    append(&engine, "s/1").expect("it is intact");
     append(&engine, "t/0").expect("it is new");
     world.close(engine);
     world.overwrite(&checkpoint, 0, &before);
     let engine = world.open();
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert_eq!(log.whole(), ["kept"]);
     world.close(engine);
 }
 
-/// Opening a pipe waits until somebody opens its other end.
+/// Opening a FIFO blocks until its other end is opened.
 #[test]
-fn pipe_in_the_place_of_any_file_is_refused_at_once() {
+fn fifo_in_place_of_any_file_is_refused_without_blocking() {
     let mut number = 0;
     loop {
         let world = RealWorld::new(TARGET);
@@ -339,38 +342,39 @@ fn pipe_in_the_place_of_any_file_is_refused_at_once() {
         world.close(engine);
         let segment = only_segment(&world);
         let Some(path) = world.files().get(number).cloned() else { break };
-        std::fs::remove_file(&path).expect("it is there");
+        std::fs::remove_file(&path).expect("it exists");
         let mode = rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR;
         let made = rustix::fs::mknodat(rustix::fs::CWD, &path, rustix::fs::FileType::Fifo, mode, 0);
-        made.expect("the file system has pipes");
+        made.expect("the file system supports FIFOs");
 
         let verified = palisade_engine::offline::verify(&world.directory(), None);
 
-        // The segment made in advance holds nothing.
+        // The preallocated segment holds no records.
         let is_needed = path == segment.path || path.extension().is_none();
         let is_refused = verified.as_ref().map_or(true, |report| report.has_damage());
         assert!(is_refused || !is_needed, "{}: {verified:?}", path.display());
-        // It opens without the file or says why not.
+        // The engine either opens without the file or returns an error.
         drop(world.open_as(|_| {}));
         number += 1;
     }
     assert!(number >= 3, "identity, checkpoint and segment");
 }
 
-/// Nobody has another copy, so the operator does what is advised: restores the records elsewhere, or trims over them.
+/// There is no other replica, so the operator follows the advice: restore the records elsewhere, or
+/// trim past them.
 #[test]
-fn damage_is_no_longer_shown_once_it_was_trimmed_away() {
+fn damage_is_no_longer_reported_after_it_is_trimmed() {
     let world = SimulatedWorld::new(13);
     let ends = six_segments(&world, &mut Promises::default());
     let segment = segment_files(&world).remove(1);
     world.flip(&segment.path, segment.groups[0].positions.start + 100, 0x10);
     let engine = world.open();
     let partition = world.partition(&engine);
-    world.run(read_log(&partition)).expect("damage is reported as such");
+    world.run(read_log(&partition)).expect("only corruption is reported");
     let damaged = || engine.partitions()[0].damaged_segments;
     assert_eq!(damaged(), 1);
 
-    world.run(partition.trim(Offset(ends[2]))).expect("nothing is wrong");
+    world.run(partition.trim(Offset(ends[2]))).expect("no fault occurs");
 
     assert_eq!(damaged(), 0);
     world.close(engine);

@@ -1,5 +1,6 @@
-//! Any byte flipped, any file cut anywhere, a newer version anywhere: the engine opens or says why not. It never
-//! panics, never returns a record that was not appended, and loses none without naming file and range.
+//! Flips any byte, truncates any file, or raises any format version. The engine must open or return
+//! an error. It never panics, never returns a record that was not appended, and never loses one
+//! without reporting the file and range.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +10,8 @@ use palisade_engine::partition::{AppendError, AppendOptions, ReadError};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Workload, World, batch, read_log, segment_files};
 
-/// A log with closed segments, an active one, and a tail no checkpoint knows, closed or killed.
+/// Builds a log with closed segments, an active one, and a tail beyond the last checkpoint. The
+/// engine is then closed or killed.
 fn prepared(is_killed: bool) -> (SimulatedWorld, Vec<Bytes>) {
     let world = SimulatedWorld::new(5);
     let mut records = Vec::new();
@@ -21,10 +23,10 @@ fn prepared(is_killed: bool) -> (SimulatedWorld, Vec<Bytes>) {
             for round in 0..4 {
                 let more = workload.some();
                 let append = partition.append(batch(&more), AppendOptions::default());
-                append.await.expect("nothing is wrong");
+                append.await.expect("no fault occurs");
                 records.extend(more);
                 if round == 1 {
-                    partition.roll().await.expect("nothing is wrong");
+                    partition.roll().await.expect("no fault occurs");
                 }
             }
         });
@@ -37,7 +39,7 @@ fn prepared(is_killed: bool) -> (SimulatedWorld, Vec<Bytes>) {
     (world, records)
 }
 
-/// What reports of the open say about bytes that are gone or kept aside.
+/// Whether the open report mentions lost or quarantined data.
 fn admits_loss(engine: &palisade_engine::Engine) -> bool {
     let report = engine.report();
     let recoveries = report.partitions.iter().filter_map(|opened| opened.recovery.as_ref());
@@ -47,7 +49,7 @@ fn admits_loss(engine: &palisade_engine::Engine) -> bool {
     !report.set_aside.is_empty() || recoveries.any(|admits| admits)
 }
 
-/// Opens and reads what was damaged; everything is there, or its absence is explained.
+/// Opens and reads a damaged log. Every record must be present or reported as lost.
 fn assert_explained(world: &SimulatedWorld, records: &[Bytes]) {
     let engine = match world.open_as(|_| {}) {
         Ok(engine) => engine,
@@ -55,13 +57,13 @@ fn assert_explained(world: &SimulatedWorld, records: &[Bytes]) {
         Err(error) => panic!("{error}"),
     };
     let Some(partition) = engine.find(&name("s/0")) else {
-        assert!(!engine.report().set_aside.is_empty(), "a partition is gone without a word");
+        assert!(!engine.report().set_aside.is_empty(), "a partition vanished unreported");
         return;
     };
     match world.run(read_log(&partition)) {
         Ok(log) => {
             for (offset, record) in log.records() {
-                let offset = usize::try_from(offset).expect("a few");
+                let offset = usize::try_from(offset).expect("it fits");
                 assert_eq!(records.get(offset), Some(&record), "at {offset}");
             }
             if log.committed < records.len() as u64 {
@@ -80,7 +82,8 @@ fn assert_explained(world: &SimulatedWorld, records: &[Bytes]) {
     }
 }
 
-/// The places of a file worth flipping: all of its first bytes and of every group's head, and a share of the rest.
+/// The positions worth flipping: densely in the file's first bytes and each group's headers,
+/// sparsely elsewhere.
 fn places(world: &SimulatedWorld, path: &Path, share: usize) -> Vec<u64> {
     let length = world.read_file(path).len() as u64;
     let mut places: Vec<u64> = (0..length.min(160)).step_by(5).collect();
@@ -124,12 +127,13 @@ fn flipped_byte_anywhere_is_harmless_or_reported() {
 }
 
 #[test]
-fn file_cut_anywhere_is_harmless_or_reported() {
+fn file_truncated_anywhere_is_harmless_or_reported() {
     for is_killed in [false, true] {
         for (path, places) in all_files(is_killed) {
             for place in places.into_iter().step_by(3) {
                 let (world, records) = prepared(is_killed);
-                let place_name = format!("{} cut to {place}, killed: {is_killed}", path.display());
+                let place_name =
+                    format!("{} truncated to {place}, killed: {is_killed}", path.display());
                 let _name = palisade_tests::RunName::new(place_name);
 
                 world.set_length(&path, place);
@@ -140,7 +144,7 @@ fn file_cut_anywhere_is_harmless_or_reported() {
     }
 }
 
-/// Makes the structure at `position` claim a newer version, with a checksum that fits.
+/// Gives the structure at `position` a newer version and a matching checksum.
 pub(crate) fn make_newer(world: &SimulatedWorld, path: &Path, position: u64) {
     let at = usize::try_from(position).expect("small");
     let mut file = world.read_file(path);
@@ -160,9 +164,9 @@ fn newer_version_of_identity_or_checkpoint_is_refused_with_file_and_versions() {
     for file in ["identity", "checkpoint"] {
         let (world, records) = prepared(false);
         let files = world.files();
-        let path = files.iter().find(|path| path.ends_with(file)).expect("it is there");
+        let path = files.iter().find(|path| path.ends_with(file)).expect("it exists");
         let before = world.read_file(path);
-        // The slots of a checkpoint are half the file each.
+        // Each checkpoint slot is half of the file.
         let mut places = vec![0];
         if file == "checkpoint" {
             places.push(before.len() as u64 / 2);
@@ -171,21 +175,21 @@ fn newer_version_of_identity_or_checkpoint_is_refused_with_file_and_versions() {
             make_newer(&world, path, place);
         }
 
-        let refused = world.open_as(|_| {}).expect_err("it is newer than we are");
+        let refused = world.open_as(|_| {}).expect_err("the version is too new");
 
         let OpenError::NewerVersion { path: named, .. } = &refused else { panic!("{refused}") };
         assert_eq!(named, path);
         assert!(refused.to_string().contains('9'), "{refused}");
-        // Nothing was touched: the newer release finds its own again.
+        // The refused open changed nothing, so the newer release would find its data intact.
         world.overwrite(path, 0, &before);
         let engine = world.open();
-        let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+        let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
         assert!(log.whole() == records);
     }
 }
 
 #[test]
-fn newer_version_of_a_segment_or_group_is_never_taken_for_damage_or_deleted() {
+fn newer_segment_or_group_version_is_never_treated_as_damage_or_deleted() {
     for is_killed in [false, true] {
         for is_group in [false, true] {
             for number in 0..segment_files(&prepared(is_killed).0).len() {

@@ -1,4 +1,5 @@
-//! Deleted partitions: gone wholly, whenever the machine goes down, and in nobody's way.
+//! A partition is deleted atomically, whenever the machine crashes, and its leftovers block no
+//! other partition.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -18,7 +19,7 @@ async fn append_all(partition: &Partition, records: &[bytes::Bytes]) {
     for record in records {
         let append =
             partition.append(batch(std::slice::from_ref(record)), AppendOptions::default());
-        append.await.expect("nothing is wrong");
+        append.await.expect("no fault occurs");
     }
 }
 
@@ -32,22 +33,22 @@ fn crash_in_a_deletion_leaves_all_or_nothing() {
         world.run(async {
             for two in records.chunks(2) {
                 append_all(&partition, two).await;
-                partition.roll().await.expect("nothing is wrong");
+                partition.roll().await.expect("no fault occurs");
             }
         });
         crash_in(world, operation);
         let has_crashed = world.run_to_crash(async {
-            engine.delete_partition(partition.id()).await.expect("nothing is wrong");
+            engine.delete_partition(partition.id()).await.expect("no fault occurs");
         });
         world.crash(crash);
         drop(engine);
 
         let engine = world.open();
         assert!(engine.report().set_aside.is_empty(), "{:?}", engine.report());
-        world.run(engine.open_partition(&name("other/0"))).expect("no name is in its way");
+        world.run(engine.open_partition(&name("other/0"))).expect("the name is free");
         if let Some(left) = engine.find(&name("s/0")) {
-            assert!(world.run(read_log(&left)).expect("it is readable").whole() == records);
-            world.run(engine.delete_partition(left.id())).expect("nothing is wrong");
+            assert!(world.run(read_log(&left)).expect("the read succeeds").whole() == records);
+            world.run(engine.delete_partition(left.id())).expect("no fault occurs");
         }
         let stream = partition.id().stream.to_string();
         let is_left = |path: &std::path::PathBuf| path.to_string_lossy().contains(&stream);
@@ -57,7 +58,8 @@ fn crash_in_a_deletion_leaves_all_or_nothing() {
     });
 }
 
-/// A partition whose disk was full and has room again: its next segment is being made, slowly.
+/// Returns a partition whose disk was full and has space again. Its next segment is being
+/// preallocated, slowly.
 fn with_a_maker_at_work(world: &SimulatedWorld) -> (Engine, Partition) {
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -84,10 +86,10 @@ fn with_a_maker_at_work(world: &SimulatedWorld) -> (Engine, Partition) {
 }
 
 #[test]
-fn maker_of_a_deleted_partition_leaves_its_successor_alone() {
+fn preallocation_for_a_deleted_partition_leaves_its_successor_alone() {
     let world = SimulatedWorld::new(61);
     let (engine, partition) = with_a_maker_at_work(&world);
-    world.run(engine.delete_partition(partition.id())).expect("nothing is wrong");
+    world.run(engine.delete_partition(partition.id())).expect("no fault occurs");
     let partition = world.partition(&engine);
     let records = [bytes::Bytes::from("first"), bytes::Bytes::from("second")];
     world.run(append_all(&partition, &records));
@@ -98,15 +100,15 @@ fn maker_of_a_deleted_partition_leaves_its_successor_alone() {
     let engine = world.open();
 
     let partition = world.partition(&engine);
-    assert!(world.run(read_log(&partition)).expect("it is readable").whole() == records);
+    assert!(world.run(read_log(&partition)).expect("the read succeeds").whole() == records);
     world.close(engine);
 }
 
 #[test]
-fn maker_of_a_closed_partition_leaves_it_clean() {
+fn preallocation_for_a_closed_partition_leaves_it_clean() {
     let world = SimulatedWorld::new(62);
     let (engine, partition) = with_a_maker_at_work(&world);
-    let end = world.run(partition.close_partition()).expect("nothing is wrong");
+    let end = world.run(partition.close_partition()).expect("no fault occurs");
     world.runtime().run_for(Duration::from_secs(10));
     drop(partition);
     world.kill(engine);
@@ -119,9 +121,9 @@ fn maker_of_a_closed_partition_leaves_it_clean() {
     world.close(engine);
 }
 
-/// Whoever gives up waiting has ordered the deletion all the same, and the name is free once it is done.
+/// A deletion continues after its future is dropped, and the name is free once it completes.
 #[test]
-fn deletion_that_nobody_waits_for_frees_the_name() {
+fn deletion_that_is_not_awaited_frees_the_name() {
     let world = SimulatedWorld::new(63);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -135,25 +137,25 @@ fn deletion_that_nobody_waits_for_frees_the_name() {
     let partition = world.partition(&engine);
 
     let append = partition.append(batch(&["new".into()]), AppendOptions::default());
-    assert_eq!(world.run(append).expect("it is a new one").base_offset, Offset(0));
+    assert_eq!(world.run(append).expect("the partition is new").base_offset, Offset(0));
     world.close(engine);
 }
 
-/// Deleting makes room, so it must not need some.
+/// Deleting frees space, so it must not need any.
 #[test]
-fn partition_is_deleted_on_a_disk_without_any_room() {
+fn partition_is_deleted_on_a_completely_full_disk() {
     let world = SimulatedWorld::new(31);
     let engine = world.open();
     let partition = world.partition(&engine);
     let append = partition.append(batch(&["record".into()]), AppendOptions::default());
-    world.run(append).expect("there is room");
+    world.run(append).expect("the disk has space");
     let full = Fault::new(DiskOperation::Write, FaultKind::NoSpace).for_ever();
     world.storage().inject(full.with_extension("new"));
     world.storage().inject(
         Fault::new(DiskOperation::Write, FaultKind::NoSpace).for_ever().under("/data/streams"),
     );
 
-    world.run(engine.delete_partition(partition.id())).expect("it needs no room");
+    world.run(engine.delete_partition(partition.id())).expect("deletion needs no space");
 
     drop(partition);
     assert!(

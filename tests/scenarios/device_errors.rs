@@ -1,4 +1,5 @@
-//! L20, L22: a write or sync fails once. Nothing behind it is acknowledged, and no offset is used twice.
+//! L20, L22: a write or sync fails once. No later append is acknowledged, and no offset is used
+//! twice.
 
 use futures_util::future::join_all;
 use palisade_engine::Engine;
@@ -11,15 +12,15 @@ use palisade_tests::{Crash, RunName, SimulatedWorld, Workload, World, batch, rea
 
 use crate::promises::Promises;
 
-/// What is struck by the device.
+/// The kind of disk operation that fails.
 #[derive(Clone, Copy, Debug)]
 struct Strike {
     operation: DiskOperation,
-    /// The extension of the files that are struck; `None` strikes the checkpoint as well.
+    /// The extension of the affected files. `None` includes the checkpoint.
     extension: Option<&'static str>,
 }
 
-/// Appends in bursts over a few rolls until something is refused; returns what was refused.
+/// Appends in bursts across a few rolls, and returns the first error.
 async fn append_until_refused(
     partition: &Partition,
     promises: &mut Promises,
@@ -37,22 +38,22 @@ async fn append_until_refused(
     None
 }
 
-/// After the first error every append is refused, and what is readable is what was acknowledged.
+/// Checks that a stopped partition refuses appends and still serves reads.
 async fn assert_stopped(partition: &Partition, promises: &Promises) {
     let append = partition.append(batch(&["late".into()]), AppendOptions::default()).await;
     match append {
         Err(AppendError::Stopped { .. }) => {}
         other => panic!("a stopped partition answered {other:?}"),
     }
-    let log = read_log(partition).await.expect("reads go on");
+    let log = read_log(partition).await.expect("reads still work");
     assert!(log.whole().len() as u64 <= promises.asked_end());
 }
 
-/// Strikes the operation number `spared`. Returns `false` when there were not that many.
+/// Fails the operation after `spared` successful ones. Returns `false` if the fault had no effect.
 fn strike(strike: Strike, spared: u64, crash: Option<Crash>) -> bool {
     let world = SimulatedWorld::new(spared);
     let engine: Engine = world.open();
-    let partition = world.run(engine.open_partition(&name("s/0"))).expect("nothing is wrong");
+    let partition = world.run(engine.open_partition(&name("s/0"))).expect("no fault occurs");
     let mut fault = Fault::new(strike.operation, FaultKind::Io).after(spared);
     if let Some(extension) = strike.extension {
         fault = fault.with_extension(extension);
@@ -77,27 +78,29 @@ fn strike(strike: Strike, spared: u64, crash: Option<Crash>) -> bool {
             let report = world.run(engine.close()).expect("it closes");
             assert_eq!(!report.unclean.is_empty(), is_struck);
             drop((partition, engine));
-            // The thread of a real shard waits for its operations in flight.
+            // A real shard's thread waits for its operations in flight.
             world.runtime().run_for(std::time::Duration::from_secs(1));
         }
     }
     let engine = world.open();
     let partition = world.partition(&engine);
-    promises.check(&world.run(read_log(&partition)).expect("it is readable"));
-    // The retry gets offsets that nothing else has.
+    promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
+    // The retried appends get unused offsets.
     world.run(promises.append(&partition, &mut workload, 2));
-    promises.check(&world.run(read_log(&partition)).expect("it is readable"));
+    promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
     world.close(engine);
     is_struck
 }
 
-/// Nothing behind a failed operation is acknowledged, and no offset is used twice, whichever operation of this kind it is.
+/// Fails each operation of this kind in turn. No later append is acknowledged, and no offset is
+/// used twice.
 fn strike_everywhere(operation: DiskOperation, extension: Option<&'static str>) {
     let kind = Strike { operation, extension };
     for crash in [None, Some(Crash::Kill), Some(Crash::LoseUnsynced), Some(Crash::Mixed)] {
         let mut spared = 0;
         let mut missed = 0;
-        // Some failures are harmless (a footer of a file that is removed); past the last one all are.
+        // Some failures are harmless, such as the footer of a removed file. After the last
+        // operation, all are.
         while missed < 12 {
             let name = format!("{kind:?} spared {spared}, then {crash:?}");
             let _name = RunName::new(name);
@@ -105,38 +108,39 @@ fn strike_everywhere(operation: DiskOperation, extension: Option<&'static str>) 
             missed = if is_struck { 0 } else { missed + 1 };
             spared += 1;
         }
-        assert!(spared > 12, "{kind:?} was never struck");
+        assert!(spared > 12, "{kind:?} never failed");
     }
 }
 
 #[test]
-fn l20_l22_a_failed_write_of_records_ends_the_log_there() {
+fn l20_l22_failed_segment_write_ends_the_log_there() {
     strike_everywhere(DiskOperation::Write, Some("segment"));
 }
 
 #[test]
-fn l20_l22_a_failed_write_of_anything_ends_the_log_there() {
+fn l20_l22_failed_write_of_any_file_ends_the_log_there() {
     strike_everywhere(DiskOperation::Write, None);
 }
 
 #[test]
-fn l20_l22_a_failed_sync_ends_the_log_there() {
+fn l20_l22_failed_sync_ends_the_log_there() {
     strike_everywhere(DiskOperation::Sync, None);
 }
 
 #[test]
-fn l20_l22_a_failed_sync_of_a_directory_ends_the_log_there() {
+fn l20_l22_failed_directory_sync_ends_the_log_there() {
     strike_everywhere(DiskOperation::SyncDirectory, None);
 }
 
 #[test]
-fn l20_l22_a_file_that_does_not_open_ends_the_log_there() {
+fn l20_l22_failed_file_open_ends_the_log_there() {
     strike_everywhere(DiskOperation::Open, None);
 }
 
-/// A coordinator takes partitions away from a shard whose device hangs, and tells that by the age of its oldest write.
+/// A coordinator detects a hung device by the age of the shard's oldest write, and moves its
+/// partitions away.
 #[test]
-fn failed_write_does_not_look_like_one_that_hangs() {
+fn failed_write_does_not_look_like_a_hung_write() {
     let world = SimulatedWorld::new(23);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -152,15 +156,15 @@ fn failed_write_does_not_look_like_one_that_hangs() {
     assert_eq!(engine.metrics().shards[0].oldest_write, None);
 }
 
-/// The same for what goes through the journal, which ends all partitions of its shard.
+/// The same for a journal write, whose failure stops all partitions of the shard.
 #[test]
-fn failed_write_to_the_journal_does_not_look_like_one_that_hangs() {
+fn failed_journal_write_does_not_look_like_a_hung_write() {
     let world = SimulatedWorld::new(24);
     let engine = world.open();
-    let busy =
-        ["s/0", "s/1"].map(|it| world.run(engine.open_partition(&name(it))).expect("it opens"));
+    let busy = ["s/0", "s/1"]
+        .map(|it| world.run(engine.open_partition(&name(it))).expect("the open succeeds"));
     let failure = Fault::new(DiskOperation::Write, FaultKind::Io).with_extension("journal");
-    // After it has been made.
+    // Skip the writes that create the journal.
     world.storage().inject(failure.after(100));
 
     world.run(async {
@@ -168,7 +172,7 @@ fn failed_write_to_the_journal_does_not_look_like_one_that_hangs() {
             let append = |partition: &Partition| {
                 partition.append(batch(&["record".into()]), AppendOptions::default())
             };
-            // The last ones fail.
+            // The last appends fail.
             drop(join_all(busy.iter().map(append)).await);
         }
     });
@@ -178,15 +182,15 @@ fn failed_write_to_the_journal_does_not_look_like_one_that_hangs() {
     assert_eq!(engine.metrics().shards[0].oldest_write, None);
 }
 
-/// One directory that cannot be listed keeps nobody else from his records.
+/// One directory that cannot be listed does not affect the other partitions.
 #[test]
-fn unreadable_directory_of_one_partition_sets_only_that_one_aside() {
+fn unreadable_directory_takes_only_its_own_partition_offline() {
     let world = SimulatedWorld::new(25);
     let engine = world.open();
     for it in ["s/0", "s/1"] {
-        let partition = world.run(engine.open_partition(&name(it))).expect("it opens");
+        let partition = world.run(engine.open_partition(&name(it))).expect("the open succeeds");
         let append = partition.append(batch(&["record".into()]), AppendOptions::default());
-        world.run(append).expect("nothing is wrong");
+        world.run(append).expect("no fault occurs");
     }
     let first = engine.partitions()[0].id;
     world.close(engine);

@@ -1,4 +1,5 @@
-//! Bad input: data directories that are somebody else's, in use, read-only, or no directories.
+//! Bad input: data directories that belong to another node, are in use, are read-only, or are not
+//! directories.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -19,12 +20,12 @@ fn node(node: u32, cluster: u128) -> Coordinator {
     Coordinator { node: NodeId::new(node).expect("a node id"), cluster }
 }
 
-/// Opens, and returns the refusal; the files are as they were.
+/// Returns the error of a refused open, and checks that no file changed.
 fn refusal(world: &impl World, coordinator: Option<Coordinator>) -> OpenError {
     let before: Vec<_> = world.files().iter().map(|path| world.read_file(path)).collect();
     let opened = world.open_as(|config| config.coordinator = coordinator);
     let after: Vec<_> = world.files().iter().map(|path| world.read_file(path)).collect();
-    assert!(before == after, "a refused open changed something");
+    assert!(before == after, "a refused open changed a file");
     opened.expect_err("it is refused")
 }
 
@@ -56,7 +57,7 @@ fn directory_of_another_mode_cluster_or_node_is_refused() {
     modes_and_clusters(&RealWorld::new(TARGET), &RealWorld::new(TARGET));
 }
 
-/// The child's part: holds the directory until it is killed.
+/// The child process: holds the directory lock until it is killed.
 #[test]
 fn child_holds_its_directory() {
     let Some(directory) = Child::directory() else { return };
@@ -68,7 +69,7 @@ fn child_holds_its_directory() {
 }
 
 #[test]
-fn directory_in_use_by_another_process_is_refused_until_that_is_gone() {
+fn directory_in_use_by_another_process_is_refused_until_it_exits() {
     let world = RealWorld::new(TARGET);
     let child = Child::start("directories::child_holds_its_directory", world.directory());
     assert_eq!(child.next(), "open");
@@ -95,33 +96,33 @@ fn directory_in_use_by_another_engine_of_the_process_is_refused() {
 }
 
 #[test]
-fn file_where_a_directory_should_be_is_named() {
+fn file_in_place_of_a_directory_is_named_in_the_error() {
     let scratch = tempfile::tempdir_in(TARGET).expect("the target directory takes files");
     let file = scratch.path().join("file");
-    fs::write(&file, "kept").expect("it takes files");
+    fs::write(&file, "kept").expect("the directory is writable");
     for path in [file.clone(), file.join("below")] {
-        let refused = Engine::open(RealWorld::config(&path)).expect_err("it is no directory");
+        let refused = Engine::open(RealWorld::config(&path)).expect_err("it is not a directory");
         let OpenError::NotADirectory { path: named, .. } = &refused else { panic!("{refused}") };
         assert_eq!(*named, path);
     }
-    assert_eq!(fs::read_to_string(&file).expect("it is there"), "kept");
+    assert_eq!(fs::read_to_string(&file).expect("it exists"), "kept");
 
-    // Inside the data directory: where the streams should be.
+    // A file in place of the `streams` directory.
     let world = RealWorld::new(TARGET);
     world.close(world.open());
-    fs::write(world.directory().join("streams"), "kept").expect("it takes files");
+    fs::write(world.directory().join("streams"), "kept").expect("the directory is writable");
     match world.open_as(|_| {}) {
         Err(error) => assert!(error.to_string().contains("streams"), "{error}"),
         Ok(engine) => {
             let created = world.run(engine.open_partition(&name("s/0")));
-            let error = created.expect_err("there is no place for it");
+            let error = created.expect_err("a file is in the way");
             assert!(error.to_string().contains("streams"), "{error}");
         }
     }
     assert_eq!(fs::read_to_string(world.directory().join("streams")).expect("kept"), "kept");
 }
 
-/// Makes a directory that even root cannot write to, until dropped.
+/// Makes a directory immutable, even for root, until dropped.
 struct ReadOnly<'a>(&'a std::path::Path);
 
 impl<'a> ReadOnly<'a> {
@@ -130,7 +131,7 @@ impl<'a> ReadOnly<'a> {
         match changed {
             Ok(changed) if changed.status.success() => Some(ReadOnly(path)),
             _ => {
-                skipped("chattr +i needs root and a file system that has it");
+                skipped("chattr +i needs root and file system support");
                 None
             }
         }
@@ -149,14 +150,14 @@ fn read_only_directory_is_refused_and_left_alone() {
     let engine = world.open();
     let partition = world.partition(&engine);
     let append = partition.append(batch(&["kept".into()]), AppendOptions::default());
-    world.run(append).expect("nothing is wrong");
+    world.run(append).expect("no fault occurs");
     drop(partition);
     world.close(engine);
     let directory = world.directory();
     let Some(read_only) = ReadOnly::make(&directory) else { return };
 
     let existing = refusal(&world, None);
-    let new = Engine::open(RealWorld::config(&directory.join("new"))).expect_err("no place");
+    let new = Engine::open(RealWorld::config(&directory.join("new"))).expect_err("it is read-only");
 
     for refused in [existing, new] {
         let OpenError::NotWritable { path, .. } = &refused else { panic!("{refused}") };
@@ -165,7 +166,7 @@ fn read_only_directory_is_refused_and_left_alone() {
     }
     drop(read_only);
     let engine = world.open();
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert_eq!(log.whole(), ["kept"]);
     world.close(engine);
 }
@@ -179,9 +180,9 @@ fn partition_of_a_newer_release_is_refused_before_others_are_changed() {
         let partition = world.run(engine.open_partition(&name(&format!("s/{index}"))));
         let append =
             partition.expect("it is new").append(batch(&["kept".into()]), AppendOptions::default());
-        world.run(append).expect("nothing is wrong");
+        world.run(append).expect("no fault occurs");
     }
-    // A journal that is being made would be removed.
+    // Let the journal's creation finish, because an open would remove an incomplete one.
     world.runtime().run_for(std::time::Duration::from_secs(5));
     world.kill(engine);
     let checkpoint = world.files().into_iter().rfind(|path| path.ends_with("checkpoint"));
@@ -196,27 +197,28 @@ fn partition_of_a_newer_release_is_refused_before_others_are_changed() {
     assert!(matches!(refused, OpenError::NewerVersion { .. }), "{refused}");
 }
 
-/// As another user's directory may be: nobody but its owner sees what is in it.
+/// Another user's directory may have this mode: only its owner can list it.
 #[test]
-fn directory_below_one_that_may_be_entered_but_not_read_opens() {
+fn directory_under_an_unlistable_parent_opens() {
     let scratch = tempfile::tempdir_in(TARGET).expect("the target directory takes files");
     let above = scratch.path().join("above");
     let directory = above.join("data");
-    fs::create_dir_all(&directory).expect("it takes directories");
+    fs::create_dir_all(&directory).expect("the directory is writable");
     let entered_only = fs::Permissions::from_mode(0o311);
-    fs::set_permissions(&above, entered_only).expect("it is ours");
+    fs::set_permissions(&above, entered_only).expect("the test owns it");
 
-    // Capabilities are a thread's own, and those it starts have no more. Root without these is a plain user.
+    // Capabilities are per thread, and new threads inherit them. Without these two, root is an
+    // ordinary user.
     let opened = std::thread::spawn(move || {
-        let mut held = capabilities(None).expect("they can be read");
+        let mut held = capabilities(None).expect("capabilities can be read");
         held.effective.remove(CapabilitySet::DAC_OVERRIDE | CapabilitySet::DAC_READ_SEARCH);
-        set_capabilities(None, held).expect("they can be given up");
+        set_capabilities(None, held).expect("capabilities can be dropped");
         assert!(fs::read_dir(&above).is_err(), "it can be read");
         Engine::open(RealWorld::config(&directory)).map(drop)
     });
     let opened = opened.join().expect("it does not panic");
 
     let whole = fs::Permissions::from_mode(0o755);
-    fs::set_permissions(scratch.path().join("above"), whole).expect("it is ours");
-    opened.expect("everything that is ours is writable");
+    fs::set_permissions(scratch.path().join("above"), whole).expect("the test owns it");
+    opened.expect("the data directory is writable");
 }

@@ -1,4 +1,4 @@
-//! L12: epochs without data, and the epoch at the very first offset, when the log is cut.
+//! L12: truncation of a log that has epochs without data, or an epoch at offset 0.
 
 use palisade_engine::Engine;
 use palisade_engine::engine::{Coordinator, Lease, Partition};
@@ -43,14 +43,14 @@ async fn grant(engine: &Engine, term: u32) {
 
 async fn append(partition: &Partition, record: &'static str) -> u64 {
     let appended = partition.append(batch(&[record.into()]), AppendOptions::default()).await;
-    appended.expect("nothing is wrong").base_offset.0
+    appended.expect("no fault occurs").base_offset.0
 }
 
 /// The epoch history on disk, as terms and offsets.
 fn stored_epochs(world: &impl World) -> Vec<(u32, u64)> {
     let files = world.files();
     let path = files.iter().find(|path| path.ends_with("checkpoint")).expect("one partition");
-    let believed = believe_slots(&world.read_file(path)).expect("a slot is whole");
+    let believed = believe_slots(&world.read_file(path)).expect("a slot is valid");
     let epochs = believed.checkpoint.epochs;
     epochs.iter().map(|entry| (entry.epoch.term(), entry.start.0)).collect()
 }
@@ -60,16 +60,17 @@ fn epochs_without_data(world: &impl World) {
     let engine = open().expect("the engine opens");
     let spec = PartitionSpec { id: ID, name: name("s/0"), settings: small_segments() };
     let partition = world.run(async {
-        let partition = engine.create_partition(spec).await.expect("nothing is wrong");
-        // The very first offset: two epochs begin there.
+        let partition = engine.create_partition(spec).await.expect("no fault occurs");
+        // Two epochs begin at offset 0.
         grant(&engine, 1).await;
         grant(&engine, 2).await;
         assert_eq!(append(&partition, "a").await, 0);
         assert_eq!(append(&partition, "b").await, 1);
-        // Two changes of epoch with no data, then a cut at the log end: it ends, and takes nothing.
+        // Two epochs without data, then a truncation at the log end. It must complete and remove no
+        // record.
         grant(&engine, 3).await;
         grant(&engine, 4).await;
-        assert_eq!(partition.truncate(Offset(2)).await.expect("it ends"), Offset(2));
+        assert_eq!(partition.truncate(Offset(2)).await.expect("it completes"), Offset(2));
         partition
     });
     let epochs = stored_epochs(world);
@@ -82,12 +83,12 @@ fn epochs_without_data(world: &impl World) {
     });
     world.kill(engine);
 
-    // After a crash the log, its epochs and its promise are as they were.
+    // A crash does not change the log, its epochs or its promise.
     let engine = open().expect("the engine opens");
-    let partition = engine.partition(&ID).expect("it is there");
+    let partition = engine.partition(&ID).expect("it exists");
     world.run(async {
         grant(&engine, 6).await;
-        let log = read_log(&partition).await.expect("it is readable");
+        let log = read_log(&partition).await.expect("the read succeeds");
         assert_eq!(log.whole(), ["a", "b", "c", "d"]);
         let terms: Vec<_> = log.batches.iter().map(|batch| batch.epoch().term()).collect();
         assert_eq!(terms, [2, 2, 4, 5]);
@@ -97,12 +98,13 @@ fn epochs_without_data(world: &impl World) {
 }
 
 #[test]
-fn l12_cut_at_the_log_end_after_epochs_without_data_ends_and_keeps_the_first() {
+fn l12_truncation_at_the_log_end_after_empty_epochs_completes_and_keeps_the_first() {
     epochs_without_data(&SimulatedWorld::new(12));
     epochs_without_data(&RealWorld::new(TARGET));
 }
 
-/// A standalone log cut to nothing: the next run still takes a new epoch, and offsets begin at 0 again.
+/// After a standalone log is truncated to 0, the next start still takes a new epoch, and offsets
+/// restart at 0.
 fn cut_of_everything(world: &impl World) {
     let mut terms = Vec::new();
     for _ in 0..3 {
@@ -111,11 +113,11 @@ fn cut_of_everything(world: &impl World) {
         world.run(async {
             assert_eq!(append(&partition, "a").await, 0);
             terms.push(partition.epoch().expect("it grants itself").term());
-            assert_eq!(partition.truncate(Offset::ZERO).await.expect("it ends"), Offset::ZERO);
+            assert_eq!(partition.truncate(Offset::ZERO).await.expect("it completes"), Offset::ZERO);
             assert_eq!(append(&partition, "b").await, 0);
-            let log = read_log(&partition).await.expect("it is readable");
+            let log = read_log(&partition).await.expect("the read succeeds");
             assert_eq!(log.whole(), ["b"]);
-            assert_eq!(partition.truncate(Offset::ZERO).await.expect("it ends"), Offset::ZERO);
+            assert_eq!(partition.truncate(Offset::ZERO).await.expect("it completes"), Offset::ZERO);
         });
         world.close(engine);
         assert_eq!(stored_epochs(world).first().map(|first| first.1), Some(0));
@@ -124,7 +126,7 @@ fn cut_of_everything(world: &impl World) {
 }
 
 #[test]
-fn l12_epoch_at_the_very_first_offset_survives_a_cut_of_everything() {
+fn l12_epoch_at_offset_zero_survives_a_full_truncation() {
     cut_of_everything(&SimulatedWorld::new(13));
     cut_of_everything(&RealWorld::new(TARGET));
 }

@@ -1,4 +1,5 @@
-//! A full disk: appends are refused before they get an offset, reads and trims go on, and room brings all back.
+//! On a full disk, appends are refused before they get an offset, while reads and trims still work.
+//! Appends resume once space is free.
 
 use palisade_engine::engine::{Coordinator, Engine, EngineConfig, Partition};
 use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet, believe_slots};
@@ -15,7 +16,7 @@ use palisade_tests::{Neighbours, RealWorld, SimulatedWorld, Workload, World, bat
 
 use crate::TARGET;
 
-/// Appends until the disk is full; returns how many records were acknowledged.
+/// Appends until the disk is full. Returns the number of acknowledged records.
 async fn fill(partition: &Partition, workload: &mut Workload) -> u64 {
     fill_with(partition, workload, 50_000).await
 }
@@ -37,7 +38,7 @@ async fn fill_with(partition: &Partition, workload: &mut Workload, record_bytes:
 }
 
 #[test]
-fn full_simulated_disk_refuses_appends_until_there_is_room() {
+fn full_simulated_disk_refuses_appends_until_space_is_free() {
     for capacity_kib in [700, 900, 1_100, 1_234, 2_000] {
         let world = SimulatedWorld::new(capacity_kib);
         let engine = world.open();
@@ -47,25 +48,25 @@ fn full_simulated_disk_refuses_appends_until_there_is_room() {
 
         let end = world.run(fill(&partition, &mut workload));
 
-        let log = world.run(read_log(&partition)).expect("reads go on");
+        let log = world.run(read_log(&partition)).expect("reads still work");
         assert_eq!(log.whole().len() as u64, end);
-        // What does not fit is refused at a restart, too, and nothing is lost by it.
+        // Appends resume once there is space, and a restart loses nothing.
         world.storage().set_capacity_bytes(1 << 30);
         world.runtime().run_for(std::time::Duration::from_secs(5));
         let append = partition.append(batch(&["room".into()]), AppendOptions::default());
-        assert_eq!(world.run(append).expect("there is room again").base_offset, Offset(end));
+        assert_eq!(world.run(append).expect("space is free again").base_offset, Offset(end));
         drop(partition);
         world.kill(engine);
         let engine = world.open();
-        let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+        let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
         assert_eq!(log.whole().len() as u64, end + 1);
         world.close(engine);
     }
 }
 
-/// A trim makes room on the very disk that is full.
+/// A trim works on the full disk that it is meant to free.
 #[test]
-fn trim_on_a_full_disk_makes_room() {
+fn trim_on_a_full_disk_frees_space() {
     let world = SimulatedWorld::new(18);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -77,13 +78,13 @@ fn trim_on_a_full_disk_makes_room() {
     assert_eq!(start, Offset(end / 2));
     world.runtime().run_for(std::time::Duration::from_secs(5));
     let append = partition.append(batch(&["room".into()]), AppendOptions::default());
-    assert_eq!(world.run(append).expect("there is room again").base_offset, Offset(end));
+    assert_eq!(world.run(append).expect("space is free again").base_offset, Offset(end));
     world.close(engine);
 }
 
-/// Not even the reserve has room: the log is as it was before, in this run and in the next.
+/// Even the reserve is exhausted. The log is unchanged, before and after a restart.
 #[test]
-fn trim_or_cut_that_finds_no_room_changes_nothing() {
+fn trim_or_truncation_without_space_changes_nothing() {
     for is_trim in [true, false] {
         let world = SimulatedWorld::new(20);
         let engine = world.open();
@@ -92,14 +93,15 @@ fn trim_or_cut_that_finds_no_room_changes_nothing() {
         for _ in 0..12 {
             let records = [workload.record(20_000)];
             let append = partition.append(batch(&records), AppendOptions::default());
-            world.run(append).expect("there is room");
+            world.run(append).expect("the disk has space");
         }
         drop(partition);
         world.close(engine);
-        // The first checkpoint of a run goes to a new file; later ones write over blocks that are there.
+        // The first checkpoint after a start goes to a new file. Later ones overwrite existing
+        // blocks.
         let engine = world.open();
         let partition = world.partition(&engine);
-        let before = world.run(read_log(&partition)).expect("it is readable");
+        let before = world.run(read_log(&partition)).expect("the read succeeds");
         let full = Fault::new(DiskOperation::Write, FaultKind::NoSpace).for_ever();
         world.storage().inject(full.with_extension("new"));
 
@@ -110,50 +112,51 @@ fn trim_or_cut_that_finds_no_room_changes_nothing() {
 
         let Err(ChangeError::DiskFull { path, .. }) = &refused else { panic!("{refused:?}") };
         assert!(path.starts_with("/data/streams"), "{}", path.display());
-        let after = world.run(read_log(&partition)).expect("it is readable");
+        let after = world.run(read_log(&partition)).expect("the read succeeds");
         assert!(after.whole() == before.whole(), "trim: {is_trim}");
         world.storage().clear_faults();
         drop(partition);
         world.kill(engine);
         let engine = world.open();
         let partition = world.partition(&engine);
-        let after = world.run(read_log(&partition)).expect("it is readable");
+        let after = world.run(read_log(&partition)).expect("the read succeeds");
         assert!(after.whole() == before.whole(), "trim: {is_trim}");
-        world.run(partition.trim(Offset(6))).expect("there is room again");
+        world.run(partition.trim(Offset(6))).expect("space is free again");
         drop(partition);
         world.close(engine);
     }
 }
 
-/// Has a partition whose segment is full, and whose checkpoint finds no room to close it. Returns how many records it has, too.
+/// Fills a partition until the checkpoint that closes a full segment hits ENOSPC. Also returns the
+/// number of records.
 fn fill_without_room_to_close(world: &SimulatedWorld) -> (Engine, Partition, u64) {
     let opened = world.open_as(|config| config.settings.segment_bytes = 64 << 10);
     let engine = opened.expect("the engine opens");
     let partition = world.partition(&engine);
     let append = partition.append(batch(&["first".into()]), AppendOptions::default());
-    world.run(append).expect("there is room");
-    // Of what is written only a checkpoint that has outgrown its file goes to a new one.
+    world.run(append).expect("the disk has space");
+    // Here, only a checkpoint that has outgrown its file is written to a `.new` file.
     let full = Fault::new(DiskOperation::Write, FaultKind::NoSpace).for_ever();
     world.storage().inject(full.with_extension("new"));
     let end = world.run(fill(&partition, &mut Workload::new(23)));
     (engine, partition, end)
 }
 
-/// A full segment whose checkpoint finds no room waits for that. A deletion does not: it makes room itself.
+/// Closing a full segment waits for space. A deletion does not wait, because it frees space.
 #[test]
-fn partition_is_deleted_while_its_full_segment_finds_no_room_to_be_closed() {
+fn partition_is_deleted_while_closing_its_segment_waits_for_space() {
     let world = SimulatedWorld::new(23);
     let (engine, partition, _end) = fill_without_room_to_close(&world);
 
-    world.run(engine.delete_partition(partition.id())).expect("it needs no room");
+    world.run(engine.delete_partition(partition.id())).expect("deletion needs no space");
 
     let is_left = |path: &std::path::PathBuf| path.starts_with("/data/streams");
     assert_eq!(world.files().into_iter().find(is_left), None);
 }
 
-/// A restart writes a checkpoint of its own before anything else; the reserve has room for it, and for the trim's.
+/// A restart writes a checkpoint first. The reserve has space for that one and for the trim's.
 #[test]
-fn trim_after_a_restart_on_a_full_disk_makes_room() {
+fn trim_after_a_restart_on_a_full_disk_frees_space() {
     for capacity_kib in [700, 900, 1_100, 1_234, 2_000, 5_000] {
         let world = SimulatedWorld::new(capacity_kib);
         let engine = world.open();
@@ -165,14 +168,14 @@ fn trim_after_a_restart_on_a_full_disk_makes_room() {
 
         let engine = world.open();
         let partition = world.partition(&engine);
-        let log = world.run(read_log(&partition)).expect("reads go on");
+        let log = world.run(read_log(&partition)).expect("reads still work");
         assert_eq!(log.whole().len() as u64, end, "{capacity_kib} KiB");
         let start = world.run(partition.trim(Offset(end)));
 
-        assert_eq!(start.expect("the reserve is there for it"), Offset(end));
+        assert_eq!(start.expect("the reserve has space"), Offset(end));
         world.runtime().run_for(std::time::Duration::from_secs(5));
         let append = partition.append(batch(&["room".into()]), AppendOptions::default());
-        assert_eq!(world.run(append).expect("there is room again").base_offset, Offset(end));
+        assert_eq!(world.run(append).expect("space is free again").base_offset, Offset(end));
         drop(partition);
         world.close(engine);
     }
@@ -181,86 +184,88 @@ fn trim_after_a_restart_on_a_full_disk_makes_room() {
 const COORDINATED: PartitionId = PartitionId { stream: StreamId(9), index: PartitionIndex(0) };
 
 fn node() -> NodeId {
-    NodeId::new(3).expect("a node's number")
+    NodeId::new(3).expect("a valid node id")
 }
 
 fn coordinated(config: &mut EngineConfig) {
     config.coordinator = Some(Coordinator { node: node(), cluster: 77 });
 }
 
-/// Owns a partition under a coordinator and fills the disk with it; returns where it ends.
+/// Takes ownership of a partition under a coordinator and fills the disk. Also returns the log end.
 fn fill_as_owner(world: &SimulatedWorld, capacity_kib: u64) -> (Engine, Partition, Offset) {
     let engine = world.open_as(coordinated).expect("the engine opens");
     let spec = PartitionSpec { id: COORDINATED, name: name("s/0"), settings: small_segments() };
-    let partition = world.run(engine.create_partition(spec)).expect("there is room");
-    world.run(engine.gate().grant(grant(&engine, 1))).expect("there is room");
+    let partition = world.run(engine.create_partition(spec)).expect("the disk has space");
+    world.run(engine.gate().grant(grant(&engine, 1))).expect("the disk has space");
     world.storage().set_capacity_bytes(capacity_kib << 10);
     let end = world.run(fill(&partition, &mut Workload::new(capacity_kib)));
     (engine, partition, Offset(end))
 }
 
-/// A promise takes its marker with it, which may need a segment of its own; the reserve has room for that.
+/// A grant writes a marker, which may need a new segment. The reserve has space for that.
 #[test]
-fn grant_on_a_full_disk_is_answered() {
+fn grant_succeeds_on_a_full_disk() {
     for capacity_kib in [700, 900, 1_100, 1_234, 2_000] {
         let world = SimulatedWorld::new(capacity_kib);
         let (engine, partition, end) = fill_as_owner(&world, capacity_kib);
 
         for term in 2..6 {
             let granted = world.run(engine.gate().grant(grant(&engine, term)));
-            let granted = granted.expect("the reserve is there for it");
+            let granted = granted.expect("the reserve has space");
             assert_eq!((granted.epoch, granted.start), (Epoch::named(term, node()), end));
         }
-        let log = world.run(read_log(&partition)).expect("reads go on");
+        let log = world.run(read_log(&partition)).expect("reads still work");
         assert_eq!(log.whole().len() as u64, end.0);
         drop(partition);
         world.close(engine);
     }
 }
 
-/// After a restart every epoch begins in a new segment; and without an owner nobody may drop a record.
+/// After a restart, every epoch begins in a new segment. Only an owner may trim, so the grant must
+/// succeed.
 #[test]
-fn grant_after_a_restart_on_a_full_disk_lets_a_trim_make_room() {
+fn grant_after_a_restart_on_a_full_disk_lets_a_trim_free_space() {
     for capacity_kib in [700, 900, 1_100, 1_234, 2_000, 5_000] {
         let world = SimulatedWorld::new(capacity_kib);
         let (engine, partition, end) = fill_as_owner(&world, capacity_kib);
         drop(partition);
         world.kill(engine);
         let engine = world.open_as(coordinated).expect("the engine opens");
-        let partition = engine.partition(&COORDINATED).expect("it is there");
+        let partition = engine.partition(&COORDINATED).expect("it exists");
 
         let granted = world.run(engine.gate().grant(grant(&engine, 2)));
 
-        assert_eq!(granted.expect("the reserve is there for it").start, end, "{capacity_kib} KiB");
-        assert_eq!(world.run(partition.trim(end)).expect("its owner may"), end);
+        assert_eq!(granted.expect("the reserve has space").start, end, "{capacity_kib} KiB");
+        assert_eq!(world.run(partition.trim(end)).expect("the owner may trim"), end);
         world.runtime().run_for(std::time::Duration::from_secs(5));
         let append = partition.append(batch(&["room".into()]), AppendOptions::default());
-        assert_eq!(world.run(append).expect("there is room again").base_offset, end);
+        assert_eq!(world.run(append).expect("space is free again").base_offset, end);
         drop(partition);
         world.close(engine);
     }
 }
 
-/// The checkpoint that closes a full segment finds no room, and never will: the engine closes all the same.
+/// The checkpoint that closes a full segment never finds space. The engine must still close.
 #[test]
-fn close_on_a_disk_that_stays_full_ends_and_loses_nothing() {
+fn close_on_a_permanently_full_disk_completes_and_loses_nothing() {
     let world = SimulatedWorld::new(23);
     let (engine, partition, end) = fill_without_room_to_close(&world);
 
-    let report = world.run(engine.close()).expect("it ends");
+    let report = world.run(engine.close()).expect("it completes");
 
     assert_eq!(report.unclean, [partition.id()]);
     drop((engine, partition));
     world.storage().clear_faults();
     let engine = world.open();
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert_eq!(log.whole().len() as u64, end);
     world.close(engine);
 }
 
-/// Settings that were not made durable are not in force, so the same change asked for again is made.
+/// Settings that were not persisted do not take effect, so a retry of the same change must write
+/// them.
 #[test]
-fn alter_that_finds_no_room_is_made_when_asked_again() {
+fn alter_refused_on_a_full_disk_succeeds_on_retry() {
     let world = SimulatedWorld::new(22);
     let engine = world.open();
     drop(world.partition(&engine));
@@ -274,11 +279,11 @@ fn alter_that_finds_no_room_is_made_when_asked_again() {
     let refused = world.run(partition.alter(settings));
     assert!(matches!(refused, Err(ChangeError::DiskFull { .. })), "{refused:?}");
     world.storage().clear_faults();
-    world.run(partition.alter(settings)).expect("there is room again");
+    world.run(partition.alter(settings)).expect("space is free again");
 
     let path = world.files().into_iter().find(|path| path.ends_with("checkpoint"));
     let slots = world.read_file(&path.expect("one partition"));
-    let stored = believe_slots(&slots).expect("a whole slot").checkpoint.settings;
+    let stored = believe_slots(&slots).expect("a slot is valid").checkpoint.settings;
     assert_eq!(stored.segment_bytes, 1 << 20);
     drop(partition);
     world.close(engine);
@@ -300,7 +305,7 @@ fn grant(engine: &Engine, term: u32) -> Grant {
     Grant { partition, epoch, descriptor, policy, lineage: 1, index, start: None }
 }
 
-/// What is left of a small disk is used by shorter segments before anything is refused.
+/// The engine uses the last free space for shorter segments before it refuses appends.
 #[test]
 fn segments_become_shorter_before_appends_are_refused() {
     let world = SimulatedWorld::new(21);
@@ -320,16 +325,16 @@ fn segments_become_shorter_before_appends_are_refused() {
     world.close(engine);
 }
 
-/// Taken by a file of the test's own: XFS is no smaller than 300 MiB.
+/// The size of a filler file, because XFS cannot be smaller than 300 MiB.
 const XFS_BALLAST_BYTES: u64 = 200 << 20;
 
 #[test]
-fn full_ext4_refuses_appends_until_there_is_room() {
+fn full_ext4_refuses_appends_until_space_is_free() {
     full_real_disk_refuses_appends_until_there_is_room(EXT4, 1);
 }
 
 #[test]
-fn full_xfs_refuses_appends_until_there_is_room() {
+fn full_xfs_refuses_appends_until_space_is_free() {
     full_real_disk_refuses_appends_until_there_is_room(XFS, XFS_BALLAST_BYTES);
 }
 
@@ -342,18 +347,18 @@ fn full_real_disk_refuses_appends_until_there_is_room(kind: FileSystem, ballast_
 fn fill_real_disk_and_make_room(kind: FileSystem, ballast_bytes: u64, is_crowded: bool) {
     let Some(mounted) = Mounted::make(kind, TARGET) else { return };
     let at = mounted.path();
-    let ballast = std::fs::File::create(at.join("ballast")).expect("it takes files");
+    let ballast = std::fs::File::create(at.join("ballast")).expect("the directory is writable");
     let flags = rustix::fs::FallocateFlags::empty();
-    rustix::fs::fallocate(&ballast, flags, 0, ballast_bytes).expect("there is room for it");
+    rustix::fs::fallocate(&ballast, flags, 0, ballast_bytes).expect("the disk has space");
     let mut config = RealWorld::config(&at.join("data"));
     config.limits.journal_bytes = Neighbours::JOURNAL_BYTES;
     let engine = palisade_engine::Engine::open(config.clone()).expect("the engine opens");
-    let partition = run_real(engine.open_partition(&name("s/0"))).expect("there is room");
+    let partition = run_real(engine.open_partition(&name("s/0"))).expect("the disk has space");
     let mut workload = Workload::new(19);
 
     let end = match is_crowded {
         true => {
-            // Short enough for the journal.
+            // Small enough for the journal.
             let filling = fill_with(&partition, &mut workload, 20_000);
             run_real(run_real(Neighbours::start(&engine)).beside(filling))
         }
@@ -362,10 +367,10 @@ fn fill_real_disk_and_make_room(kind: FileSystem, ballast_bytes: u64, is_crowded
 
     assert_eq!(engine.metrics().shards[0].journal_frames > 0, is_crowded);
     assert!(end > 20, "{end}");
-    let log = run_real(read_log(&partition)).expect("reads go on");
+    let log = run_real(read_log(&partition)).expect("reads still work");
     assert_eq!(log.whole().len() as u64, end);
     run_real(partition.trim(Offset(end / 2))).expect("a trim works on a full disk");
-    // Room is looked for once a second; until then the answer is the same.
+    // The engine checks for space once a second, and answers `DiskFull` until then.
     let appended = run_real(async {
         loop {
             let append = partition.append(batch(&["room".into()]), AppendOptions::default());
@@ -381,23 +386,23 @@ fn fill_real_disk_and_make_room(kind: FileSystem, ballast_bytes: u64, is_crowded
     run_real(engine.close()).expect("it closes");
     drop(engine);
     let engine = palisade_engine::Engine::open(config).expect("it opens again");
-    let partition = run_real(engine.open_partition(&name("s/0"))).expect("it is there");
-    let log = run_real(read_log(&partition)).expect("it is readable");
+    let partition = run_real(engine.open_partition(&name("s/0"))).expect("it exists");
+    let log = run_real(read_log(&partition)).expect("the read succeeds");
     assert_eq!((log.log_start, log.committed), (end / 2, end + 1));
     drop(partition);
     run_real(engine.close()).expect("it closes");
 }
 
-/// Somebody else has taken the last block when a segment is full to its end: it goes without a footer, which is a cache, and
-/// the partition goes on as soon as there is room.
+/// Another program has taken the last block when a segment fills up completely. The segment is
+/// closed without its footer, which is only a cache, and appends resume once space is free.
 #[test]
-fn full_segment_is_closed_without_room_for_its_footer() {
+fn full_segment_is_closed_without_space_for_its_footer() {
     let world = SimulatedWorld::new(18);
     let engine = world.open();
     let partition = world.partition(&engine);
     let append = || world.run(partition.append(batch(&["small".into()]), AppendOptions::default()));
     for _ in 0..8 {
-        append().expect("there is room");
+        append().expect("the disk has space");
     }
     world.runtime().run_for(std::time::Duration::from_secs(1));
     let space = world.storage().space();
@@ -408,15 +413,15 @@ fn full_segment_is_closed_without_room_for_its_footer() {
     world.storage().set_capacity_bytes(1 << 30);
     world.runtime().run_for(std::time::Duration::from_secs(5));
 
-    append().expect("there is room again");
+    append().expect("space is free again");
     drop(partition);
     world.close(engine);
 }
 
-/// A batch longer than the next segment was made needs room for more than that: it is refused before it has an offset, and what
-/// is shorter goes on.
+/// A batch larger than the preallocated segment needs more space. It is refused before it gets an
+/// offset, and smaller batches still succeed.
 #[test]
-fn batch_longer_than_the_next_segment_is_refused_when_that_cannot_grow() {
+fn batch_larger_than_the_next_segment_is_refused_if_it_cannot_grow() {
     let world = SimulatedWorld::new(24);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -424,9 +429,9 @@ fn batch_longer_than_the_next_segment_is_refused_when_that_cannot_grow() {
         let records = [vec![7; bytes].into()];
         world.run(partition.append(batch(&records), AppendOptions::default()))
     };
-    // Past the share of the first segment at which the next one is made.
+    // Fill the first segment far enough to trigger preallocation of the next.
     for _ in 0..4 {
-        append(20_000).expect("there is room");
+        append(20_000).expect("the disk has space");
     }
     world.runtime().run_for(std::time::Duration::from_secs(1));
     let space = world.storage().space();
@@ -436,40 +441,42 @@ fn batch_longer_than_the_next_segment_is_refused_when_that_cannot_grow() {
 
     assert!(matches!(refused, Err(AppendError::DiskFull { .. })), "{refused:?}");
     world.runtime().run_for(std::time::Duration::from_secs(5));
-    assert_eq!(append(1_000).expect("it fits into what was made").base_offset, Offset(4));
+    assert_eq!(append(1_000).expect("it fits in the next segment").base_offset, Offset(4));
     world.storage().set_capacity_bytes(1 << 30);
-    assert_eq!(append(500_000).expect("there is room again").base_offset, Offset(5));
+    assert_eq!(append(500_000).expect("space is free again").base_offset, Offset(5));
     drop(partition);
     world.kill(engine);
     let engine = world.open();
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert_eq!(log.whole().len(), 6);
     world.close(engine);
 }
 
-/// Somebody else has taken the last byte when the engine starts after a crash. What it finds it cannot write down, but serve.
+/// The disk is completely full when the engine starts after a crash. It cannot persist the
+/// recovered state, but it serves reads.
 #[test]
-fn partitions_that_a_crash_left_on_a_full_disk_are_read_until_there_is_room() {
+fn crashed_partitions_on_a_full_disk_serve_reads_until_space_is_free() {
     for seed in 60..70 {
         let world = SimulatedWorld::new(seed);
         let names = [name("s/0"), name("s/1")];
         let open = |engine: &Engine| {
-            names.clone().map(|it| world.run(engine.open_partition(&it)).expect("it is there"))
+            names.clone().map(|it| world.run(engine.open_partition(&it)).expect("it exists"))
         };
         let engine = world.open();
         let partitions = open(&engine);
         let mut workload = Workload::new(seed);
-        // Both have groups that only the journal has, and the first ones of some seeds have rolled.
+        // Both partitions have journal-only groups. With some seeds, their first segments have
+        // rolled.
         for _ in 0..20 + seed % 5 * 20 {
             for partition in &partitions {
                 let append =
                     partition.append(batch(&[workload.record(4_000)]), AppendOptions::default());
-                world.run(append).expect("there is room");
+                world.run(append).expect("the disk has space");
             }
         }
         let before = partitions
             .each_ref()
-            .map(|it| world.run(read_log(it)).expect("it is readable").whole());
+            .map(|it| world.run(read_log(it)).expect("the read succeeds").whole());
         drop(partitions);
         world.kill(engine);
         let space = world.storage().space();
@@ -479,7 +486,7 @@ fn partitions_that_a_crash_left_on_a_full_disk_are_read_until_there_is_room() {
             let engine = world.open();
             assert!(engine.report().set_aside.is_empty(), "seed {seed}: {:?}", engine.report());
             for (partition, before) in open(&engine).iter().zip(&before) {
-                let log = world.run(read_log(partition)).expect("it is readable");
+                let log = world.run(read_log(partition)).expect("the read succeeds");
                 assert!(log.whole() == *before, "seed {seed}");
             }
             world.kill(engine);
@@ -490,7 +497,7 @@ fn partitions_that_a_crash_left_on_a_full_disk_are_read_until_there_is_room() {
         for (partition, before) in open(&engine).iter().zip(&before) {
             let append = partition.append(batch(&["room".into()]), AppendOptions::default());
             assert_eq!(
-                world.run(append).expect("there is room").base_offset.0,
+                world.run(append).expect("the disk has space").base_offset.0,
                 before.len() as u64
             );
         }

@@ -1,4 +1,4 @@
-//! A segment that one run begins and another goes on with is found its way in like any other.
+//! A segment that is written across a restart is indexed like any other.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use palisade_tests::{SimulatedWorld, World, batch};
 const RECORD_BYTES: usize = 64 << 10;
 const RECORDS: u64 = 384;
 
-/// Opens an engine whose first segment has room for about one and a half times [`RECORDS`].
+/// Opens an engine whose first segment holds about one and a half times [`RECORDS`].
 fn open(world: &SimulatedWorld) -> (Engine, Partition) {
     let settings = PartitionSettings {
         first_segment_bytes: 36 << 20,
@@ -26,17 +26,17 @@ fn open(world: &SimulatedWorld) -> (Engine, Partition) {
 fn append(world: &SimulatedWorld, partition: &Partition, records: u64) {
     for _ in 0..records {
         let batch = batch(&[vec![7; RECORD_BYTES].into()]);
-        world.run(partition.append(batch, AppendOptions::default())).expect("nothing is wrong");
+        world.run(partition.append(batch, AppendOptions::default())).expect("no fault occurs");
     }
 }
 
-/// Reads in order up to `end` and returns what the disk was asked for.
+/// Reads sequentially up to `end`, and returns the number of disk operations.
 fn scan(world: &SimulatedWorld, partition: &Partition, end: Offset) -> u64 {
     let before = world.storage().operations();
     let mut from = Offset(0);
     while from < end {
         let read = Read { bytes_max: 512 << 10, ..Read::from(from) };
-        let answer = world.run(partition.read(read)).expect("it is readable");
+        let answer = world.run(partition.read(read)).expect("the read succeeds");
         assert!(answer.next_offset > from);
         from = answer.next_offset;
     }
@@ -44,7 +44,7 @@ fn scan(world: &SimulatedWorld, partition: &Partition, end: Offset) -> u64 {
 }
 
 #[test]
-fn what_an_earlier_run_wrote_is_read_in_order_without_beginning_anew() {
+fn scan_of_records_from_before_a_restart_does_not_reread_the_segment() {
     let world = SimulatedWorld::new(90);
     let (engine, partition) = open(&world);
     append(&world, &partition, RECORDS);
@@ -58,7 +58,7 @@ fn what_an_earlier_run_wrote_is_read_in_order_without_beginning_anew() {
 }
 
 #[test]
-fn closed_segment_that_two_runs_wrote_has_a_whole_index() {
+fn closed_segment_written_across_a_restart_has_a_complete_index() {
     let world = SimulatedWorld::new(91);
     let (engine, partition) = open(&world);
     append(&world, &partition, RECORDS);
@@ -72,7 +72,7 @@ fn closed_segment_that_two_runs_wrote_has_a_whole_index() {
     let before = world.storage().operations();
 
     let read = Read { bytes_max: 1, ..Read::from(Offset(RECORDS - 9)) };
-    let answer = world.run(partition.read(read)).expect("it is readable");
+    let answer = world.run(partition.read(read)).expect("the read succeeds");
 
     assert_eq!(answer.batches[0].base_offset(), Offset(RECORDS - 9));
     let operations = world.storage().operations() - before;
@@ -80,9 +80,10 @@ fn closed_segment_that_two_runs_wrote_has_a_whole_index() {
     world.close(engine);
 }
 
-/// After a crash the walk begins where the last checkpoint had left off. That is all a reader near the end of the log needs.
+/// The recovery scan starts at the last checkpoint. A reader near the log end needs only that part
+/// of the index.
 #[test]
-fn reader_near_the_end_needs_no_more_of_an_index_than_leads_there() {
+fn reader_near_the_end_needs_no_index_rebuild() {
     let world = SimulatedWorld::new(92);
     let (engine, partition) = open(&world);
     append(&world, &partition, RECORDS);
@@ -95,7 +96,7 @@ fn reader_near_the_end_needs_no_more_of_an_index_than_leads_there() {
     let read_one = |offset| {
         let before = world.storage().operations();
         let read = Read { bytes_max: 1, ..Read::from(Offset(offset)) };
-        let answer = world.run(partition.read(read)).expect("it is readable");
+        let answer = world.run(partition.read(read)).expect("the read succeeds");
         assert_eq!(answer.batches[0].base_offset(), Offset(offset));
         world.storage().operations() - before
     };
@@ -103,7 +104,7 @@ fn reader_near_the_end_needs_no_more_of_an_index_than_leads_there() {
     let operations = read_one(RECORDS + 40);
 
     assert!(operations < 12, "{operations} operations for one record");
-    // Further back the way has to be found, once.
+    // An earlier offset needs an index rebuild, but only once.
     assert!(read_one(RECORDS - 9) > operations);
     assert!(read_one(RECORDS - 99) < 12);
     world.close(engine);

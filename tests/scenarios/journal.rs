@@ -1,5 +1,5 @@
-//! The shard's journal: what only it holds survives a kill, is read offline, and is missed aloud when damaged.
-//! An error on it stops every partition of the shard.
+//! The shard's journal. Journal-only records survive a kill, can be read offline, and are reported
+//! if damaged. A journal error stops every partition of the shard.
 
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -26,10 +26,10 @@ use crate::TARGET;
 
 const PARTITIONS: usize = 6;
 
-/// Rounds within which the journal is made and used.
+/// The journal must be created and used within this many rounds.
 const ROUNDS_MAX: usize = 5_000;
 
-/// A partition and the records that were acknowledged in it.
+/// A partition and its acknowledged records.
 struct Served {
     partition: Partition,
     acknowledged: Vec<Bytes>,
@@ -38,12 +38,12 @@ struct Served {
 fn serve(world: &impl World, engine: &Engine) -> Vec<Served> {
     let open = |index| {
         let partition = world.run(engine.open_partition(&name(&format!("s/{index}"))));
-        Served { partition: partition.expect("it opens"), acknowledged: Vec::new() }
+        Served { partition: partition.expect("the open succeeds"), acknowledged: Vec::new() }
     };
     (0..PARTITIONS).map(open).collect()
 }
 
-/// Appends a small record to every partition at once. Returns what was refused.
+/// Appends a small record to every partition concurrently. Returns the errors.
 fn append_everywhere(
     world: &impl World,
     served: &mut [Served],
@@ -67,7 +67,7 @@ fn append_everywhere(
     refused
 }
 
-/// Appends until the journal has taken so many frames.
+/// Appends until the journal has written `frames` frames.
 fn append_until_journaled(
     world: &impl World,
     engine: &Engine,
@@ -115,23 +115,27 @@ fn journaled_records_survive_a_kill_and_are_read_offline() {
     for (index, acknowledged) in acknowledged.iter().enumerate() {
         assert!(read_offline(&world, index) == *acknowledged, "s/{index} offline");
     }
-    let verified = offline::verify(&world.directory(), None).expect("it can be walked");
+    let verified = offline::verify(&world.directory(), None).expect("verification runs");
     let records: u64 = verified.partitions.iter().map(|partition| partition.records).sum();
     assert_eq!(records, acknowledged.iter().map(|records| records.len() as u64).sum::<u64>());
 
     for _ in 0..2 {
         let engine = world.open();
         for (served, acknowledged) in serve(&world, &engine).iter().zip(&acknowledged) {
-            let log = world.run(read_log(&served.partition)).expect("it is readable");
+            let log = world.run(read_log(&served.partition)).expect("the read succeeds");
             assert!(log.whole() == *acknowledged);
         }
         world.close(engine);
-        assert_eq!(journals(&world), Vec::<std::path::PathBuf>::new(), "nothing needs them now");
+        assert_eq!(
+            journals(&world),
+            Vec::<std::path::PathBuf>::new(),
+            "the journals are no longer needed"
+        );
     }
 }
 
 #[test]
-fn failed_write_of_the_journal_stops_every_partition_of_the_shard() {
+fn failed_journal_write_stops_every_partition_of_the_shard() {
     let world = SimulatedWorld::new(42);
     let engine = world.open();
     let mut served = serve(&world, &engine);
@@ -152,8 +156,8 @@ fn failed_write_of_the_journal_stops_every_partition_of_the_shard() {
             Err(AppendError::Stopped { .. }) => {}
             other => panic!("{:?} answered {other:?}", served.partition.name()),
         }
-        // What was acknowledged stays readable although no segment has it.
-        let log = world.run(read_log(&served.partition)).expect("it is readable");
+        // Acknowledged records stay readable although no segment has them.
+        let log = world.run(read_log(&served.partition)).expect("the read succeeds");
         assert!(log.whole().starts_with(&served.acknowledged));
     }
     let acknowledged: Vec<_> = served.into_iter().map(|served| served.acknowledged).collect();
@@ -161,15 +165,15 @@ fn failed_write_of_the_journal_stops_every_partition_of_the_shard() {
 
     let engine = world.open();
     for (served, acknowledged) in serve(&world, &engine).iter().zip(&acknowledged) {
-        let log = world.run(read_log(&served.partition)).expect("it is readable");
+        let log = world.run(read_log(&served.partition)).expect("the read succeeds");
         assert!(log.whole().starts_with(acknowledged));
     }
     world.close(engine);
 }
 
-/// Its own device error finds the partition while the journal writes a group of it.
+/// The partition hits its own device error while the journal is writing one of its groups.
 #[test]
-fn partition_that_stops_beside_the_journal_holds_up_nobody_else() {
+fn partition_that_stops_during_a_journal_write_blocks_no_other() {
     for seed in 100..124 {
         let world = SimulatedWorld::new(seed);
         let engine = world.open();
@@ -195,9 +199,10 @@ fn partition_that_stops_beside_the_journal_holds_up_nobody_else() {
     }
 }
 
-/// Frames stay in memory until their groups are in segments. However many there are, the next one finds room.
+/// Frames stay in memory until their groups are written back. They must always leave memory for the
+/// next frame.
 #[test]
-fn frames_in_memory_leave_room_for_the_next_one() {
+fn retained_frames_leave_memory_for_the_next_frame() {
     let world = SimulatedWorld::new(43);
     let engine = world.open();
     let mut served = serve(&world, &engine);
@@ -206,9 +211,9 @@ fn frames_in_memory_leave_room_for_the_next_one() {
     world.close(engine);
 }
 
-/// A partition that cannot be read at one open finds its journaled records at the next.
+/// A partition that is unreadable at one open recovers its journaled records at the next.
 #[test]
-fn journal_waits_for_a_partition_that_was_set_aside() {
+fn journal_is_retained_for_an_offline_partition() {
     let world = SimulatedWorld::new(44);
     let engine = world.open();
     let mut served = serve(&world, &engine);
@@ -228,16 +233,16 @@ fn journal_waits_for_a_partition_that_was_set_aside() {
     let engine = world.open();
     assert_eq!(engine.report().set_aside.len(), 0, "{:?}", engine.report());
     for (served, acknowledged) in serve(&world, &engine).iter().zip(&acknowledged) {
-        let log = world.run(read_log(&served.partition)).expect("it is readable");
+        let log = world.run(read_log(&served.partition)).expect("the read succeeds");
         assert!(log.whole() == *acknowledged);
     }
     world.close(engine);
 }
 
-/// Made when small groups of several partitions are there already, it would be made while all of these write and sync
-/// files of their own.
+/// If the journal were created only once several partitions have small groups, its creation would
+/// compete with their writes and syncs.
 #[test]
-fn journal_is_made_when_the_second_partition_takes_appends() {
+fn journal_is_created_when_a_second_partition_appends() {
     let world = SimulatedWorld::new(71);
     let engine = world.open();
     let mut workload = Workload::new(71);
@@ -250,7 +255,7 @@ fn journal_is_made_when_the_second_partition_takes_appends() {
     };
 
     assert!(append_everywhere(&world, &mut served[..1], &mut workload).is_empty());
-    assert_eq!(journals(), 0, "one partition alone needs none");
+    assert_eq!(journals(), 0, "a single partition needs no journal");
     assert!(append_everywhere(&world, &mut served[1..2], &mut workload).is_empty());
 
     assert_eq!(journals(), 1);
@@ -258,17 +263,17 @@ fn journal_is_made_when_the_second_partition_takes_appends() {
     world.close(engine);
 }
 
-/// A cut leaves its log's groups noted as kept in memory. What comes after it must not go in their place: only the journal
-/// holds it.
+/// After a truncation, the tail cache still lists the dropped groups. Evicting those entries must
+/// not evict the newer groups, which only the journal holds.
 #[test]
-fn journaled_records_behind_a_cut_stay_in_memory_until_a_segment_has_them() {
+fn journaled_records_after_a_truncation_stay_in_memory_until_write_back() {
     let world = SimulatedWorld::new(45);
     let opened = world.open_as(|config| config.limits.tail_bytes_max = 64 << 10);
     let engine = opened.expect("the engine opens");
     let mut served = serve(&world, &engine);
     let mut workload = Workload::new(45);
     append_until_journaled(&world, &engine, &mut served, &mut workload, 5);
-    world.run(served[0].partition.truncate(Offset(0))).expect("it can be cut");
+    world.run(served[0].partition.truncate(Offset(0))).expect("truncation succeeds");
     served[0].acknowledged.clear();
     assert!(append_everywhere(&world, &mut served, &mut workload).is_empty());
 
@@ -276,22 +281,22 @@ fn journaled_records_behind_a_cut_stay_in_memory_until_a_segment_has_them() {
         let record = workload.record(200_000);
         let batch = batch(std::slice::from_ref(&record));
         let append = served[1].partition.append(batch, AppendOptions::default());
-        world.run(append).expect("nothing is wrong");
+        world.run(append).expect("no fault occurs");
         served[1].acknowledged.push(record);
     }
-    world.run(served[0].partition.roll()).expect("what the journal holds goes to a segment");
+    world.run(served[0].partition.roll()).expect("the roll writes back the journaled groups");
 
     for served in &served {
-        let log = world.run(read_log(&served.partition)).expect("it is readable");
+        let log = world.run(read_log(&served.partition)).expect("the read succeeds");
         assert!(log.whole() == served.acknowledged, "{:?}", served.partition.name());
     }
     drop(served);
     world.close(engine);
 }
 
-/// Memory lies in pieces, and what waits for a frame is longer than any of them.
+/// The arena is fragmented, and the pending groups are larger than any free extent.
 #[test]
-fn frames_are_shorter_where_memory_lies_in_pieces() {
+fn frames_are_smaller_when_memory_is_fragmented() {
     let world = SimulatedWorld::new(46);
     let opened = world.open_as(|config| {
         config.limits.reserved_percent_max = 100;
@@ -306,7 +311,7 @@ fn frames_are_shorter_where_memory_lies_in_pieces() {
     while let Ok(reservation) = world.run(holder.reserve(100)) {
         held.push(reservation);
     }
-    // A block in 32 stays taken: the longest piece has 16.
+    // Keep one block in 32 reserved, so that the largest free extent has 16 blocks.
     let mut place = 0;
     held.retain(|_| {
         place += 1;
@@ -322,12 +327,12 @@ fn frames_are_shorter_where_memory_lies_in_pieces() {
     let answers = world.run(join_all(appends.collect::<Vec<_>>()));
 
     assert!(answers.iter().all(Result::is_ok), "{answers:?}");
-    assert!(engine.metrics().shards[0].journal_frames > frames_before, "not by the journal");
+    assert!(engine.metrics().shards[0].journal_frames > frames_before, "the journal was not used");
     drop((held, holder, served));
     world.close(engine);
 }
 
-/// Opens the next process on a machine, with so many shards.
+/// Opens the next process on a machine, with `shards` shards.
 fn open_shards(world: &SimulatedWorld, shards: usize, run: u64) -> Result<Engine, OpenError> {
     let mut config = EngineConfig::new(DIRECTORY);
     (config.seed, config.settings) = (Some(run), small_segments());
@@ -336,8 +341,8 @@ fn open_shards(world: &SimulatedWorld, shards: usize, run: u64) -> Result<Engine
     world.run(Engine::open_on(environments, config))
 }
 
-/// How often the next open of a killed engine reads journals: the number of reads that must be spared before it works, when
-/// all others fail for ever.
+/// Counts the journal reads of an open after a kill. It finds the number of reads that must succeed
+/// for the open to work when all later reads fail.
 fn reads_of_journals(shards: usize) -> u64 {
     for spared in 0..20 {
         let world = SimulatedWorld::new(47);
@@ -358,17 +363,18 @@ fn reads_of_journals(shards: usize) -> u64 {
     panic!("the journals of {shards} shards are read too often");
 }
 
-/// Each shard reads the journals that its own partitions need.
+/// Each shard reads only the journals that its own partitions need.
 #[test]
-fn crash_start_reads_each_journal_once() {
+fn recovery_reads_each_journal_once() {
     let of_one = reads_of_journals(1);
     assert!(of_one > 0);
     assert_eq!(reads_of_journals(2), 2 * of_one);
 }
 
-/// A partition that stays set aside keeps the journal that may hold some of it, and none of later runs.
+/// A partition that stays offline retains the journal that may hold its records, but no later
+/// journals.
 #[test]
-fn partition_that_stays_set_aside_keeps_one_journal_however_many_runs_crash() {
+fn offline_partition_retains_one_journal_across_repeated_crashes() {
     let world = SimulatedWorld::new(48);
     let engine = world.open();
     let mut served = serve(&world, &engine);
@@ -390,7 +396,7 @@ fn partition_that_stays_set_aside_keeps_one_journal_however_many_runs_crash() {
         assert_eq!(journals(&world).len(), 1);
         let open = |index| {
             let partition = world.run(engine.open_partition(&name(&format!("s/{index}"))));
-            Served { partition: partition.expect("it is whole"), acknowledged: Vec::new() }
+            Served { partition: partition.expect("it is intact"), acknowledged: Vec::new() }
         };
         let mut others: Vec<_> = (1..PARTITIONS).map(open).collect();
         append_until_journaled(&world, &engine, &mut others, &mut workload, 20);
@@ -400,12 +406,13 @@ fn partition_that_stays_set_aside_keeps_one_journal_however_many_runs_crash() {
 
     world.overwrite(checkpoint, 0, &before);
     let engine = world.open();
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert!(log.whole() == acknowledged);
     world.close(engine);
 }
 
-/// Keeps partitions busy until the process ends, so that the journal takes small groups of every other one, too.
+/// Keeps partitions busy until the process ends, so that the small groups of all other partitions
+/// use the journal too.
 fn keep_busy(world: &SimulatedWorld, served: &[Served]) {
     for Served { partition, .. } in served {
         let partition = partition.clone();
@@ -416,7 +423,7 @@ fn keep_busy(world: &SimulatedWorld, served: &[Served]) {
     }
 }
 
-/// A trim leaves no segment that holds anything, and the log start inside a batch that only the journal has.
+/// After the trim no segment holds records, and the log start is inside a journal-only batch.
 #[test]
 fn journaled_records_behind_a_trim_inside_their_batch_survive_a_kill() {
     let world = SimulatedWorld::new(49);
@@ -426,45 +433,45 @@ fn journaled_records_behind_a_trim_inside_their_batch_survive_a_kill() {
     append_until_journaled(&world, &engine, &mut served, &mut workload, 20);
     let partition = served.remove(0).partition;
     keep_busy(&world, &served);
-    let start = world.run(partition.roll()).expect("nothing is wrong").0;
+    let start = world.run(partition.roll()).expect("no fault occurs").0;
     let records: Vec<_> = (0..12).map(|_| workload.record(100)).collect();
     for three in records.chunks(3) {
         let append = partition.append(batch(three), AppendOptions::default());
-        world.run(append).expect("nothing is wrong");
+        world.run(append).expect("no fault occurs");
     }
     world.run(partition.trim(Offset(start + 4))).expect("they are committed");
     drop((partition, served));
     world.kill(engine);
 
     let engine = world.open();
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
 
     assert_eq!((log.log_start, log.committed), (start + 4, start + 12));
     assert!(log.records().into_values().eq(records[4..].iter().cloned()));
     world.close(engine);
 }
 
-/// Records that no segment has yet are found by their time, too.
+/// A seek by time also finds journal-only records.
 #[test]
-fn times_of_journaled_records_are_found() {
+fn seek_by_time_finds_journaled_records() {
     let world = SimulatedWorld::new(53);
     let engine = world.open();
     let mut served = serve(&world, &engine);
     append_until_journaled(&world, &engine, &mut served, &mut Workload::new(53), 20);
 
     for Served { partition, .. } in &served {
-        let log = world.run(read_log(partition)).expect("it is readable");
+        let log = world.run(read_log(partition)).expect("the read succeeds");
         for batch in &log.batches {
             let found = world.run(partition.offset_at(batch.append_time()));
-            assert_eq!(found.expect("nothing is wrong"), batch.base_offset());
+            assert_eq!(found.expect("no fault occurs"), batch.base_offset());
         }
         let beyond = world.run(partition.offset_at(WallTime(u64::MAX)));
-        assert_eq!(beyond.expect("nothing is wrong").0, log.committed);
+        assert_eq!(beyond.expect("no fault occurs").0, log.committed);
     }
     world.close(engine);
 }
 
-/// A record that only the journal has expires like any other.
+/// A journal-only record expires like any other.
 #[test]
 fn journaled_records_expire() {
     let world = SimulatedWorld::new(54);
@@ -475,23 +482,23 @@ fn journaled_records_expire() {
     append_until_journaled(&world, &engine, &mut served, &mut Workload::new(54), 20);
     let partition = served.remove(0).partition;
     keep_busy(&world, &served);
-    let end = world.run(partition.roll()).expect("nothing is wrong");
+    let end = world.run(partition.roll()).expect("no fault occurs");
     world.run(partition.trim(end)).expect("it is committed");
     let append = partition.append(batch(&["small".into()]), AppendOptions::default());
-    world.run(append).expect("nothing is wrong");
+    world.run(append).expect("no fault occurs");
 
     world.runtime().run_for(2 * limit);
 
-    let start = world.run(partition.apply_retention()).expect("nothing is wrong");
+    let start = world.run(partition.apply_retention()).expect("no fault occurs");
     assert_eq!(start, Offset(end.0 + 1));
     drop((partition, served));
     world.kill(engine);
 }
 
-/// What only the journal holds gets a segment of its own at the next open. A crash in the middle of that leaves no file that
-/// the open after it does not understand.
+/// The next open replays journal-only records into a new segment. A crash during the replay must
+/// not leave a file that the following open does not recognise.
 #[test]
-fn crash_while_journaled_records_get_their_segment_leaves_nothing_unknown() {
+fn crash_during_journal_replay_leaves_no_unknown_file() {
     crash_everywhere(|world, operation, crash| {
         let engine = world.open_as(|config| config.limits.journal_bytes = 128 << 10);
         let engine = engine.expect("the engine opens");
@@ -508,7 +515,7 @@ fn crash_while_journaled_records_get_their_segment_leaves_nothing_unknown() {
         let engine = world.open();
         assert!(engine.report().set_aside.is_empty(), "{:?}", engine.report());
         for (served, acknowledged) in serve(world, &engine).iter().zip(&acknowledged) {
-            let log = world.run(read_log(&served.partition)).expect("it is readable");
+            let log = world.run(read_log(&served.partition)).expect("the read succeeds");
             assert!(log.whole() == *acknowledged);
         }
         world.close(engine);

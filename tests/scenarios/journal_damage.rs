@@ -1,5 +1,6 @@
-//! Any byte of a journal that is needed flipped, the file cut anywhere, gone, or of a newer release: every record
-//! that had been acknowledged is there, or its absence is reported, partition by partition.
+//! Damages a journal that recovery needs: flips any byte, truncates it anywhere, deletes it, or
+//! raises its version. Every acknowledged record must be present or reported as lost by its
+//! partition.
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -22,10 +23,10 @@ use crate::TARGET;
 
 const PARTITIONS: usize = 4;
 
-/// Short enough that frames go round in it.
+/// Small enough for the frames to wrap around.
 const JOURNAL_BYTES: u64 = 128 << 10;
 
-/// A killed run of which the journal holds more than the segments, and what was acknowledged in each partition.
+/// A killed engine with journal-only records, and the acknowledged records of each partition.
 struct Killed<W> {
     world: W,
     acknowledged: Vec<Vec<Bytes>>,
@@ -38,12 +39,13 @@ fn open(world: &impl World) -> Result<Engine, OpenError> {
 
 fn partitions(world: &impl World, engine: &Engine) -> Vec<Partition> {
     let open = |index| world.run(engine.open_partition(&name(&format!("s/{index}"))));
-    (0..PARTITIONS).map(|index| open(index).expect("it opens")).collect()
+    (0..PARTITIONS).map(|index| open(index).expect("the open succeeds")).collect()
 }
 
-/// Appends a record to each partition at once, until there have been so many frames.
+/// Appends to all partitions concurrently until the journal has written `frames` frames, then kills
+/// the engine.
 fn killed<W: World>(world: W, frames: u64) -> Killed<W> {
-    let engine = open(&world).expect("it opens");
+    let engine = open(&world).expect("the open succeeds");
     let served = partitions(&world, &engine);
     let mut acknowledged = vec![Vec::new(); PARTITIONS];
     let mut workload = Workload::new(90);
@@ -52,11 +54,11 @@ fn killed<W: World>(world: W, frames: u64) -> Killed<W> {
         if so_far >= frames {
             break;
         }
-        // Its checkpoint says from then on that there were frames.
+        // From here on, this partition's checkpoint records that the journal had frames.
         if so_far == frames / 2 {
-            world.run(served[0].roll()).expect("nothing is wrong");
+            world.run(served[0].roll()).expect("no fault occurs");
         }
-        // The last partition is silent in the end: nothing of it lies behind a frame that is damaged.
+        // The last partition is idle at the end, so it has no records after a damaged frame.
         let appending = PARTITIONS - usize::from(so_far + 3 > frames);
         let records: Vec<_> = (0..appending).map(|_| workload.record(100)).collect();
         let append = |(partition, record): (&Partition, &Bytes)| {
@@ -66,7 +68,7 @@ fn killed<W: World>(world: W, frames: u64) -> Killed<W> {
         for ((append, record), acknowledged) in
             appends.into_iter().zip(records).zip(&mut acknowledged)
         {
-            world.run(append).expect("nothing is wrong");
+            world.run(append).expect("no fault occurs");
             acknowledged.push(record);
         }
     }
@@ -97,24 +99,25 @@ fn lost_of(engine: &Engine, partition: &Partition) -> Vec<LostRecords> {
     recovery.map(|recovery| recovery.lost).unwrap_or_default()
 }
 
-/// Opens what was damaged. What cannot be read is reported by the reads, or lies behind the end of the log and is
-/// reported by the open. Returns how many acknowledged records that are, and what the open said of the journal.
+/// Opens a damaged engine. Each lost record must be reported by a read or, if it lies beyond the
+/// log end, by the open. Returns the number of lost acknowledged records and the reported journal
+/// faults.
 fn assert_explained(killed: &Killed<impl World>) -> (usize, Vec<JournalFaultKind>) {
     let Killed { world, acknowledged, .. } = killed;
     let engine = open(world).expect("the engine opens");
     let mut missing = 0;
     let mut logs = Vec::new();
     for (partition, acknowledged) in partitions(world, &engine).iter().zip(acknowledged) {
-        let log = world.run(read_log(partition)).expect("damage is reported as such");
+        let log = world.run(read_log(partition)).expect("only corruption is reported");
         for (offset, record) in &log.records() {
-            let offset = usize::try_from(*offset).expect("a few");
+            let offset = usize::try_from(*offset).expect("it fits");
             assert_eq!(acknowledged.get(offset), Some(record), "at {offset}");
         }
         if log.committed < acknowledged.len() as u64 {
             let is_doubted = lost_of(&engine, partition)
                 .iter()
                 .any(|lost| lost.end.is_none() && lost.start.0 == log.committed);
-            // The newest frame cannot be told from one that was being written.
+            // Damage to the newest frame is indistinguishable from a torn write.
             let is_torn =
                 engine.report().journal_faults.iter().any(|fault| !fault.kind.is_damage());
             assert!(is_doubted || is_torn, "{:?}", engine.report());
@@ -126,7 +129,7 @@ fn assert_explained(killed: &Killed<impl World>) -> (usize, Vec<JournalFaultKind
     world.close(engine);
     let engine = open(world).expect("the engine opens");
     for (partition, log) in partitions(world, &engine).iter().zip(&logs) {
-        let again = world.run(read_log(partition)).expect("damage is reported as such");
+        let again = world.run(read_log(partition)).expect("only corruption is reported");
         assert_same(&again, log);
     }
     world.close(engine);
@@ -139,8 +142,8 @@ fn assert_same(again: &ReadLog, log: &ReadLog) {
 }
 
 #[test]
-fn flipped_byte_of_a_live_journal_costs_one_frame_at_most_and_is_reported() {
-    // Once fresh, once with frames written over older ones.
+fn flipped_byte_in_a_live_journal_loses_at_most_one_frame_and_is_reported() {
+    // Once with a new journal, and once after it has wrapped around.
     for (frames, share) in [(6, 23), (60, 401)] {
         let Killed { world, journal, .. } = simulated(frames);
         let bytes = world.read_file(&journal);
@@ -158,14 +161,14 @@ fn flipped_byte_of_a_live_journal_costs_one_frame_at_most_and_is_reported() {
     }
 }
 
-/// What a crash leaves of frames in flight is no damage, and nothing that was acknowledged is missed.
+/// Frames torn by a crash are not reported as damage, and no acknowledged record is lost.
 #[test]
-fn frames_that_a_crash_has_torn_are_no_damage() {
+fn frames_torn_by_a_crash_are_not_damage() {
     let mut torn = 0;
     for seed in 0..60 {
         let _name = RunName::new(format!("seed {seed}"));
         let world = SimulatedWorld::new(seed);
-        let engine = open(&world).expect("it opens");
+        let engine = open(&world).expect("the open succeeds");
         let served = partitions(&world, &engine);
         let mut workload = Workload::new(seed);
         let mut acknowledged = [0; PARTITIONS];
@@ -178,7 +181,7 @@ fn frames_that_a_crash_has_torn_are_no_damage() {
         };
         while engine.metrics().shards[0].journal_frames < 5 {
             for (append, acknowledged) in append().into_iter().zip(&mut acknowledged) {
-                world.run(append).expect("nothing is wrong");
+                world.run(append).expect("no fault occurs");
                 *acknowledged += 1;
             }
         }
@@ -188,13 +191,13 @@ fn frames_that_a_crash_has_torn_are_no_damage() {
         world.crash(Crash::Mixed);
 
         drop((in_flight, served, engine));
-        let engine = open(&world).expect("it opens");
+        let engine = open(&world).expect("the open succeeds");
         let faults = &engine.report().journal_faults;
         assert!(faults.iter().all(|fault| !fault.kind.is_damage()), "{faults:?}");
         torn += faults.len();
         for (partition, acknowledged) in partitions(&world, &engine).iter().zip(acknowledged) {
             assert_eq!(lost_of(&engine, partition).len(), 0, "{:?}", engine.report());
-            let log = world.run(read_log(partition)).expect("it is readable");
+            let log = world.run(read_log(partition)).expect("the read succeeds");
             assert!(log.whole().len() >= acknowledged);
         }
         world.close(engine);
@@ -203,10 +206,10 @@ fn frames_that_a_crash_has_torn_are_no_damage() {
 }
 
 #[test]
-fn live_journal_cut_anywhere_is_reported() {
+fn live_journal_truncated_anywhere_is_reported() {
     for place in (0..JOURNAL_BYTES).step_by(2_741) {
         let killed = simulated(6);
-        let _name = RunName::new(format!("cut to {place}"));
+        let _name = RunName::new(format!("truncated to {place}"));
 
         killed.world.set_length(&killed.journal, place);
 
@@ -216,25 +219,27 @@ fn live_journal_cut_anywhere_is_reported() {
 }
 
 #[test]
-fn live_journal_that_was_wiped_is_missed_by_all_who_had_used_it() {
+fn zeroed_live_journal_is_reported_by_all_its_partitions() {
     let killed = simulated(6);
     let bytes = killed.world.read_file(&killed.journal).len();
 
     killed.world.overwrite(&killed.journal, 0, &vec![0; bytes]);
 
     let (missing, faults) = assert_explained(&killed);
-    assert!(missing > 0, "the journal held something");
+    assert!(missing > 0, "the journal held records");
     assert_eq!(faults, [JournalFaultKind::Header, JournalFaultKind::CutShort]);
     assert_set_aside(&killed.world);
 }
 
-/// The segments lose what the journal no longer holds; what it still holds stays, behind a hole.
+/// Records that have left the journal are lost with the segment. Records still in the journal
+/// survive, after a gap.
 #[test]
-fn segment_cut_or_wiped_in_front_of_the_journals_records_costs_none_of_those() {
+fn truncated_or_zeroed_segment_loses_no_records_that_are_still_journaled() {
     for is_wiped in [false, true] {
         let killed = killed(RealWorld::new(TARGET), 60);
         let Killed { world, acknowledged, .. } = &killed;
-        // The last partition was silent in the end: the journal may have nothing of it any more.
+        // The last partition was idle at the end, so the journal may no longer have any of its
+        // records.
         let silent = (PARTITIONS - 1).to_string();
         let segments = segment_files(world).into_iter();
         let of_others = segments.filter(|it| !it.path.parent().unwrap().ends_with(&silent));
@@ -248,7 +253,7 @@ fn segment_cut_or_wiped_in_front_of_the_journals_records_costs_none_of_those() {
             false => world.set_length(&segment.path, first.positions.start),
         }
 
-        let verified = offline::verify(&world.directory(), None).expect("it can be walked");
+        let verified = offline::verify(&world.directory(), None).expect("verification runs");
 
         assert!(verified.has_damage(), "{verified:?}");
         let (missing, _) = assert_explained(&killed);
@@ -258,10 +263,11 @@ fn segment_cut_or_wiped_in_front_of_the_journals_records_costs_none_of_those() {
 }
 
 #[test]
-fn damaged_frame_is_named_with_file_and_position_and_what_lies_behind_it_stays() {
+fn damaged_frame_is_reported_with_file_and_position_and_later_frames_survive() {
     let killed = killed(RealWorld::new(TARGET), 6);
     let Killed { world, journal, .. } = &killed;
-    // The newest frame but one: no segment has its records, and the newest says that it had been durable.
+    // Damage the second newest frame. No segment has its records, and the newest frame proves that
+    // it was durable.
     let file = world.read_file(journal);
     let blocks = (0..file.len()).step_by(BLOCK_BYTES);
     let mut frames: Vec<_> =
@@ -271,7 +277,7 @@ fn damaged_frame_is_named_with_file_and_position_and_what_lies_behind_it_stays()
 
     world.flip(journal, position, 0x10);
 
-    let verified = offline::verify(&world.directory(), None).expect("it can be walked");
+    let verified = offline::verify(&world.directory(), None).expect("verification runs");
     let names_place = |fault: &&offline::Fault| {
         let is_inside = |positions: &std::ops::Range<palisade_engine::id::Position>| {
             positions.start.0 <= position && position < positions.end.0
@@ -288,17 +294,18 @@ fn damaged_frame_is_named_with_file_and_position_and_what_lies_behind_it_stays()
 }
 
 #[test]
-fn journal_that_is_gone_is_missed_by_partitions_that_may_have_used_it() {
+fn missing_journal_is_reported_by_partitions_that_may_have_used_it() {
     let killed = killed(RealWorld::new(TARGET), 6);
     let Killed { world, journal, .. } = &killed;
 
-    std::fs::remove_file(journal).expect("it is there");
+    std::fs::remove_file(journal).expect("it exists");
 
     let read = offline::read(&world.directory(), &name("s/0"), None, |_| ControlFlow::Continue(()));
     let doubted = matches!(&read, Err(OfflineError::EndInDoubt { path, .. }) if path == journal);
     assert!(doubted, "{read:?}");
     let engine = open(world).expect("the engine opens");
-    // The first one's checkpoint says that there had been frames, those of the others are older than the journal.
+    // The first partition's checkpoint records that the journal had frames. The other checkpoints
+    // are older than the journal.
     for partition in partitions(world, &engine) {
         let lost = lost_of(&engine, &partition);
         assert_eq!(lost.len(), 1, "{:?}", engine.report());
@@ -314,7 +321,7 @@ fn journal_of_a_newer_release_is_refused_and_left_alone() {
     let before = world.read_file(journal);
     crate::damage_anywhere::make_newer(world, journal, 0);
 
-    let refused = open(world).expect_err("it is newer than we are");
+    let refused = open(world).expect_err("the version is too new");
 
     let OpenError::NewerVersion { path, .. } = &refused else { panic!("{refused}") };
     assert_eq!(path, journal);

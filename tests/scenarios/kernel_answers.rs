@@ -1,5 +1,5 @@
-//! Rare answers of the kernel and of unusual file systems, on the real machine: a failed
-//! write-back, a refused submission, a peer that has gone, a file system without a size.
+//! Rare responses from the real kernel and from unusual file systems: a failed write-back, a
+//! refused submission, a closed peer, and a file system without a size.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener};
@@ -33,7 +33,7 @@ fn has_ring() -> bool {
     has_ring
 }
 
-/// Tells whether a command succeeds here, and says so if it does not.
+/// Returns whether a command succeeds. A failure is reported as a skip.
 fn succeeds(command: &mut Command) -> bool {
     let is_done = command.output().is_ok_and(|output| output.status.success());
     if !is_done {
@@ -64,14 +64,14 @@ fn codes(directory: &Path) -> Vec<&'static str> {
 }
 
 #[test]
-fn memory_file_system_without_a_size_is_a_finding_and_is_not_full() {
+fn memory_file_system_without_a_size_is_reported_and_is_not_full() {
     for (kind, options) in [("tmpfs", "size=0"), ("ramfs", "rw")] {
         let Some(mounted) = InMemory::mount(kind, options) else { return };
         let mut config = RealWorld::config(&mounted.0.path().join("data"));
         config.io = IoChoice::Auto;
-        let engine = Engine::open(config).expect("it opens");
+        let engine = Engine::open(config).expect("the open succeeds");
 
-        let partition = run_real(engine.open_partition(&name("s/0"))).expect("it opens");
+        let partition = run_real(engine.open_partition(&name("s/0"))).expect("the open succeeds");
         let appended =
             run_real(partition.append(batch(&["kept".into()]), AppendOptions::default()));
 
@@ -82,7 +82,7 @@ fn memory_file_system_without_a_size_is_a_finding_and_is_not_full() {
 }
 
 #[test]
-fn large_sectors_are_a_finding_and_ordinary_ext4_is_none() {
+fn large_sectors_are_reported_and_ordinary_ext4_is_not() {
     let arguments = &["-q", "-f", "-b", "size=8192", "-s", "size=8192"];
     let Some(ordinary) = Mounted::make(EXT4, TARGET) else { return };
     assert_eq!(codes(ordinary.path()), [""; 0]);
@@ -92,11 +92,11 @@ fn large_sectors_are_a_finding_and_ordinary_ext4_is_none() {
     assert_eq!(codes(large.path()), ["sectors_too_large"]);
 }
 
-/// Writes through the page cache to a thin device that has no room, and lets another program take
-/// the error.
+/// Writes through the page cache to a full thin-provisioned device, and lets another program
+/// consume the error.
 struct LosesWriteBack {
     directory: PathBuf,
-    /// Fills the file system that holds the device's image.
+    /// The file that fills the file system under the device's image.
     filler: PathBuf,
 }
 
@@ -104,35 +104,38 @@ impl ShardMain for LosesWriteBack {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
         let disk = environment.disk;
         let (sound, lost) = (self.directory.join("sound"), self.directory.join("lost"));
-        disk.open(&sound, OpenMode::CreateNew).await.expect("it is made");
-        let file = disk.open(&lost, OpenMode::CreateNew).await.expect("it is made");
-        disk.sync_all(vec![sound.clone()]).await.expect("nothing is wrong yet");
-        std::fs::write(&self.filler, vec![1; 16 << 20]).expect_err("it fills all room");
+        disk.open(&sound, OpenMode::CreateNew).await.expect("it is created");
+        let file = disk.open(&lost, OpenMode::CreateNew).await.expect("it is created");
+        disk.sync_all(vec![sound.clone()]).await.expect("no fault has occurred yet");
+        std::fs::write(&self.filler, vec![1; 16 << 20]).expect_err("the file system fills up");
         let mut bytes = disk.arena().allocate(1 << 20).expect("the arena is empty");
         bytes.as_mut_slice().fill(7);
         file.write(bytes.freeze(), Position::ZERO, WriteMode::Written).await.expect("it is cached");
         let other = || rustix::fs::syncfs(std::fs::File::open(&sound).expect("it exists"));
         other().expect_err("the write-back fails");
         std::fs::remove_file(&self.filler).expect("it exists");
-        assert!((0..5).any(|_| other().is_ok()), "the other program has taken every error");
+        assert!((0..5).any(|_| other().is_ok()), "the other program has consumed every error");
 
         let first = disk.sync_all(vec![sound.clone(), lost.clone()]).await;
         let later = disk.sync_all(vec![sound, lost]).await;
 
         first.expect_err("a file of this sync was not written");
-        assert_eq!(later.expect_err("it still is not").source.kind(), ErrorKind::Unsupported);
+        assert_eq!(
+            later.expect_err("the file is still unwritten").source.kind(),
+            ErrorKind::Unsupported
+        );
         assert_eq!(disk.failed_syncs().count(), 1);
-        file.sync().await.expect_err("the file's own sync tells which one it was");
+        file.sync().await.expect_err("the file's own sync identifies it");
     }
 }
 
 #[test]
-fn sync_of_a_file_system_reports_a_failure_that_another_program_has_seen() {
+fn file_system_sync_reports_a_failure_that_another_program_has_consumed() {
     let Some(thin) = InMemory::mount("tmpfs", "size=8m") else { return };
     // Without a journal, the failure does not make the whole file system read-only.
     let arguments = &["-q", "-F", "-b", "4096", "-O", "^has_journal"];
     let kind = FileSystem { arguments, options: "errors=continue", ..EXT4 };
-    let below = thin.0.path().to_str().expect("the target directory's name is text");
+    let below = thin.0.path().to_str().expect("the target path is UTF-8");
     let Some(mounted) = Mounted::make(kind, below) else { return };
 
     let (directory, filler) = (mounted.path().to_owned(), thin.0.path().join("filler"));
@@ -148,7 +151,7 @@ impl ShardMain for TakesOneTurn {
     }
 }
 
-/// The child's part: sends one operation through a ring that has nothing else to wake it.
+/// The child process: submits one operation to a ring that has nothing else to wake it.
 #[test]
 fn child_takes_one_turn() {
     if Child::directory().is_some() {
@@ -158,7 +161,7 @@ fn child_takes_one_turn() {
 }
 
 #[test]
-fn submission_that_the_kernel_refuses_is_repeated() {
+fn submission_that_the_kernel_refuses_is_retried() {
     let inject = "--inject=io_uring_enter:error=EAGAIN:when=1..8";
     // With `-D` the traced program is the child itself, so that it ends with the test.
     let strace = ["strace", "-D", "-f", "-o", "/dev/null", "--trace=io_uring_enter", inject];
@@ -178,7 +181,7 @@ impl ShardMain for SendsToClosedPeer {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("loopback has a port");
         let address = listener.local_addr().expect("it is bound");
         let connection = environment.transport.connect(address).await.expect("it listens");
-        drop(listener.accept().expect("it was dialled"));
+        drop(listener.accept().expect("the peer has connected"));
 
         let mut failures = 0;
         for _ in 0..100 {
@@ -186,14 +189,14 @@ impl ShardMain for SendsToClosedPeer {
             failures += u32::from(sent.is_err());
         }
 
-        let status = std::fs::read_to_string("/proc/thread-self/status").expect("/proc is there");
+        let status = std::fs::read_to_string("/proc/thread-self/status").expect("/proc is mounted");
         let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
         let pending = u64::from_str_radix(pending.expect("it is listed").trim(), 16);
         Child::say(&format!("failed: {}, signals: {pending:?}", failures > 1));
     }
 }
 
-/// The child's part: sends to a closed connection over the transport that its "directory" names.
+/// The child process: sends to a closed connection. Its directory argument selects the transport.
 #[test]
 fn child_sends_to_a_closed_peer() {
     let options = ThreadOptions::new(ARENA_BYTES);

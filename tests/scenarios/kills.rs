@@ -1,4 +1,5 @@
-//! L6, L8, for real: a process that appends is killed, and the next one finds all it had acknowledged.
+//! L6, L8 with real processes: an appending process is killed, and the next one finds every
+//! acknowledged record.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +12,7 @@ use palisade_tests::{Child, RealWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;
 
-/// The child's part: appends for ever, and says each acknowledged end.
+/// The child process: appends forever, and reports each acknowledged end offset.
 #[test]
 fn child_appends_until_it_is_killed() {
     let Some(directory) = Child::directory() else { return };
@@ -22,7 +23,7 @@ fn child_appends_until_it_is_killed() {
     loop {
         let records = workload.some();
         let append = partition.append(batch(&records), AppendOptions::default());
-        let appended = append.wait().expect("nothing is wrong");
+        let appended = append.wait().expect("no fault occurs");
         assert_eq!(appended.base_offset.0, end);
         end += records.len() as u64;
         Child::say(&end.to_string());
@@ -30,18 +31,19 @@ fn child_appends_until_it_is_killed() {
 }
 
 #[test]
-fn l6_l8_acknowledged_records_survive_the_death_of_the_process() {
+fn l6_l8_acknowledged_records_survive_a_process_kill() {
     let world = RealWorld::new(TARGET);
     let mut known = Vec::new();
-    // The first child dies right after its first acknowledgement: new file, new directory entry.
+    // The first child is killed right after its first acknowledgement, when the file and its
+    // directory entry are new.
     for acknowledgements in [1, 40, 150] {
         let child = Child::start("kills::child_appends_until_it_is_killed", world.directory());
         let mut acknowledged = 0;
         for _ in 0..acknowledgements {
-            acknowledged = child.next().parse().expect("it says an offset");
+            acknowledged = child.next().parse().expect("the child reports an offset");
         }
         for word in child.kill() {
-            // The last word may have been cut short by the kill.
+            // The kill may have truncated the last message.
             acknowledged = word.parse::<u64>().unwrap_or(0).max(acknowledged);
         }
 
@@ -49,15 +51,15 @@ fn l6_l8_acknowledged_records_survive_the_death_of_the_process() {
 
         assert!(engine.report().partitions[0].recovery.is_some());
         let partition = world.partition(&engine);
-        let log = world.run(read_log(&partition)).expect("it is readable").whole();
+        let log = world.run(read_log(&partition)).expect("the read succeeds").whole();
         assert!(log.len() as u64 >= acknowledged, "{} < {acknowledged}", log.len());
-        assert!(log.starts_with(&known), "what was served before has changed");
+        assert!(log.starts_with(&known), "previously served records have changed");
         known = log;
         drop((partition, engine));
     }
 }
 
-/// The child's part: opens a directory that was not closed, says so before and after, and waits for its end.
+/// The child process: opens an unclean directory, reports before and after, and waits to be killed.
 #[test]
 fn child_recovers_until_it_is_killed() {
     let Some(directory) = Child::directory() else { return };
@@ -69,20 +71,21 @@ fn child_recovers_until_it_is_killed() {
     }
 }
 
-/// Looks for a change of the files before a child is killed all the same: it may have come to its end already.
+/// How often to poll for a file change before killing the child anyway. Its recovery may have
+/// finished.
 const LOOKS_MAX: usize = 5_000;
 
-/// What recovery has come to, as its files show.
+/// The paths and inodes of all files, which show how far recovery has got.
 fn steps(directory: &Path) -> Vec<(PathBuf, u64)> {
     use std::os::unix::fs::MetadataExt;
     let files = palisade_tests::real::files_below(directory).into_iter();
     files.filter_map(|path| Some((path.clone(), path.metadata().ok()?.ino()))).collect()
 }
 
-/// L7 for real: recovery is killed at each change of its files in turn. Until its checkpoint is in place the next start
-/// recovers again, and nothing is lost either way.
+/// L7 with real processes: recovery is killed at each file change in turn. Until its checkpoint is
+/// in place, the next start recovers again. Nothing is lost in either case.
 #[test]
-fn l7_recovery_that_is_killed_is_done_again() {
+fn l7_killed_recovery_is_repeated() {
     let world = RealWorld::new(TARGET);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -91,7 +94,7 @@ fn l7_recovery_that_is_killed_is_done_again() {
     for record in &records {
         let append =
             partition.append(batch(std::slice::from_ref(record)), AppendOptions::default());
-        world.run(append).expect("nothing is wrong");
+        world.run(append).expect("no fault occurs");
     }
     drop(partition);
     let mut recovered = 0;
@@ -108,20 +111,20 @@ fn l7_recovery_that_is_killed_is_done_again() {
         }
         drop(child.kill());
         let files = world.files();
-        let checkpoint =
-            files.iter().find(|path| path.ends_with("checkpoint")).expect("it is there");
-        let left = believe_slots(&world.read_file(checkpoint)).expect("a slot is whole").checkpoint;
+        let checkpoint = files.iter().find(|path| path.ends_with("checkpoint")).expect("it exists");
+        let left = believe_slots(&world.read_file(checkpoint)).expect("a slot is valid").checkpoint;
 
         let engine = world.open();
 
         let recovery = &engine.report().partitions[0].recovery;
         assert_eq!(recovery.is_some(), !left.clean, "killed after {changes} changes");
         recovered += u32::from(recovery.is_some());
-        let log = world.run(read_log(&world.partition(&engine))).expect("it is readable").whole();
+        let log =
+            world.run(read_log(&world.partition(&engine))).expect("the read succeeds").whole();
         assert!(log.starts_with(&records), "{} records are left", log.len());
         let append = world.partition(&engine).append(batch(&["more".into()]), Default::default());
-        world.run(append).expect("nothing is wrong");
+        world.run(append).expect("no fault occurs");
         last = engine;
     }
-    assert!(recovered > 0, "no kill came in time");
+    assert!(recovered > 0, "no kill interrupted recovery");
 }

@@ -1,4 +1,5 @@
-//! M18, on one node: what a lease lets in just before it ends is not acknowledged after it.
+//! M18 on one node: an append admitted just before the lease expires is not acknowledged
+//! afterwards.
 
 use std::time::Duration;
 
@@ -24,10 +25,10 @@ fn renew(engine: &Engine) {
     engine.gate().applied(1, 1);
 }
 
-/// The one partition, owned by this node until its lease ends.
+/// Creates a partition that this node owns until its lease expires.
 async fn own_fail_closed(engine: &Engine) -> Partition {
     let spec = PartitionSpec { id: ID, name: name("s/0"), settings: small_segments() };
-    let partition = engine.create_partition(spec).await.expect("nothing is wrong");
+    let partition = engine.create_partition(spec).await.expect("no fault occurs");
     let member = Member { node: NodeId::STANDALONE, storage: engine.storage() };
     let descriptor = Descriptor {
         term: 1,
@@ -61,9 +62,10 @@ async fn append(partition: &Partition, options: AppendOptions) -> Result<Appende
     partition.append(batch(&["a".into()]), options).await
 }
 
-/// The shard has an append in hand, and has not come to the revocation, when the lease is renewed for its other partitions.
+/// The lease is renewed for other partitions while the shard has an append pending and has not yet
+/// processed the revocation.
 #[test]
-fn epoch_that_was_taken_back_counts_for_nothing_whatever_the_lease_says() {
+fn revoked_epoch_acknowledges_nothing_despite_a_valid_lease() {
     let world = SimulatedWorld::new(19);
     let engine = open(&world);
     world.run(async {
@@ -84,10 +86,10 @@ fn epoch_that_was_taken_back_counts_for_nothing_whatever_the_lease_says() {
     world.close(engine);
 }
 
-/// Admission may look at clocks that were read a moment ago. Here the machine is suspended right after that reading, and
-/// the lease runs out meanwhile: the append gets its offset, and no acknowledgement.
+/// Admission may use a cached clock reading. Here the machine is suspended right after that reading
+/// and the lease expires. The append gets an offset but no acknowledgement.
 #[test]
-fn m18_append_admitted_by_an_old_reading_is_not_acknowledged() {
+fn m18_append_admitted_by_a_stale_clock_reading_is_not_acknowledged() {
     let world = SimulatedWorld::new(18);
     let engine = open(&world);
     world.run(async {
@@ -95,7 +97,7 @@ fn m18_append_admitted_by_an_old_reading_is_not_acknowledged() {
         let any = AppendOptions::default();
         assert_eq!(append(&partition, any).await.expect("the lease is new").base_offset.0, 0);
 
-        // Refused, but not by the gate, which has read the clocks.
+        // This append passes the gate, which reads the clocks, and is refused afterwards.
         let elsewhere = AppendOptions { expected_offset: Some(Offset(7)), ..any };
         let refused = append(&partition, elsewhere).await;
         assert!(matches!(refused, Err(AppendError::OffsetMismatch { .. })), "{refused:?}");

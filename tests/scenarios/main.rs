@@ -1,7 +1,7 @@
-//! Faults met in the field, each with its right outcome, through the engine's public interface.
+//! Faults that occur in production, tested through the engine's public API.
 //!
-//! A file holds the scenarios of one subject; the letter and number of each name it in the list of scenarios.
-//! Where one names a crash, it runs at every operation of a simulated device, and once on real files.
+//! Each file covers one subject. Ids such as L6 refer to the scenario list in `docs/TESTING.md`. A
+//! crash scenario runs at every operation of a simulated disk, and once on real files.
 
 mod allocated;
 mod batches;
@@ -39,5 +39,5 @@ mod tails;
 mod turns;
 mod unsynced;
 
-/// Where real files go.
+/// The directory for real files.
 const TARGET: &str = env!("CARGO_TARGET_TMPDIR");

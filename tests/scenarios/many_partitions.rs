@@ -1,5 +1,5 @@
-//! L34: a start after a kill takes what the bytes since the checkpoints take, not what all bytes take. And what many
-//! partitions want at the same time is done a few at a time.
+//! L34: recovery time depends on the bytes written since the last checkpoints, not on the total
+//! size. Work that many partitions need at once runs with limited concurrency.
 
 use std::time::Duration;
 
@@ -18,16 +18,16 @@ async fn append_to(engine: &Engine, partitions: impl Iterator<Item = usize>, rec
     let mut workload = Workload::new(34);
     for index in partitions {
         let partition = engine.open_partition(&name(&format!("s/{index}"))).await;
-        let partition = partition.expect("nothing is wrong");
+        let partition = partition.expect("no fault occurs");
         for _ in 0..records {
             let records = [workload.record(RECORD_BYTES)];
             let append = partition.append(batch(&records), AppendOptions::default());
-            append.await.expect("nothing is wrong");
+            append.await.expect("no fault occurs");
         }
     }
 }
 
-/// Fills partitions and closes; then a run touches one in twenty and is killed.
+/// Fills partitions and closes the engine. The next run appends to one in twenty and is killed.
 fn start_follows_new_bytes(world: &impl World, partitions: usize) {
     let engine = world.open();
     world.run(append_to(&engine, 0..partitions, 10));
@@ -51,19 +51,19 @@ fn start_follows_new_bytes(world: &impl World, partitions: usize) {
         assert_eq!(recovery.torn_bytes, 0);
     }
     for index in touched() {
-        let partition = engine.find(&name(&format!("s/{index}"))).expect("it is there");
-        assert_eq!(world.run(read_log(&partition)).expect("it is readable").whole().len(), 12);
+        let partition = engine.find(&name(&format!("s/{index}"))).expect("it exists");
+        assert_eq!(world.run(read_log(&partition)).expect("the read succeeds").whole().len(), 12);
     }
     world.close(engine);
 }
 
 #[test]
-fn l34_start_after_a_kill_follows_the_bytes_since_the_checkpoints() {
+fn l34_recovery_scans_only_the_bytes_since_the_checkpoints() {
     start_follows_new_bytes(&SimulatedWorld::new(34), 1_000);
     start_follows_new_bytes(&RealWorld::new(TARGET), 100);
 }
 
-/// After a clean stop a device that refuses to read any segment is met by nobody.
+/// All segment reads fail here, which an open after a clean stop must not notice.
 #[test]
 fn l34_start_after_a_clean_stop_reads_no_data() {
     let world = SimulatedWorld::new(35);
@@ -87,9 +87,10 @@ fn segments(world: &SimulatedWorld) -> usize {
     world.files().iter().filter(|path| is_segment(path)).count()
 }
 
-/// All partitions come to need their next segment at once, and syncs are slow. Whoever closes meanwhile needs none.
+/// All partitions need their next segment at once, and syncs are slow. A partition that closes
+/// meanwhile needs none.
 #[test]
-fn few_next_segments_are_made_at_a_time_and_none_for_a_log_that_closes() {
+fn preallocation_is_limited_to_a_few_segments_and_skips_closing_logs() {
     const PARTITIONS: usize = 30;
     const MADE_AT_A_TIME: usize = 4;
     let world = SimulatedWorld::new(35);
@@ -105,25 +106,26 @@ fn few_next_segments_are_made_at_a_time_and_none_for_a_log_that_closes() {
     assert_eq!(segments(&world), PARTITIONS + MADE_AT_A_TIME);
     world.storage().clear_faults();
     world.close(engine);
-    // Those that had not begun to close when the first ones were done may have made one more.
+    // Partitions that had not started closing when the first allocations finished may have
+    // allocated one more.
     assert!(segments(&world) <= PARTITIONS + 2 * MADE_AT_A_TIME);
     let engine = world.open();
     for index in 0..PARTITIONS {
-        let partition = engine.find(&name(&format!("s/{index}"))).expect("it is there");
-        assert_eq!(world.run(read_log(&partition)).expect("it is readable").whole().len(), 11);
+        let partition = engine.find(&name(&format!("s/{index}"))).expect("it exists");
+        assert_eq!(world.run(read_log(&partition)).expect("the read succeeds").whole().len(), 11);
     }
     world.close(engine);
 }
 
-/// Recoveries that meet the limit wait for each other, and refuse no partition.
+/// Recoveries that hit the descriptor limit wait for each other, and no partition goes offline.
 #[test]
-fn crash_start_with_few_file_descriptors_brings_everybody_back() {
+fn recovery_with_few_file_descriptors_opens_every_partition() {
     const PARTITIONS: usize = 200;
     let world = SimulatedWorld::new(36);
     let engine = world.open();
     world.run(append_to(&engine, 0..PARTITIONS, 12));
     world.kill(engine);
-    // One for each that is recovered at the same time, and few more.
+    // One descriptor per concurrent recovery, and a few more.
     world.storage().set_open_files_max(90);
 
     let engine = world.open();

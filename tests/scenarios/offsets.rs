@@ -1,4 +1,4 @@
-//! L32: offsets beyond 2^31 and 2^32 in one segment, and positions that could pass 4 GiB.
+//! L32: offsets beyond 2^31 and 2^32 in one segment, and positions that could exceed 4 GiB.
 
 use bytes::Bytes;
 use palisade_engine::Partition;
@@ -9,11 +9,11 @@ use palisade_tests::{Neighbours, RealWorld, SimulatedWorld, Workload, World, bat
 
 use crate::TARGET;
 
-/// Lets an empty log begin at `start`, as if everything below had been trimmed.
+/// Makes an empty log begin at `start`, as if everything below had been trimmed.
 fn begin_at(world: &impl World, start: u64) {
     let files = world.files();
     let path = files.iter().find(|path| path.ends_with("checkpoint")).expect("one partition");
-    let mut checkpoint = believe_slots(&world.read_file(path)).expect("a whole slot").checkpoint;
+    let mut checkpoint = believe_slots(&world.read_file(path)).expect("a slot is valid").checkpoint;
     assert!(checkpoint.active.is_none() && checkpoint.closed.is_empty());
     checkpoint.sequence += 1;
     checkpoint.log_start = Offset(start);
@@ -42,11 +42,11 @@ fn look_ups_are_exact(world: &impl World, start: u64, is_crowded: bool) {
         for round in 0..40 {
             let more: Vec<_> = (0..3).map(|_| workload.record(2_000)).collect();
             let append = partition.append(batch(&more), AppendOptions::default());
-            let appended = append.await.expect("nothing is wrong");
+            let appended = append.await.expect("no fault occurs");
             assert_eq!(appended.base_offset.0, start + records.len() as u64);
             records.extend(more);
             if round == 20 {
-                partition.roll().await.expect("nothing is wrong");
+                partition.roll().await.expect("no fault occurs");
             }
         }
     };
@@ -58,7 +58,7 @@ fn look_ups_are_exact(world: &impl World, start: u64, is_crowded: bool) {
     assert_eq!(engine.metrics().shards[0].journal_frames > 0, is_crowded);
     world.run(assert_exact(&partition, start, &records));
     world.kill(engine);
-    // Once from what recovery found, once from what a clean close left.
+    // Once after recovery, and once after a clean close.
     for _ in 0..2 {
         let engine = world.open();
         world.run(assert_exact(&world.partition(&engine), start, &records));
@@ -67,19 +67,19 @@ fn look_ups_are_exact(world: &impl World, start: u64, is_crowded: bool) {
 }
 
 async fn assert_exact(partition: &Partition, start: u64, records: &[Bytes]) {
-    let log = read_log(partition).await.expect("it is readable");
+    let log = read_log(partition).await.expect("the read succeeds");
     assert_eq!(log.log_start, start);
     assert!(log.records().into_values().eq(records.iter().cloned()));
     for (offset, record) in (start..).zip(records) {
         let answer = partition.read(Read { bytes_max: 1, ..Read::from(Offset(offset)) }).await;
-        let answer = answer.expect("it is readable");
+        let answer = answer.expect("the read succeeds");
         let found = answer.batches[0].record_bytes(Offset(offset));
         assert_eq!(found.as_ref(), Some(record), "at {offset}");
     }
 }
 
 #[test]
-fn l32_look_ups_around_powers_of_two_are_exact() {
+fn l32_lookups_around_powers_of_two_are_exact() {
     for is_crowded in [false, true] {
         for start in [(1 << 31) - 50, (1 << 32) - 50, (1 << 40) + 7, u64::MAX - 1_000] {
             look_ups_are_exact(&SimulatedWorld::new(32), start, is_crowded);
@@ -88,7 +88,7 @@ fn l32_look_ups_around_powers_of_two_are_exact() {
     }
 }
 
-/// A file never gets long enough for a position that does not fit 32 bits.
+/// A file never grows large enough for a position to overflow 32 bits.
 #[test]
 fn l32_segments_are_bounded_to_4_gib() {
     let wanted = PartitionSettings {
@@ -103,7 +103,7 @@ fn l32_segments_are_bounded_to_4_gib() {
     assert!(settings.first_segment_bytes <= settings.segment_bytes);
 }
 
-/// The number space of offsets ends: a batch that would pass it is refused, and the log stays as it is.
+/// A batch that would overflow the offset range is refused, and the log is unchanged.
 #[test]
 fn l32_append_past_the_last_offset_is_refused() {
     let world = SimulatedWorld::new(33);

@@ -1,5 +1,5 @@
-//! L6, for what checkpoints say: what an open has believed and shown is still true after a power cut, and after all that a
-//! killed process had under way.
+//! L6 for checkpoints: the state that an open has exposed survives a power cut, and the late writes
+//! of a killed process.
 
 use futures_util::future::join_all;
 use palisade_engine::Engine;
@@ -12,27 +12,27 @@ use palisade_tests::{SimulatedWorld, World, batch};
 
 const BATCHES: usize = 3;
 
-/// From some number on all partitions are made durable together.
+/// Above some number of partitions, the open syncs them all together.
 const FEW: usize = 3;
 const MANY: usize = 70;
 
 async fn partitions(engine: &Engine, count: usize) -> Vec<Partition> {
     let names: Vec<_> = (0..count).map(|index| name(&format!("s/{index}"))).collect();
     let opened = join_all(names.iter().map(|name| engine.open_partition(name))).await;
-    opened.into_iter().map(|partition| partition.expect("nothing is wrong")).collect()
+    opened.into_iter().map(|partition| partition.expect("no fault occurs")).collect()
 }
 
 async fn fill(engine: &Engine, count: usize) {
     for partition in partitions(engine, count).await {
         for _ in 0..BATCHES {
             let append = partition.append(batch(&["a".into()]), AppendOptions::default());
-            append.await.expect("nothing is wrong");
+            append.await.expect("no fault occurs");
         }
     }
 }
 
-/// What a process left that was killed while it trimmed closed logs. The same twice for the same operation; `None` when it
-/// was done before that.
+/// Returns a machine whose process was killed at `operation` while it trimmed cleanly closed logs.
+/// The result is deterministic. It is `None` if the trims finished first.
 fn killed_while_trimming(count: usize, operation: u64) -> Option<SimulatedWorld> {
     let world = SimulatedWorld::new(operation);
     let engine = world.open();
@@ -43,7 +43,7 @@ fn killed_while_trimming(count: usize, operation: u64) -> Option<SimulatedWorld>
     crash_in(&world, operation);
     let is_killed = world.run_to_crash(async {
         for trimmed in join_all(logs.iter().map(|log| log.trim(Offset(1)))).await {
-            trimmed.expect("nothing is wrong");
+            trimmed.expect("no fault occurs");
         }
     });
     world.crash(Crash::Kill);
@@ -51,7 +51,7 @@ fn killed_while_trimming(count: usize, operation: u64) -> Option<SimulatedWorld>
     is_killed.then_some(world)
 }
 
-/// Opens the engine, and cuts the power right after it has shown where the logs start.
+/// Opens the engine, reads the log starts, and cuts the power immediately.
 fn open_and_lose_power(world: &SimulatedWorld, count: usize) -> Vec<Offset> {
     let engine = world.open();
     let partitions = world.run(partitions(&engine, count));
@@ -62,37 +62,37 @@ fn open_and_lose_power(world: &SimulatedWorld, count: usize) -> Vec<Offset> {
     starts
 }
 
-/// Checks that what an open has shown survives a power cut. Returns how many trims would not have, had the open made nothing
-/// durable; `None` when nobody was killed.
+/// Checks that the log starts exposed by an open survive a power cut. Returns how many trims would
+/// have been lost if the open had synced nothing, or `None` if the kill came too late.
 fn trims_at_stake(count: usize, operation: u64) -> Option<usize> {
     let _name = RunName::new(format!("{count} partitions, killed at operation {operation}"));
     let world = killed_while_trimming(count, operation)?;
     let shown = open_and_lose_power(&world, count);
-    assert_eq!(open_and_lose_power(&world, count), shown, "a trim that was shown is forgotten");
+    assert_eq!(open_and_lose_power(&world, count), shown, "a visible trim was lost");
 
-    let twin = killed_while_trimming(count, operation).expect("the same again");
+    let twin = killed_while_trimming(count, operation).expect("the run is deterministic");
     twin.crash(Crash::LoseUnsynced);
     let kept = open_and_lose_power(&twin, count);
     Some(shown.iter().zip(&kept).filter(|(shown, kept)| shown != kept).count())
 }
 
 #[test]
-fn l6_what_an_open_has_shown_of_few_partitions_survives_a_power_cut() {
+fn l6_state_exposed_by_opening_few_partitions_survives_a_power_cut() {
     let at_stake: usize = (1..).map_while(|operation| trims_at_stake(FEW, operation)).sum();
     assert!(at_stake > 0, "every trim was durable before the open");
 }
 
 #[test]
-fn l6_what_an_open_has_shown_of_many_partitions_survives_a_power_cut() {
+fn l6_state_exposed_by_opening_many_partitions_survives_a_power_cut() {
     let operations = (50..).step_by(50);
     let at_stake: usize = operations.map_while(|operation| trims_at_stake(MANY, operation)).sum();
     assert!(at_stake > 0, "every trim was durable before the open");
 }
 
-/// A process is killed while it cuts logs for the second time, and the device may carry out what it was given while the next
-/// process serves. That one changes nothing itself.
+/// A process is killed during its second truncation, and its writes may land while the next process
+/// serves. The next process makes no changes of its own.
 #[test]
-fn l6_what_an_open_has_shown_survives_late_writes_of_a_killed_process() {
+fn l6_state_exposed_by_an_open_survives_late_writes_of_a_killed_process() {
     for operation in 1.. {
         let _name = RunName::new(format!("killed at operation {operation}"));
         let world = SimulatedWorld::new(operation);
@@ -103,7 +103,7 @@ fn l6_what_an_open_has_shown_survives_late_writes_of_a_killed_process() {
         let logs = world.run(partitions(&engine, FEW));
         let cut_all = async |to| {
             for cut in join_all(logs.iter().map(|log| log.truncate(to))).await {
-                cut.expect("nothing is wrong");
+                cut.expect("no fault occurs");
             }
         };
         world.run(cut_all(Offset(2)));
@@ -121,7 +121,7 @@ fn l6_what_an_open_has_shown_survives_late_writes_of_a_killed_process() {
         };
         let shown = ends();
 
-        assert_eq!(ends(), shown, "a cut came true after its records had been shown");
+        assert_eq!(ends(), shown, "a truncation took effect after its records were visible");
         if !is_killed {
             break;
         }

@@ -1,7 +1,8 @@
-//! What a machine lacks is found at open, named with what to do, and worked around where that is asked for.
+//! An open detects missing system features, reports them with advice, and falls back if the
+//! configuration allows it.
 //!
-//! Each part that forbids something runs in a child process of its own. Where the machine cannot be made to lack a
-//! thing, the test says so and ends.
+//! Each test that disables a feature runs in its own child process. If the feature cannot be
+//! disabled on this machine, the test is reported as skipped.
 
 use palisade_engine::engine::{Engine, IoChoice, OpenError};
 use palisade_engine::io::probe::{Finding, probe};
@@ -13,8 +14,9 @@ use palisade_tests::{Child, RealWorld, batch, read_log, skipped};
 
 use crate::TARGET;
 
-/// Becomes a command for which `io_uring_setup` answers the given error: no_new_privs, then a seccomp filter of four
-/// instructions. Source: seccomp(2); the numbers are those of x86-64.
+/// Execs a command for which `io_uring_setup` fails with the given errno. It sets no_new_privs,
+/// then installs a seccomp filter of four instructions. Source: seccomp(2); the syscall numbers are
+/// for x86-64.
 const WITHOUT_RING: &str = r"
     my ($errno, @command) = @ARGV;
     my @filter = ([0x20, 0, 0, 0], [0x15, 0, 1, 425], [6, 0, 0, 0x50000 | $errno], [6, 0, 0, 0x7fff0000]);
@@ -36,9 +38,9 @@ fn has(command: &str) -> bool {
     found
 }
 
-/// The child's part: opens once with the ring and once with whatever there is, and uses that.
+/// The child process: opens once with io_uring required, then with automatic choice, and appends.
 #[test]
-fn child_opens_in_both_ways() {
+fn child_opens_with_ring_and_auto() {
     let Some(directory) = Child::directory() else { return };
     let open = |io| {
         let mut config = RealWorld::config(&directory);
@@ -53,26 +55,26 @@ fn child_opens_in_both_ways() {
         Err(OpenError::ProbeFailed { missing }) => Child::say(&missing.join("; ")),
         Err(error) => panic!("{error}"),
     }
-    let engine = open(IoChoice::Auto).expect("there is always a way");
-    let partition = run_real(engine.open_partition(&name("s/0"))).expect("it opens");
+    let engine = open(IoChoice::Auto).expect("blocking I/O is always available");
+    let partition = run_real(engine.open_partition(&name("s/0"))).expect("the open succeeds");
     let append = partition.append(batch(&["kept".into()]), AppendOptions::default());
-    run_real(append).expect("nothing is wrong");
-    let log = run_real(read_log(&partition)).expect("it is readable");
+    run_real(append).expect("no fault occurs");
+    let log = run_real(read_log(&partition)).expect("the read succeeds");
     let is_ring = engine.report().is_ring;
     Child::say(&format!("{} records, ring: {is_ring}", log.whole().len()));
     run_real(engine.close()).expect("it closes");
 }
 
-/// What the child says of the ring, and of its records, under a wrapper.
+/// Runs the child under a wrapper, and returns its messages about the ring and the records.
 fn said_under(wrapper: &[&str]) -> (String, String) {
     let scratch = tempfile::tempdir_in(TARGET).expect("the target directory takes files");
     let directory = scratch.path().join("data");
-    let child = Child::start_under(wrapper, "probe::child_opens_in_both_ways", &directory);
+    let child = Child::start_under(wrapper, "probe::child_opens_with_ring_and_auto", &directory);
     (child.next(), child.next())
 }
 
 #[test]
-fn ring_that_is_forbidden_is_named_and_replaced_by_blocking_calls() {
+fn forbidden_ring_is_reported_and_replaced_by_blocking_calls() {
     if !cfg!(target_arch = "x86_64") || !has("perl") {
         skipped("io_uring_setup cannot be forbidden here");
         return;
@@ -86,15 +88,15 @@ fn ring_that_is_forbidden_is_named_and_replaced_by_blocking_calls() {
     }
 }
 
-/// Where memory may not be locked the buffers stay unregistered; the ring serves all the same.
+/// If memory cannot be locked, the buffers stay unregistered and the ring still works.
 #[test]
-fn little_locked_memory_is_reported_and_the_ring_still_serves() {
+fn low_memlock_limit_is_reported_and_the_ring_still_works() {
     if !has("prlimit") || !has("setpriv") {
         return;
     }
     let limited = ["prlimit", "--memlock=65536:65536", "setpriv", "--bounding-set=-ipc_lock"];
     let scratch = tempfile::tempdir_in(TARGET).expect("the target directory takes files");
-    let child = Child::start_under(&limited, "probe::child_names_what_is_missing", scratch.path());
+    let child = Child::start_under(&limited, "probe::child_reports_probe_findings", scratch.path());
     let findings = child.next();
     let (ring, used) = said_under(&limited);
 
@@ -106,16 +108,16 @@ fn little_locked_memory_is_reported_and_the_ring_still_serves() {
     assert_eq!(used, "1 records, ring: true");
 }
 
-/// The child's part: says what the probe finds.
+/// The child process: reports the probe's findings.
 #[test]
-fn child_names_what_is_missing() {
+fn child_reports_probe_findings() {
     let Some(directory) = Child::directory() else { return };
     let findings = probe(&directory, 64 << 20);
     let findings: Vec<_> = findings.iter().map(ToString::to_string).collect();
     Child::say(&findings.join("; "));
 }
 
-/// What the probe finds in a file system, and how an engine opens there that wants the ring.
+/// Probes a file system, and tries to open an engine on it that requires io_uring.
 fn found_on(kind: FileSystem) -> Option<(Vec<Finding>, Result<Engine, OpenError>, Mounted)> {
     let mounted = Mounted::make(kind, TARGET)?;
     let findings = probe(mounted.path(), 0);
@@ -124,7 +126,7 @@ fn found_on(kind: FileSystem) -> Option<(Vec<Finding>, Result<Engine, OpenError>
     Some((findings, Engine::open(config), mounted))
 }
 
-/// ext4 that journals data has no `O_DIRECT` to speak of: slower, not wrong.
+/// With `data=journal`, ext4 does not really support `O_DIRECT`. That is slower but still correct.
 #[test]
 fn file_system_without_direct_io_is_reported_and_still_serves() {
     let journaling = FileSystem { options: "data=journal", ..EXT4 };
@@ -134,9 +136,10 @@ fn file_system_without_direct_io_is_reported_and_still_serves() {
     assert!(findings.iter().any(is_refused), "{findings:?}");
     match opened {
         Ok(engine) => {
-            let partition = run_real(engine.open_partition(&name("s/0"))).expect("it opens");
+            let partition =
+                run_real(engine.open_partition(&name("s/0"))).expect("the open succeeds");
             let append = partition.append(batch(&["kept".into()]), AppendOptions::default());
-            run_real(append).expect("nothing is wrong");
+            run_real(append).expect("no fault occurs");
             run_real(engine.close()).expect("it closes");
         }
         Err(OpenError::ProbeFailed { missing }) => eprintln!("no io_uring here: {missing:?}"),
@@ -146,7 +149,7 @@ fn file_system_without_direct_io_is_reported_and_still_serves() {
 }
 
 #[test]
-fn device_with_blocks_longer_than_the_logs_is_refused() {
+fn device_with_sectors_larger_than_a_log_block_is_refused() {
     let long = FileSystem {
         arguments: &["-q", "-f", "-b", "size=8192", "-s", "size=8192"],
         sector_bytes: 8192,

@@ -1,4 +1,5 @@
-//! L19, L20 for callers: a batch sent again is in the log once and gets the first answer, whatever came between.
+//! L19, L20 for producers: a retried batch is appended once and gets the original response,
+//! whatever happened in between.
 
 use futures_util::future::join_all;
 use palisade_engine::engine::Partition;
@@ -22,9 +23,9 @@ async fn send(log: &Partition, epoch: u32, sequence: u64) -> Result<Appended, Ap
     log.append(record(sequence), options(epoch, sequence)).await
 }
 
-/// Each sequence lies at the offset of the same number.
+/// Checks that each sequence number is at the offset of the same number.
 async fn assert_each_once(log: &Partition, count: u64) {
-    let found = read_log(log).await.expect("it is readable").whole();
+    let found = read_log(log).await.expect("the read succeeds").whole();
     let expected: Vec<_> = (0..count).map(|sequence| sequence.to_le_bytes().to_vec()).collect();
     assert_eq!(found, expected);
 }
@@ -32,13 +33,14 @@ async fn assert_each_once(log: &Partition, count: u64) {
 fn sent_again(world: &impl World) {
     let engine = world.open();
     let log = world.partition(&engine);
-    // Two tries of each before the log has even started: they wait, and none is appended twice.
+    // Send each batch twice before the log has started. The attempts wait, and none is appended
+    // twice.
     let first = world.run(async {
         let tries = (0..4u64).flat_map(|sequence| [sequence, sequence]);
         let tries = tries.map(|sequence| log.append(record(sequence), options(1, sequence)));
         let answers = join_all(tries.collect::<Vec<_>>()).await;
         let answers: Vec<_> =
-            answers.into_iter().map(|answer| answer.expect("nothing is wrong")).collect();
+            answers.into_iter().map(|answer| answer.expect("no fault occurs")).collect();
         for pair in answers.chunks(2) {
             assert_eq!(pair[0], pair[1]);
         }
@@ -52,7 +54,7 @@ fn sent_again(world: &impl World) {
     let log = world.partition(&engine);
     world.run(async {
         assert_eq!(send(&log, 1, 3).await.expect("it was appended"), first);
-        assert_eq!(send(&log, 1, 4).await.expect("it is due").base_offset, Offset(4));
+        assert_eq!(send(&log, 1, 4).await.expect("it is in sequence").base_offset, Offset(4));
     });
     world.kill(engine);
     let engine = world.open();
@@ -60,7 +62,7 @@ fn sent_again(world: &impl World) {
     world.run(async {
         assert_eq!(send(&log, 1, 3).await.expect("it was appended"), first);
         assert_eq!(send(&log, 1, 4).await.expect("it was appended").base_offset, Offset(4));
-        // The batch itself is gone; that it was there is not forgotten.
+        // The producer table remembers the batch after it has been trimmed.
         log.roll().await.expect("it rolls");
         log.trim(Offset(5)).await.expect("it is trimmed");
         assert_eq!(send(&log, 1, 3).await.expect("it was appended"), first);
@@ -70,13 +72,13 @@ fn sent_again(world: &impl World) {
 }
 
 #[test]
-fn l20_batch_sent_again_gets_the_first_answer_in_flight_and_after_any_restart() {
+fn l20_retried_batch_gets_the_original_response_in_flight_and_after_any_restart() {
     sent_again(&SimulatedWorld::new(81));
     sent_again(&RealWorld::new(TARGET));
 }
 
 #[test]
-fn batch_out_of_its_turn_is_refused_with_what_is_due_and_leaves_the_log_unchanged() {
+fn out_of_order_batch_is_refused_with_the_expected_sequence_and_changes_nothing() {
     let world = SimulatedWorld::new(82);
     let engine = world.open();
     let log = world.partition(&engine);
@@ -84,7 +86,7 @@ fn batch_out_of_its_turn_is_refused_with_what_is_due_and_leaves_the_log_unchange
         let unknown = send(&log, 1, 7).await;
         assert!(matches!(unknown, Err(AppendError::OutOfOrder { expected: 0, got: 7 })));
         for sequence in 0..7 {
-            send(&log, 1, sequence).await.expect("it is due");
+            send(&log, 1, sequence).await.expect("it is in sequence");
         }
         let gap = send(&log, 1, 9).await;
         assert!(matches!(gap, Err(AppendError::OutOfOrder { expected: 7, got: 9 })), "{gap:?}");
@@ -97,8 +99,8 @@ fn batch_out_of_its_turn_is_refused_with_what_is_due_and_leaves_the_log_unchange
         let fenced = send(&log, 0, 7).await;
         assert!(matches!(fenced, Err(AppendError::ProducerFenced { epoch: 1 })), "{fenced:?}");
         assert_each_once(&log, 7).await;
-        // A new run begins at 0, and the old one is over.
-        assert_eq!(send(&log, 2, 0).await.expect("a new run").base_offset, Offset(7));
+        // A new producer epoch starts at sequence 0 and fences the old one.
+        assert_eq!(send(&log, 2, 0).await.expect("a new producer epoch").base_offset, Offset(7));
         let fenced = send(&log, 1, 7).await;
         assert!(matches!(fenced, Err(AppendError::ProducerFenced { epoch: 2 })), "{fenced:?}");
         assert_eq!(log.watermarks().log_end, Offset(8));
@@ -107,30 +109,31 @@ fn batch_out_of_its_turn_is_refused_with_what_is_due_and_leaves_the_log_unchange
 }
 
 #[test]
-fn cut_forgets_what_it_cut_off_and_nothing_before() {
+fn truncation_forgets_only_the_truncated_sequences() {
     let world = SimulatedWorld::new(83);
     let engine = world.open();
     let log = world.partition(&engine);
     world.run(async {
         for sequence in 0..4 {
-            send(&log, 1, sequence).await.expect("it is due");
+            send(&log, 1, sequence).await.expect("it is in sequence");
         }
-        log.truncate(Offset(2)).await.expect("it is cut");
+        log.truncate(Offset(2)).await.expect("truncation succeeds");
         assert_eq!(send(&log, 1, 1).await.expect("it was appended").base_offset, Offset(1));
-        assert_eq!(send(&log, 1, 2).await.expect("it is due again").base_offset, Offset(2));
+        assert_eq!(send(&log, 1, 2).await.expect("it is in sequence again").base_offset, Offset(2));
         assert_each_once(&log, 3).await;
     });
     world.close(engine);
 }
 
-/// The append that was already done meets its own condition, however the log has grown since.
+/// The retry of an appended batch passes its offset condition, even if the log has grown since.
 #[test]
-fn repeated_conditional_append_gets_the_first_answer() {
+fn retried_conditional_append_gets_the_original_response() {
     let world = SimulatedWorld::new(84);
     let engine = world.open();
     let log = world.partition(&engine);
     world.run(async {
-        // All wait for the log to start: one of each pair of strangers meets its condition.
+        // All four wait for the log to start. One of each pair of anonymous appends meets its
+        // condition.
         let strangers = [0, 0, 1, 1].map(|at| {
             let expected_offset = Some(Offset(at));
             log.append(record(at), AppendOptions { expected_offset, ..AppendOptions::default() })
@@ -141,7 +144,7 @@ fn repeated_conditional_append_gets_the_first_answer() {
 
         let first = AppendOptions { expected_offset: Some(Offset(2)), ..options(1, 0) };
         let answer = log.append(record(2), first).await.expect("the condition holds");
-        send(&log, 1, 1).await.expect("it is due");
+        send(&log, 1, 1).await.expect("it is in sequence");
         let again = log.append(record(2), first).await.expect("it was appended");
         assert_eq!(again, answer);
         let other =
@@ -157,16 +160,18 @@ async fn first_of(log: &Partition, id: u64, is_first_try: bool) -> Result<Append
     log.append(record(id), options).await
 }
 
-/// More producers than the table has room for: which batches those had sent that it has forgotten only they know.
+/// There are more producers than the table holds. Only an evicted producer knows whether it has
+/// sent a batch before.
 #[test]
-fn first_batch_of_a_forgotten_producer_is_refused_and_not_appended_twice() {
+fn first_batch_of_an_evicted_producer_is_refused_and_not_appended_twice() {
     let world = SimulatedWorld::new(86);
-    let open = || world.open_as(|config| config.limits.producers_max = 2).expect("it opens");
+    let open =
+        || world.open_as(|config| config.limits.producers_max = 2).expect("the open succeeds");
     let engine = open();
     let log = world.partition(&engine);
     world.run(async {
         for id in 1..=3 {
-            first_of(&log, id, true).await.expect("nobody has sent it before");
+            first_of(&log, id, true).await.expect("it is the first attempt");
         }
     });
     drop(log);
@@ -183,15 +188,15 @@ fn first_batch_of_a_forgotten_producer_is_refused_and_not_appended_twice() {
     world.close(engine);
 }
 
-/// An answer for a batch sent again says no more than is true: with every crash of the device between the first
-/// try and the answer of the second, what was answered is there afterwards.
+/// A retry is not acknowledged before the original is durable. After a crash at any point between
+/// the first attempt and the retry's response, an acknowledged batch is present.
 #[test]
-fn second_try_is_answered_no_earlier_than_the_first() {
+fn retry_is_acknowledged_no_earlier_than_the_original() {
     for crash_at in 0..40 {
         let world = SimulatedWorld::new(85);
         let engine = world.open();
         let log = world.partition(&engine);
-        world.run(send(&log, 1, 0)).expect("nothing is wrong");
+        world.run(send(&log, 1, 0)).expect("no fault occurs");
         let storage = world.storage();
         storage.crash_at(storage.operations() + crash_at);
         let answered = std::cell::Cell::new(false);
@@ -210,8 +215,8 @@ fn second_try_is_answered_no_earlier_than_the_first() {
         world.run(async {
             let end = log.watermarks().log_end;
             assert!(!answered.get() || end == Offset(2), "crash {crash_at}: {end}");
-            // Whichever way it went, the third try brings it to where it belongs.
-            assert_eq!(send(&log, 1, 1).await.expect("it is due").base_offset, Offset(1));
+            // In either case, a third attempt leaves the batch at the right offset.
+            assert_eq!(send(&log, 1, 1).await.expect("it is in sequence").base_offset, Offset(1));
             assert_each_once(&log, 2).await;
         });
         world.close(engine);

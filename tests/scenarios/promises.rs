@@ -1,22 +1,22 @@
-//! What a log promised, kept beside it: the part of every crash scenario that is the same.
+//! Tracks which appends a log must keep. All crash scenarios share this check.
 
 use bytes::Bytes;
 use palisade_engine::engine::Partition;
 use palisade_engine::partition::{AppendError, AppendOptions};
 use palisade_tests::{ReadLog, Workload, batch};
 
-/// The appends of a partition in the order of calls, and what has been said about them.
+/// The appends of a partition in call order, and how many records are guaranteed.
 ///
-/// The log must hold a prefix of them, in whole batches, that reaches at least as far as anything promised.
+/// The log must hold a prefix of them, in whole batches, that includes every guaranteed record.
 #[derive(Debug, Default)]
 pub(crate) struct Promises {
     asked: Vec<Vec<Bytes>>,
-    /// Records that were acknowledged as durable or served to a reader.
+    /// The number of records that were acknowledged as durable or served to a reader.
     promised: u64,
 }
 
 impl Promises {
-    /// Appends batches one after the other, each once the one before is acknowledged.
+    /// Appends batches sequentially, each after the previous one is acknowledged.
     pub(crate) async fn append(
         &mut self,
         partition: &Partition,
@@ -24,12 +24,12 @@ impl Promises {
         batches: usize,
     ) {
         for _ in 0..batches {
-            self.append_at_once(partition, vec![workload.some()]).await.expect("nothing is wrong");
+            self.append_at_once(partition, vec![workload.some()]).await.expect("no fault occurs");
         }
     }
 
-    /// Appends batches without waiting between them. Returns the first that is not acknowledged; after an error of the
-    /// device none behind it may be either (SCENARIOS L22).
+    /// Appends batches without waiting between them, and returns the first error. After a device
+    /// error, no later batch may be acknowledged (L22 in `docs/TESTING.md`).
     pub(crate) async fn append_at_once(
         &mut self,
         partition: &Partition,
@@ -49,9 +49,9 @@ impl Promises {
                     self.promised = expected;
                 }
                 (Ok(appended), Some(AppendError::Unknown { .. } | AppendError::Stopped { .. })) => {
-                    panic!("{appended:?} was acknowledged behind {refused:?}")
+                    panic!("{appended:?} was acknowledged after {refused:?}")
                 }
-                // A limit that answered `Busy` may have been free again.
+                // After `Busy`, a later batch may succeed.
                 (Ok(_), Some(_)) => {}
                 (Err(error), _) => {
                     refused.get_or_insert(error);
@@ -61,24 +61,24 @@ impl Promises {
         refused.map_or(Ok(()), Err)
     }
 
-    /// Checks a log, and takes it over: what was read stays readable.
+    /// Checks a log. All records in it are guaranteed from now on, because they were read.
     pub(crate) fn check(&mut self, log: &ReadLog) {
         let found = log.whole();
         let end = found.len() as u64;
-        assert!(end >= self.promised, "{} records were promised, {end} are left", self.promised);
+        assert!(end >= self.promised, "{} records were guaranteed, {end} are left", self.promised);
         let mut asked = self.asked.iter();
         let mut known = Vec::new();
         while (known.len() as u64) < end {
             let batch = asked.next();
             known.extend_from_slice(batch.expect("the log holds more than was ever appended"));
         }
-        assert!(known == found, "the log holds other records than were appended, or half a batch");
+        assert!(known == found, "the log holds wrong records or a partial batch");
         let kept = self.asked.len() - asked.count();
         self.asked.truncate(kept);
         self.promised = end;
     }
 
-    /// Where the log ends if everything asked for is in it.
+    /// The log end if every submitted batch is in the log.
     pub(crate) fn asked_end(&self) -> u64 {
         self.asked.iter().map(|records| records.len() as u64).sum()
     }

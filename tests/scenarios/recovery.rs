@@ -1,4 +1,5 @@
-//! L6, L7, L8: what recovery serves stays, recovery may crash itself, and new files are there for good.
+//! L6, L7, L8: records served after recovery are never lost, recovery itself may crash, and new
+//! files are durable.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,21 +18,22 @@ use palisade_tests::{
 
 use crate::promises::Promises;
 
-/// Appends, in bursts and one by one, over several rolls, until it is done or the device stands still.
+/// Appends in bursts and singly, across several rolls, until it finishes or the disk freezes.
 async fn appends(world: &SimulatedWorld, promises: &mut Promises, workload: &mut Workload) {
     let engine = world.run_open().await;
     let partition = engine.open_partition(&palisade_tests::world::name("s/0")).await;
-    let partition = partition.expect("nothing is wrong");
+    let partition = partition.expect("no fault occurs");
     for round in 0..6 {
         let burst: Vec<_> = (0..=round % 3).map(|_| vec![workload.record(9_000)]).collect();
-        promises.append_at_once(&partition, burst).await.expect("nothing is wrong");
+        promises.append_at_once(&partition, burst).await.expect("no fault occurs");
     }
-    partition.roll().await.expect("nothing is wrong");
+    partition.roll().await.expect("no fault occurs");
     promises.append(&partition, workload, 3).await;
-    engine.close().await.expect("nothing is wrong");
+    engine.close().await.expect("no fault occurs");
 }
 
-/// Crashes a machine that appends at an operation. Returns what it had promised, or `None` if it got to the end.
+/// Crashes an appending machine at `operation`. Returns the guaranteed appends, or `None` if the
+/// workload finished first.
 fn crashed(world: &SimulatedWorld, operation: u64, crash: Crash) -> Option<Promises> {
     let mut promises = Promises::default();
     let mut workload = Workload::new(operation);
@@ -46,16 +48,16 @@ fn crashed(world: &SimulatedWorld, operation: u64, crash: Crash) -> Option<Promi
 fn check(world: &SimulatedWorld, promises: &mut Promises) {
     let engine = world.open();
     if let Some(partition) = engine.find(&palisade_tests::world::name("s/0")) {
-        promises.check(&world.run(read_log(&partition)).expect("it is readable"));
+        promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
     } else {
         promises.check(&palisade_tests::ReadLog::default());
     }
     drop(engine);
 }
 
-/// L6 and L8: what was acknowledged or served once is there after every further loss of power.
+/// L6 and L8: a record that was acknowledged or served survives every later power loss.
 #[test]
-fn l6_l8_what_was_acknowledged_or_served_survives_a_crash_at_every_operation() {
+fn l6_l8_acknowledged_or_served_records_survive_a_crash_at_every_operation() {
     crash_everywhere(|world, operation, crash| {
         let Some(mut promises) = crashed(world, operation, crash) else { return false };
 
@@ -64,7 +66,7 @@ fn l6_l8_what_was_acknowledged_or_served_survives_a_crash_at_every_operation() {
         check(world, &mut promises);
         world.crash(Crash::Mixed);
         check(world, &mut promises);
-        // And it goes on from there.
+        // The log accepts appends again.
         let engine = world.open();
         let partition = world.partition(&engine);
         world.run(promises.append(&partition, &mut Workload::new(9), 2));
@@ -79,18 +81,20 @@ fn checkpoint_path(world: &SimulatedWorld) -> PathBuf {
     world.files().into_iter().find(checkpoints).expect("there is a partition")
 }
 
-/// The checkpoint that will be believed.
+/// The checkpoint that the next open will load.
 fn checkpoint(world: &SimulatedWorld) -> Checkpoint {
     let slots = world.read_file(&checkpoint_path(world));
-    believe_slots(&slots).expect("a slot is whole").checkpoint
+    believe_slots(&slots).expect("a slot is valid").checkpoint
 }
 
-/// L7: recovery is crashed at each of its operations; until its one checkpoint is written the log stays unclean.
+/// L7: recovery crashes at each of its operations. The log stays unclean until recovery has written
+/// its single checkpoint.
 #[test]
 fn l7_crash_during_recovery_leaves_the_log_unclean() {
     for first in [40, 50, 60] {
         crash_everywhere(|world, operation, crash| {
-            let mut promises = crashed(world, first, Crash::Mixed).expect("it is not done by then");
+            let mut promises =
+                crashed(world, first, Crash::Mixed).expect("the workload is still running");
             let before = checkpoint(world);
             assert!(!before.clean);
             crash_in(world, operation);
@@ -99,7 +103,8 @@ fn l7_crash_during_recovery_leaves_the_log_unclean() {
                 return false;
             }
             world.crash(crash);
-            // A write of the killed process may land late: only then does the checkpoint stand still.
+            // A write of the killed process may land late. Only after that is the checkpoint
+            // stable.
             world.runtime().run_for(Duration::from_secs(1));
             let after = checkpoint(world);
 
@@ -118,10 +123,10 @@ fn l7_crash_during_recovery_leaves_the_log_unclean() {
     }
 }
 
-/// What shows that the last group of a full segment was durable may lie in the next one, behind groups that are gone, too:
-/// recovery looks there before it takes the group's place for the end of the log.
+/// The proof that a full segment's last group was durable may be in the next segment, after other
+/// lost groups. Recovery must look there before it ends the log at the lost group.
 #[test]
-fn group_lost_before_a_roll_is_reported_though_the_next_segment_begins_with_a_loss_too() {
+fn group_lost_before_a_roll_is_reported_even_if_the_next_segment_starts_with_a_loss() {
     const RECORD_BYTES: usize = 70_000;
     const PEEKED_BYTES: u64 = 128 << 10;
     let world = SimulatedWorld::new(77);
@@ -136,13 +141,13 @@ fn group_lost_before_a_roll_is_reported_though_the_next_segment_begins_with_a_lo
         for _ in 0..count {
             let records = [workload.record(RECORD_BYTES)];
             let append = partition.append(batch(&records), AppendOptions::default());
-            world.run(append).expect("nothing is wrong");
+            world.run(append).expect("no fault occurs");
         }
     };
     append(6);
-    // The next segment is made meanwhile, and no checkpoint after that one reaches the device.
+    // Let the next segment be preallocated. No later checkpoint reaches the device.
     world.runtime().run_for(Duration::from_secs(5));
-    let named = checkpoint(&world).next.expect("it is made").segment;
+    let named = checkpoint(&world).next.expect("it is created").segment;
     let hang = Fault::new(DiskOperation::Write, FaultKind::Hang);
     world.storage().inject(hang.under(checkpoint_path(&world)).for_ever());
     append(16);
@@ -169,15 +174,16 @@ fn group_lost_before_a_roll_is_reported_though_the_next_segment_begins_with_a_lo
     let engine = world.open();
 
     let partition = world.partition(&engine);
-    let log = world.run(read_log(&partition)).expect("damage is reported as such");
-    assert!(!log.damage.is_empty(), "the log ends at {} without a word", log.committed);
-    assert!(log.committed > lost.offsets.start, "what was acknowledged is not given out again");
+    let log = world.run(read_log(&partition)).expect("only corruption is reported");
+    assert!(!log.damage.is_empty(), "the log silently ends at {}", log.committed);
+    assert!(log.committed > lost.offsets.start, "acknowledged offsets must not be reused");
     world.close(engine);
 }
 
-/// A group that was written with more memory than there is now: its partition waits for an open with enough.
+/// A group was written with a larger arena than the engine has now. Its partition stays offline
+/// until an open with enough memory.
 #[test]
-fn group_longer_than_all_memory_is_set_aside_until_there_is_more() {
+fn group_larger_than_the_arena_keeps_its_partition_offline_until_memory_grows() {
     let world = SimulatedWorld::new(34);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -197,15 +203,16 @@ fn group_longer_than_all_memory_is_set_aside_until_there_is_more() {
     world.close(engine);
 
     let engine = world.open();
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert!(log.whole() == long);
     world.close(engine);
 }
 
-/// Everything before the active segment was trimmed, so nothing says any more what its first group was chained to. Its file is
-/// then cut below what the last checkpoint knew to be durable: what is left of it stays.
+/// All earlier segments were trimmed, so the chain value before the active segment's first group is
+/// unknown. The file is then truncated below the checkpoint's durable position. Its remaining
+/// groups must survive.
 #[test]
-fn segment_cut_short_behind_a_trim_keeps_its_first_groups() {
+fn segment_file_truncated_after_a_trim_keeps_its_first_groups() {
     let world = SimulatedWorld::new(64);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -214,9 +221,9 @@ fn segment_cut_short_behind_a_trim_keeps_its_first_groups() {
         for (number, record) in records.iter().enumerate() {
             let record = std::slice::from_ref(record);
             let append = partition.append(batch(record), AppendOptions::default());
-            append.await.expect("nothing is wrong");
+            append.await.expect("no fault occurs");
             if number == 4 {
-                partition.roll().await.expect("nothing is wrong");
+                partition.roll().await.expect("no fault occurs");
             }
         }
         partition.trim(Offset(5)).await.expect("they are committed");
@@ -225,12 +232,12 @@ fn segment_cut_short_behind_a_trim_keeps_its_first_groups() {
     world.kill(engine);
     let segments = segment_files(&world);
     let segment = segments.last().expect("it has groups");
-    let eighth = segment.groups.iter().find(|group| group.offsets.end == 8).expect("it is there");
+    let eighth = segment.groups.iter().find(|group| group.offsets.end == 8).expect("it exists");
 
     world.set_length(&segment.path, eighth.positions.end);
 
     let engine = world.open();
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert!(log.records().into_values().eq(records[5..8].iter().cloned()), "{log:?}");
     world.close(engine);
 }

@@ -1,4 +1,5 @@
-//! Files of removed segments become new segments: with crashes at every step, with maps held, with a full disk.
+//! Reuse of removed segment files as new segments: with a crash at every step, with live memory
+//! maps, and on a full disk.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::TARGET;
 
 const RECORD_BYTES: usize = 30_000;
 
-/// One partition, all that was ever asked of it, and what has been said about it.
+/// One partition, all records submitted to it, and its acknowledged appends and trims.
 struct Kept {
     name: &'static str,
     workload: Workload,
@@ -39,28 +40,29 @@ impl Kept {
         })
     }
 
-    /// Appends three records and trims all but the last: the segments before go.
+    /// Appends three records and trims all but the last, which removes the earlier segments.
     async fn turn(&mut self, engine: &Engine) {
-        let partition = engine.open_partition(&name(self.name)).await.expect("nothing is wrong");
+        let partition = engine.open_partition(&name(self.name)).await.expect("no fault occurs");
         for _ in 0..3 {
             let record = self.workload.record(RECORD_BYTES);
             self.asked.push(record.clone());
             let append = partition.append(batch(&[record]), AppendOptions::default());
-            self.promised = append.await.expect("nothing is wrong").base_offset.0 + 1;
+            self.promised = append.await.expect("no fault occurs").base_offset.0 + 1;
         }
         let to = self.promised - 1;
-        partition.trim(Offset(to)).await.expect("nothing is wrong");
+        partition.trim(Offset(to)).await.expect("no fault occurs");
         self.trimmed = to;
     }
 
-    /// The log holds its own records, each at its place, and all that were promised.
+    /// Checks that the log has every acknowledged record, and only its own records at their
+    /// offsets.
     fn check(&mut self, log: &ReadLog) {
         assert!(log.committed >= self.promised, "{}: {} are left", self.name, log.committed);
         assert!(log.log_start >= self.trimmed);
         assert!(log.damage.is_empty(), "{:?}", log.damage);
         for (offset, record) in log.records() {
             let asked = usize::try_from(offset).expect("few records");
-            assert!(record == self.asked[asked], "{}: another record at {offset}", self.name);
+            assert!(record == self.asked[asked], "{}: wrong record at {offset}", self.name);
         }
         self.promised = log.committed;
         self.asked.truncate(usize::try_from(log.committed).expect("few records"));
@@ -83,7 +85,7 @@ async fn turns(engine: &Engine, logs: &mut [Kept; 2], count: usize) {
 fn check_all(world: &impl World, engine: &Engine, logs: &mut [Kept; 2]) {
     for kept in logs {
         if let Some(partition) = engine.find(&name(kept.name)) {
-            kept.check(&world.run(read_log(&partition)).expect("it is readable"));
+            kept.check(&world.run(read_log(&partition)).expect("the read succeeds"));
         } else {
             assert_eq!(kept.promised, 0);
         }
@@ -111,7 +113,7 @@ fn recycle_kill_and_go_on(world: &impl World) {
     assert!(engine.report().set_aside.is_empty(), "{:?}", engine.report().set_aside);
     check_all(world, &engine, &mut logs);
     let before = metrics(&engine).recycled_bytes;
-    assert_eq!(before, 0, "a killed run may still write into its files");
+    assert_eq!(before, 0, "a killed process may still write to its files");
     world.run(turns(&engine, &mut logs, 4));
     assert!(metrics(&engine).recycled_segments > 0);
     check_all(world, &engine, &mut logs);
@@ -124,17 +126,17 @@ fn recycle_kill_and_go_on(world: &impl World) {
 }
 
 #[test]
-fn log_in_recycled_files_is_whole_after_a_kill_and_a_close() {
+fn log_in_recycled_files_is_intact_after_a_kill_and_a_close() {
     recycle_kill_and_go_on(&SimulatedWorld::new(41));
 }
 
 #[test]
-fn log_in_recycled_files_on_the_real_disk_is_whole_after_a_kill_and_a_close() {
+fn log_in_real_recycled_files_is_intact_after_a_kill_and_a_close() {
     recycle_kill_and_go_on(&RealWorld::new(TARGET));
 }
 
 #[test]
-fn crash_at_every_step_of_recycling_loses_nothing_and_leaves_nothing_odd() {
+fn crash_at_every_step_of_recycling_loses_nothing_and_leaves_no_stray_file() {
     crash_everywhere(|world, operation, crash| {
         let mut logs = Kept::pair();
         let engine = world.open_as(small).expect("the engine opens");
@@ -173,9 +175,9 @@ fn map_of_a_removed_segment_keeps_its_bytes_while_others_are_recycled() {
         partition
             .append(batch(std::slice::from_ref(&first)), AppendOptions::default())
             .await
-            .expect("it works");
-        partition.roll().await.expect("it works");
-        partition.map_closed(Offset(0), Verification::Full).await.expect("it works")
+            .expect("it succeeds");
+        partition.roll().await.expect("it succeeds");
+        partition.map_closed(Offset(0), Verification::Full).await.expect("it succeeds")
     });
     let mapped = mapped.expect("it is closed");
     log.asked.push(first.clone());
@@ -206,7 +208,7 @@ fn recycled_files_are_kept_up_to_their_limit() {
         let mut logs = Kept::pair();
         let partition = world.partition(&engine);
         let end = partition.watermarks().log_end;
-        world.run(partition.trim(end)).expect("it works");
+        world.run(partition.trim(end)).expect("it succeeds");
         for kept in &mut logs {
             let found = engine.find(&name(kept.name)).map(|found| found.watermarks().log_end.0);
             let base = usize::try_from(found.unwrap_or(0)).expect("few records");
@@ -225,7 +227,7 @@ fn recycled_files_are_kept_up_to_their_limit() {
 }
 
 #[test]
-fn recycled_files_go_when_a_segment_finds_no_room() {
+fn recycled_files_are_deleted_when_a_segment_needs_the_space() {
     let world = SimulatedWorld::new(43);
     let engine = world.open_as(small).expect("the engine opens");
     let mut logs = Kept::pair();
@@ -233,27 +235,27 @@ fn recycled_files_go_when_a_segment_finds_no_room() {
     world.run(async {
         logs[0].turn(&engine).await;
         logs[0].turn(&engine).await;
-        partition.roll().await.expect("it works");
-        partition.trim(partition.watermarks().committed).await.expect("it works");
+        partition.roll().await.expect("it succeeds");
+        partition.trim(partition.watermarks().committed).await.expect("it succeeds");
     });
     assert!(metrics(&engine).recycled_bytes > 0);
     assert!(files_named(&world, "recycled") > 0);
 
-    // The other partition has none of its own.
+    // The other partition has no recycled files of its own.
     let full = Fault::new(DiskOperation::Write, FaultKind::NoSpace);
     world.storage().inject(full.with_extension("segment"));
     let appended = world.run(async {
-        let other = engine.open_partition(&name("t/0")).await.expect("nothing is wrong");
+        let other = engine.open_partition(&name("t/0")).await.expect("no fault occurs");
         other.append(batch(&["room".into()]), AppendOptions::default()).await
     });
 
-    appended.expect("there was room once they were gone");
+    appended.expect("deleting the recycled files freed space");
     assert_eq!((metrics(&engine).recycled_bytes, files_named(&world, "recycled")), (0, 0));
     world.close(engine);
 }
 
 #[test]
-fn every_byte_taken_in_advance_is_counted() {
+fn every_preallocated_byte_is_counted() {
     let world = SimulatedWorld::new(44);
     let engine = world.open_as(small).expect("the engine opens");
     let mut logs = Kept::pair();
@@ -261,14 +263,14 @@ fn every_byte_taken_in_advance_is_counted() {
     let other = world.run(async {
         logs[0].turn(&engine).await;
         logs[0].turn(&engine).await;
-        partition.roll().await.expect("it works");
-        partition.trim(partition.watermarks().committed).await.expect("it works");
-        let other = engine.open_partition(&name("t/0")).await.expect("nothing is wrong");
+        partition.roll().await.expect("it succeeds");
+        partition.trim(partition.watermarks().committed).await.expect("it succeeds");
+        let other = engine.open_partition(&name("t/0")).await.expect("no fault occurs");
         let append = other.append(batch(&["one".into()]), AppendOptions::default());
-        append.await.expect("nothing is wrong");
+        append.await.expect("no fault occurs");
         other
     });
-    // The watchdog counts, and the journal is made, meanwhile.
+    // Give the watchdog time to update the counts, and the shard time to create its journal.
     world.runtime().run_for(Duration::from_secs(2));
 
     let stream = other.id().stream.to_string();

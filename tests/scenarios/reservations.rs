@@ -1,4 +1,4 @@
-//! Memory lent to be filled and committed: what becomes of it, and of what was wrong with it.
+//! Reservations: arena memory that the caller fills and commits, with valid and invalid contents.
 
 use bytes::{BufMut, Bytes};
 use palisade_engine::engine::{Partition, Reservation};
@@ -9,7 +9,7 @@ use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log
 
 use crate::TARGET;
 
-/// A payload as a client would send it.
+/// Encodes a payload as a client would.
 fn encoded(records: &[Bytes]) -> Vec<u8> {
     let mut payload = Vec::new();
     for record in records {
@@ -19,7 +19,7 @@ fn encoded(records: &[Bytes]) -> Vec<u8> {
     payload
 }
 
-/// Reserves room for the records, with some to spare, and fills it.
+/// Reserves slightly more memory than the records need, and fills it.
 async fn filled(partition: &Partition, records: &[Bytes]) -> Reservation {
     let payload = encoded(records);
     let mut reservation = partition.reserve(payload.len() + 100).await.expect("there is memory");
@@ -30,7 +30,7 @@ async fn filled(partition: &Partition, records: &[Bytes]) -> Reservation {
     reservation
 }
 
-/// Small and large reservations between batches of the caller's, several on their way at once.
+/// Interleaves small and large reservations with ordinary batches, several in flight at once.
 fn mixed(world: &impl World) {
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -39,7 +39,7 @@ fn mixed(world: &impl World) {
     world.run(async {
         let mut on_their_way = Vec::new();
         for round in 0..40 {
-            // 60 kB stay where they are filled in, 200 B are copied behind what gathers.
+            // A 60 kB reservation is written in place. A 200 B one is copied into the write buffer.
             let record_bytes = if round % 3 == 0 { 60_000 } else { 200 };
             let reserved = [workload.record(record_bytes), workload.record(100)];
             let callers = [workload.record(300)];
@@ -53,28 +53,28 @@ fn mixed(world: &impl World) {
             expected.extend(callers);
             if round % 8 == 7 {
                 for append in on_their_way.drain(..) {
-                    append.await.expect("nothing is wrong");
+                    append.await.expect("no fault occurs");
                 }
             }
         }
-        let log = read_log(&partition).await.expect("it is readable");
+        let log = read_log(&partition).await.expect("the read succeeds");
         assert!(log.whole() == expected, "read while it was in memory");
     });
 
     world.kill(engine);
     let engine = world.open();
     let partition = world.partition(&engine);
-    assert!(world.run(read_log(&partition)).expect("it is readable").whole() == expected);
+    assert!(world.run(read_log(&partition)).expect("the read succeeds").whole() == expected);
     world.close(engine);
 }
 
 #[test]
-fn reserved_batches_keep_their_place_among_others() {
+fn reserved_batches_keep_their_order_among_other_batches() {
     mixed(&SimulatedWorld::new(41));
     mixed(&RealWorld::new(TARGET));
 }
 
-/// The bytes that a reader at the tail is handed are those that were filled in: not one copy was made.
+/// A reader at the tail gets the very bytes that were filled in, without any copy.
 fn in_place(world: &impl World) {
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -86,9 +86,9 @@ fn in_place(world: &impl World) {
         let payload_crc = reservation.payload_crc();
         let options = AppendOptions { durability: Durability::Local, ..Default::default() };
         let append = reservation.commit(1, payload_crc, options).expect("it is well-formed");
-        append.await.expect("nothing is wrong");
+        append.await.expect("no fault occurs");
 
-        let answer = partition.read(Read::from(Offset::ZERO)).await.expect("it is readable");
+        let answer = partition.read(Read::from(Offset::ZERO)).await.expect("the read succeeds");
 
         let payload = answer.batches[0].payload();
         assert_eq!(payload[4..], record[..]);
@@ -98,7 +98,7 @@ fn in_place(world: &impl World) {
 }
 
 #[test]
-fn large_reservation_is_written_and_read_where_it_was_filled() {
+fn large_reservation_is_written_and_read_in_place() {
     in_place(&SimulatedWorld::new(42));
     in_place(&RealWorld::new(TARGET));
 }
@@ -127,12 +127,12 @@ fn refused(world: &impl World) {
         let mut cut = filled(&partition, &records).await;
         cut.truncate(cut.len() - 1);
         let payload_crc = cut.payload_crc();
-        let error = cut.commit(2, payload_crc, options).expect_err("it breaks off");
+        let error = cut.commit(2, payload_crc, options).expect_err("the record is incomplete");
         assert!(matches!(error, BatchError::Malformed { .. }), "{error:?}");
 
         let mut empty = filled(&partition, &[]).await;
         empty.truncate(0);
-        let append = empty.commit(0, 0, options).expect("it holds what it says");
+        let append = empty.commit(0, 0, options).expect("the record count is right");
         let error = append.await.expect_err("it holds no record");
         assert!(matches!(error, AppendError::EmptyBatch), "{error:?}");
         assert_eq!(partition.watermarks().log_end, Offset::ZERO);
@@ -141,7 +141,7 @@ fn refused(world: &impl World) {
 }
 
 #[test]
-fn reservation_that_is_not_what_it_says_changes_nothing() {
+fn invalid_reservation_changes_nothing() {
     refused(&SimulatedWorld::new(43));
     refused(&RealWorld::new(TARGET));
 }
@@ -162,7 +162,7 @@ fn repeated(world: &impl World) {
                 let reservation = filled(&partition, &records).await;
                 let payload_crc = reservation.payload_crc();
                 let append = reservation.commit(1, payload_crc, options).expect("well-formed");
-                answers.push(append.await.expect("nothing is wrong"));
+                answers.push(append.await.expect("no fault occurs"));
             }
             assert_eq!(answers[0], answers[1]);
             assert_eq!(answers[0].base_offset, Offset(sequence));
@@ -173,12 +173,12 @@ fn repeated(world: &impl World) {
 }
 
 #[test]
-fn repeated_reservation_is_answered_like_its_first_try() {
+fn retried_reservation_gets_the_original_response() {
     repeated(&SimulatedWorld::new(44));
     repeated(&RealWorld::new(TARGET));
 }
 
-/// Whoever holds many is refused more, and appends go on meanwhile.
+/// A caller that holds many reservations is refused more, while appends still succeed.
 fn limited(world: &impl World) {
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -200,18 +200,18 @@ fn limited(world: &impl World) {
 
         held.pop();
 
-        let reservation = partition.reserve(100_000).await.expect("one was given back");
+        let reservation = partition.reserve(100_000).await.expect("one was released");
         drop(held);
         drop(reservation);
         for _ in 0..1_000 {
-            drop(partition.reserve(100_000).await.expect("all were given back"));
+            drop(partition.reserve(100_000).await.expect("all were released"));
         }
     });
     world.close(engine);
 }
 
 #[test]
-fn reservations_hold_their_share_of_the_memory_at_most() {
+fn reservations_are_limited_to_their_share_of_the_arena() {
     limited(&SimulatedWorld::new(45));
     limited(&RealWorld::new(TARGET));
 }
@@ -227,7 +227,7 @@ fn reservation_outlives_its_engine() {
     let (reservation, outcome) = std::thread::scope(|scope| {
         let holder = scope.spawn(move || reservation);
         let closed = world.run(engine.close());
-        (holder.join().expect("it only holds it"), closed)
+        (holder.join().expect("the thread does not panic"), closed)
     });
 
     outcome.expect("the engine closes");
@@ -237,9 +237,10 @@ fn reservation_outlives_its_engine() {
     assert!(matches!(answer, Err(AppendError::Closed)), "{answer:?}");
 }
 
-/// "Busy" says that it will work in a moment: with nothing else reserved, every batch that is not too long finds its memory.
+/// `Busy` means that a retry will succeed. So with nothing else reserved, a batch of any legal size
+/// must get its memory.
 #[test]
-fn longest_batch_can_be_reserved() {
+fn largest_batch_can_be_reserved() {
     for percent in [5, 25] {
         let world = SimulatedWorld::new(49);
         let engine = world.open_as(|config| config.limits.reserved_percent_max = percent);

@@ -1,4 +1,4 @@
-//! L14: what a client says about time expires nothing and keeps nothing.
+//! L14: client timestamps have no effect on retention.
 
 use std::time::Duration;
 
@@ -17,12 +17,12 @@ async fn append_from_the_future(partition: &Partition, now: WallTime, workload: 
     let options =
         AppendOptions { client_time: WallTime(now.0 + TEN_YEARS_US), ..AppendOptions::default() };
     let records = [workload.record(200)];
-    partition.append(batch(&records), options).await.expect("nothing is wrong");
+    partition.append(batch(&records), options).await.expect("no fault occurs");
 }
 
-/// For rising times the offsets found never fall, and the client's time plays no part.
+/// Checks that seeks by time are monotonic and ignore client timestamps.
 async fn assert_seeks_rise(partition: &Partition) {
-    let log = read_log(partition).await.expect("it is readable");
+    let log = read_log(partition).await.expect("the read succeeds");
     let times: Vec<_> = log.batches.iter().map(|batch| batch.append_time()).collect();
     assert!(times.is_sorted());
     let around = |time: &WallTime| [time.0 - 1, time.0, time.0 + 1];
@@ -30,16 +30,16 @@ async fn assert_seeks_rise(partition: &Partition) {
     probes.sort_unstable();
     let mut last = Offset::ZERO;
     for probe in probes {
-        let found = partition.offset_at(WallTime(probe)).await.expect("nothing is wrong");
+        let found = partition.offset_at(WallTime(probe)).await.expect("no fault occurs");
         assert!(found >= last, "{found} after {last}");
         last = found;
     }
     for (time, batch) in times.iter().zip(&log.batches) {
-        let found = partition.offset_at(*time).await.expect("nothing is wrong");
+        let found = partition.offset_at(*time).await.expect("no fault occurs");
         assert!(found <= batch.base_offset(), "{found} for {}", batch.base_offset());
     }
     let beyond = WallTime(times.last().map_or(0, |time| time.0) + TEN_YEARS_US / 2);
-    let end = partition.offset_at(beyond).await.expect("nothing is wrong");
+    let end = partition.offset_at(beyond).await.expect("no fault occurs");
     assert_eq!(end.0, log.committed);
 }
 
@@ -55,33 +55,34 @@ fn l14_old_segments_expire_by_server_time() {
     world.run(async {
         for _ in 0..3 {
             append_from_the_future(&partition, clock.wall(), &mut workload).await;
-            partition.roll().await.expect("nothing is wrong");
+            partition.roll().await.expect("no fault occurs");
         }
         append_from_the_future(&partition, clock.wall(), &mut workload).await;
         assert_seeks_rise(&partition).await;
-        assert_eq!(partition.apply_retention().await.expect("it works"), Offset::ZERO);
+        assert_eq!(partition.apply_retention().await.expect("it succeeds"), Offset::ZERO);
     });
 
     world.runtime().run_for(Duration::from_secs(1_800));
     world.run(append_from_the_future(&partition, clock.wall(), &mut workload));
     world.runtime().run_for(Duration::from_secs(1_801));
 
-    // An hour and a second: the three closed segments are gone, the one with the younger record stays.
-    let start = world.run(partition.apply_retention()).expect("it works");
+    // After an hour and a second, the three closed segments expire. The one with the newer record
+    // stays.
+    let start = world.run(partition.apply_retention()).expect("it succeeds");
     assert_eq!(start, Offset(3));
     world.run(assert_seeks_rise(&partition));
     world.close(engine);
     let engine = world.open();
     let partition = world.partition(&engine);
-    let log = world.run(read_log(&partition)).expect("it is readable");
+    let log = world.run(read_log(&partition)).expect("the read succeeds");
     assert_eq!((log.log_start, log.committed), (3, 5));
     world.run(assert_seeks_rise(&partition));
     world.close(engine);
 }
 
-/// The server's clock jumps back: times along the log stay in order all the same.
+/// When the server's clock jumps back, append times along the log still never decrease.
 #[test]
-fn l14_seek_by_time_stays_monotone_when_the_clock_jumps() {
+fn l14_seek_by_time_stays_monotonic_when_the_clock_jumps() {
     let world = SimulatedWorld::new(15);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -94,7 +95,7 @@ fn l14_seek_by_time_stays_monotone_when_the_clock_jumps() {
         }
         world.runtime().run_for(Duration::from_secs(60));
         if round == 3 {
-            world.run(partition.roll()).expect("nothing is wrong");
+            world.run(partition.roll()).expect("no fault occurs");
         }
     }
 
@@ -115,13 +116,13 @@ fn l14_segments_on_real_files_expire_by_server_time() {
         for _ in 0..3 {
             append_from_the_future(&partition, clock.wall(), &mut workload).await;
             assert_seeks_rise(&partition).await;
-            partition.roll().await.expect("nothing is wrong");
+            partition.roll().await.expect("no fault occurs");
         }
-        // A microsecond passes; the deadline of the run is the only other limit.
-        while partition.apply_retention().await.expect("it works") < Offset(3) {}
+        // Spin until a microsecond has passed. The test's timeout bounds the loop.
+        while partition.apply_retention().await.expect("it succeeds") < Offset(3) {}
         append_from_the_future(&partition, clock.wall(), &mut workload).await;
     });
-    let log = world.run(read_log(&partition)).expect("it is readable");
+    let log = world.run(read_log(&partition)).expect("the read succeeds");
     assert_eq!((log.log_start, log.committed), (3, 4));
     world.close(engine);
 }
@@ -136,45 +137,45 @@ fn records_of_a_slow_partition_expire() {
     let partition = world.partition(&engine);
     for _ in 0..30 {
         let append = partition.append(batch(&["slow".into()]), AppendOptions::default());
-        world.run(append).expect("nothing is wrong");
+        world.run(append).expect("no fault occurs");
         world.runtime().run_for(Duration::from_secs(600));
-        world.run(partition.apply_retention()).expect("it works");
+        world.run(partition.apply_retention()).expect("it succeeds");
     }
 
     let left = 30 - partition.watermarks().log_start.0;
 
-    assert!((6..=13).contains(&left), "{left} records are left of two hours at most");
+    assert!((6..=13).contains(&left), "{left} records are left, expected one to two hours of them");
     world.close(engine);
 }
 
-/// What has expired is gone for good, and the clock is right again in ten minutes.
+/// Expiry is irreversible, and the clock is correct again after ten minutes.
 #[test]
-fn clock_that_leaps_ahead_for_a_while_expires_nothing() {
+fn temporary_forward_clock_jump_expires_nothing() {
     let world = SimulatedWorld::new(17);
     let engine = world
         .open_as(|config| config.settings.retention.age_max = Some(Duration::from_secs(3_600)))
         .expect("the engine opens");
     let partition = world.partition(&engine);
     let append = partition.append(batch(&["young".into()]), AppendOptions::default());
-    world.run(append).expect("nothing is wrong");
-    world.run(partition.apply_retention()).expect("it works");
+    world.run(append).expect("no fault occurs");
+    world.run(partition.apply_retention()).expect("it succeeds");
     let day = Duration::from_secs(86_400);
 
     world.machine().clock().jump(SimulatedClockKind::Wall, day);
     for _ in 0..60 {
         world.runtime().run_for(Duration::from_secs(10));
-        assert_eq!(world.run(partition.apply_retention()).expect("it works"), Offset::ZERO);
+        assert_eq!(world.run(partition.apply_retention()).expect("it succeeds"), Offset::ZERO);
     }
     world.machine().clock().jump_wall_back(day);
 
     world.runtime().run_for(Duration::from_secs(10));
-    assert_eq!(world.run(partition.apply_retention()).expect("it works"), Offset::ZERO);
+    assert_eq!(world.run(partition.apply_retention()).expect("it succeeds"), Offset::ZERO);
     world.close(engine);
 }
 
-/// The machine has just started, and nothing has set its clock yet.
+/// The machine has just booted, and its clock has not been set yet.
 #[test]
-fn clock_that_is_ahead_at_the_start_of_the_machine_expires_nothing() {
+fn clock_that_is_ahead_at_boot_expires_nothing() {
     let world = SimulatedWorld::new(18);
     let hour = Duration::from_secs(3_600);
     let open = || {
@@ -183,12 +184,12 @@ fn clock_that_is_ahead_at_the_start_of_the_machine_expires_nothing() {
     };
     let append = |partition: &Partition| {
         let append = partition.append(batch(&["young".into()]), AppendOptions::default());
-        world.run(append).expect("nothing is wrong");
+        world.run(append).expect("no fault occurs");
     };
     let engine = open();
     let partition = world.partition(&engine);
     append(&partition);
-    world.run(partition.roll()).expect("nothing is wrong");
+    world.run(partition.roll()).expect("no fault occurs");
     drop(partition);
     world.close(engine);
     world.machine().lose_power(PowerLoss::LoseUnsynced);
@@ -199,10 +200,10 @@ fn clock_that_is_ahead_at_the_start_of_the_machine_expires_nothing() {
     let partition = world.partition(&engine);
     append(&partition);
     world.runtime().run_for(Duration::from_secs(30));
-    assert_eq!(world.run(partition.apply_retention()).expect("it works"), Offset::ZERO);
+    assert_eq!(world.run(partition.apply_retention()).expect("it succeeds"), Offset::ZERO);
     world.machine().clock().jump_wall_back(year);
     world.runtime().run_for(hour / 2);
 
-    assert_eq!(world.run(partition.apply_retention()).expect("it works"), Offset::ZERO);
+    assert_eq!(world.run(partition.apply_retention()).expect("it succeeds"), Offset::ZERO);
     world.close(engine);
 }

@@ -1,4 +1,4 @@
-//! L10, L31: rolls while writes are in flight, and a thousand of them.
+//! L10, L31: rolls with writes in flight, and a thousand rolls in a row.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use palisade_tests::{
 use crate::TARGET;
 use crate::promises::Promises;
 
-/// Segment files follow each other without gap or overlap.
+/// Checks that the segment files have no gap or overlap.
 fn assert_files_follow(world: &impl World) {
     let mut expected = 0;
     for segment in segment_files(world) {
@@ -31,18 +31,19 @@ fn assert_files_follow(world: &impl World) {
     }
 }
 
-/// Bursts that fill the segment while earlier groups are still in flight, with a roll asked for in between.
+/// Appends bursts that fill the segment while earlier groups are in flight, and requests a roll
+/// during each.
 async fn bursts(promises: &mut Promises, engine: &Engine) {
-    let partition = engine.open_partition(&name("s/0")).await.expect("nothing is wrong");
+    let partition = engine.open_partition(&name("s/0")).await.expect("no fault occurs");
     let mut workload = Workload::new(10);
     for _ in 0..3 {
         let mut burst: Vec<_> = (0..5).map(|_| vec![workload.record(30_000)]).collect();
         burst.extend((0..3).map(|_| vec![workload.record(70_000)]));
-        // All appends are submitted when the first is polled, and the roll finds them in flight.
+        // The first poll submits all appends, so the roll finds them in flight.
         let appended = promises.append_at_once(&partition, burst);
         let (appended, rolled) = join(appended, partition.roll()).await;
-        appended.expect("nothing is wrong");
-        rolled.expect("nothing is wrong");
+        appended.expect("no fault occurs");
+        rolled.expect("no fault occurs");
     }
 }
 
@@ -57,11 +58,11 @@ fn l10_writes_on_either_side_of_a_roll_land_in_the_right_files() {
     }
     let mut promises = Promises::default();
     world.run(bursts(&mut promises, &engine));
-    promises.check(&world.run(read_log(&world.partition(&engine))).expect("it is readable"));
+    promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
     world.kill(engine);
     assert_files_follow(&world);
     let engine = world.open();
-    promises.check(&world.run(read_log(&world.partition(&engine))).expect("it is readable"));
+    promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
     world.close(engine);
 
     let world = RealWorld::new(TARGET);
@@ -71,21 +72,21 @@ fn l10_writes_on_either_side_of_a_roll_land_in_the_right_files() {
     world.kill(engine);
     assert_files_follow(&world);
     let engine = world.open();
-    promises.check(&world.run(read_log(&world.partition(&engine))).expect("it is readable"));
+    promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
     world.close(engine);
 }
 
-/// The last group of the old segment is held up until the new one has its first.
+/// The last group of the old segment is delayed until the new segment has its first.
 #[test]
-fn l10_group_of_the_old_segment_lands_behind_the_first_of_the_new_one() {
+fn l10_group_of_the_old_segment_lands_after_the_first_of_the_new_one() {
     let world = SimulatedWorld::new(110);
     let engine = world.open();
     let partition = world.partition(&engine);
     let mut workload = Workload::new(110);
     let mut append =
         |bytes| partition.append(batch(&[workload.record(bytes)]), AppendOptions::default());
-    world.run(append(30_000)).expect("nothing is wrong");
-    // The next segment is made meanwhile.
+    world.run(append(30_000)).expect("no fault occurs");
+    // Let the next segment be preallocated.
     world.runtime().run_for(Duration::from_secs(1));
     let slow = FaultKind::Delay(Duration::from_secs(1));
     world.storage().inject(Fault::new(DiskOperation::Write, slow).with_extension("segment"));
@@ -96,9 +97,9 @@ fn l10_group_of_the_old_segment_lands_behind_the_first_of_the_new_one() {
     world.runtime().run_for(Duration::from_millis(100));
 
     let ranges: Vec<_> = segment_files(&world).iter().map(SegmentFile::offsets).collect();
-    assert_eq!(ranges, [0..1, 2..3], "the old segment's last group is still on its way");
+    assert_eq!(ranges, [0..1, 2..3], "the old segment's last group is still in flight");
     for (append, offset) in [(old, 1), (new, 2)] {
-        assert_eq!(world.run(append).expect("nothing is wrong").base_offset, Offset(offset));
+        assert_eq!(world.run(append).expect("no fault occurs").base_offset, Offset(offset));
     }
     assert_files_follow(&world);
     drop(partition);
@@ -118,7 +119,7 @@ fn l10_crash_at_every_operation_around_a_roll_loses_nothing() {
         drop(engine);
         let engine = world.open();
         let log = match engine.find(&name("s/0")) {
-            Some(partition) => world.run(read_log(&partition)).expect("it is readable"),
+            Some(partition) => world.run(read_log(&partition)).expect("the read succeeds"),
             None => ReadLog::default(),
         };
         promises.check(&log);
@@ -138,12 +139,12 @@ fn roll_often(world: &SimulatedWorld, rolls: u64) {
     world.run(async {
         for _ in 0..rolls {
             let records = vec![workload.record(100)];
-            promises.append_at_once(&partition, vec![records]).await.expect("nothing is wrong");
-            partition.roll().await.expect("nothing is wrong");
+            promises.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
+            partition.roll().await.expect("no fault occurs");
         }
     });
 
-    let log = world.run(read_log(&partition)).expect("it is readable");
+    let log = world.run(read_log(&partition)).expect("the read succeeds");
     promises.check(&log);
     drop(log);
     let open_files = world.storage().open_files();
@@ -151,7 +152,7 @@ fn roll_often(world: &SimulatedWorld, rolls: u64) {
     let metrics = engine.metrics().shards[0];
     assert!(metrics.tail_bytes <= engine.config().limits.tail_bytes_max as u64);
     let trimmed = world.run(partition.trim(Offset(rolls)));
-    assert_eq!(trimmed.expect("a trim works").0, rolls);
+    assert_eq!(trimmed.expect("the trim succeeds").0, rolls);
     assert!(segment_files(world).len() <= 1);
     world.close(engine);
 }
@@ -161,16 +162,16 @@ fn l31_a_thousand_rolls_leave_open_files_bounded() {
     roll_often(&SimulatedWorld::new(31), 1_000);
 }
 
-/// A read that finds no descriptor for its segment is told to come again, and nothing stops.
+/// A read that gets no file descriptor returns `Busy`, and the partition does not stop.
 #[test]
-fn read_without_a_descriptor_answers_busy() {
+fn read_without_a_file_descriptor_returns_busy() {
     let world = SimulatedWorld::new(49);
     let engine = world.open();
     let partition = world.partition(&engine);
     let mut promises = Promises::default();
     world.run(async {
         promises.append(&partition, &mut Workload::new(49), 3).await;
-        partition.roll().await.expect("nothing is wrong");
+        partition.roll().await.expect("no fault occurs");
     });
     drop(partition);
     world.close(engine);
@@ -183,14 +184,15 @@ fn read_without_a_descriptor_answers_busy() {
 
     assert!(matches!(refused, Err(ReadError::Busy { .. })), "{refused:?}");
     world.storage().clear_faults();
-    promises.check(&world.run(read_log(&partition)).expect("it is readable"));
+    promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
     drop(partition);
     world.close(engine);
 }
 
-/// An engine that closes waits for descriptors, but not for ever: what it cannot mark clean, the next open recovers.
+/// A closing engine waits for descriptors, but not forever. The next open recovers the partitions
+/// that it could not mark clean.
 #[test]
-fn close_without_descriptors_ends_and_loses_nothing() {
+fn close_without_file_descriptors_completes_and_loses_nothing() {
     let world = SimulatedWorld::new(50);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -199,19 +201,20 @@ fn close_without_descriptors_ends_and_loses_nothing() {
     drop(partition);
     world.storage().inject(Fault::new(DiskOperation::Open, FaultKind::OpenFiles).for_ever());
 
-    let report = world.run(engine.close()).expect("it ends");
+    let report = world.run(engine.close()).expect("it completes");
 
     assert_eq!(report.unclean.len(), 1);
     drop(engine);
     world.storage().clear_faults();
     let engine = world.open();
-    promises.check(&world.run(read_log(&world.partition(&engine))).expect("it is readable"));
+    promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
     world.close(engine);
 }
 
-/// Other parts of the process keep every descriptor: the open says so, and the next one finds everything.
+/// Other parts of the process hold every descriptor. The open reports that, and the next open finds
+/// all data.
 #[test]
-fn open_without_descriptors_is_refused_after_a_while() {
+fn open_without_file_descriptors_times_out() {
     for is_killed in [false, true] {
         let world = SimulatedWorld::new(53);
         let engine = world.open();
@@ -232,14 +235,14 @@ fn open_without_descriptors_is_refused_after_a_while() {
         assert!(matches!(refused, OpenError::TooFewFiles { .. }), "{refused}");
         world.storage().clear_faults();
         let engine = world.open();
-        promises.check(&world.run(read_log(&world.partition(&engine))).expect("it is readable"));
+        promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
         world.close(engine);
     }
 }
 
-/// A process at its limit of open files rolls later; nothing stops for good.
+/// At the limit of open files, a roll is delayed, but the partition does not stop.
 #[test]
-fn next_segment_that_cannot_be_opened_for_want_of_descriptors_is_opened_later() {
+fn next_segment_is_opened_once_a_file_descriptor_is_free() {
     for spared in 0..6 {
         let world = SimulatedWorld::new(40 + spared);
         let engine = world.open();
@@ -254,29 +257,29 @@ fn next_segment_that_cannot_be_opened_for_want_of_descriptors_is_opened_later() 
         for _ in 0..40 {
             let records = [workload.record(20_000)];
             let append = partition.append(batch(&records), AppendOptions::default());
-            world.run(append).expect("it only takes longer");
+            world.run(append).expect("it is only delayed");
         }
 
         assert!(partition.stopped().is_none());
-        let log = world.run(read_log(&partition)).expect("it is readable");
+        let log = world.run(read_log(&partition)).expect("the read succeeds");
         assert_eq!(log.whole().len(), 41);
         drop(partition);
         world.close(engine);
     }
 }
 
-/// Partitions that roll together want twice as many files as there are partitions. With few descriptors more than
-/// partitions, some wait for others, and readers of closed segments give theirs up; nothing stops.
+/// Partitions that roll together need two files each. With only a few spare descriptors, some
+/// partitions wait for others, and readers of closed segments release theirs. No partition stops.
 #[test]
-fn partitions_that_roll_together_need_few_descriptors_more_than_one_each() {
+fn partitions_that_roll_together_need_few_spare_file_descriptors() {
     let world = SimulatedWorld::new(47);
     world.storage().set_open_files_max(ROLLING_TOGETHER + 8);
     roll_together(&world);
 }
 
-/// Full groups that wait for a roll leave the memory that closing a segment takes.
+/// Full groups that wait for a roll must leave enough memory to close a segment.
 #[test]
-fn partitions_that_roll_together_with_a_small_arena_go_on() {
+fn partitions_that_roll_together_make_progress_with_a_small_arena() {
     roll_together(&SimulatedWorld::new(48));
 }
 
@@ -304,23 +307,23 @@ fn roll_together(world: &SimulatedWorld) {
         for (append, (records, expected)) in
             appends.into_iter().zip(records.into_iter().zip(&mut expected))
         {
-            world.run(append).expect("it only takes longer");
+            world.run(append).expect("it is only delayed");
             expected.extend(records);
         }
     }
 
     for (partition, expected) in partitions.iter().zip(&expected) {
         assert!(partition.stopped().is_none());
-        let log = world.run(read_log(partition)).expect("it is readable");
+        let log = world.run(read_log(partition)).expect("the read succeeds");
         assert!(log.whole() == *expected);
     }
     drop(partitions);
     world.close(engine);
 }
 
-/// A refused append leaves a segment without groups at the log end, and the next cut goes below that.
+/// A refused append leaves an empty segment at the log end, and the next truncation goes below it.
 #[test]
-fn cut_below_a_segment_without_groups_takes_it_along() {
+fn truncation_below_an_empty_segment_removes_it() {
     for delay_us in (0..600).step_by(30) {
         let world = SimulatedWorld::new(51);
         let engine = world.open();
@@ -330,9 +333,9 @@ fn cut_below_a_segment_without_groups_takes_it_along() {
             partition.append(batch(&["record".into()]), options)
         };
         for _ in 0..3 {
-            world.run(append(None)).expect("nothing is wrong");
+            world.run(append(None)).expect("no fault occurs");
         }
-        world.run(partition.truncate(Offset(2))).expect("it can be cut");
+        world.run(partition.truncate(Offset(2))).expect("truncation succeeds");
         let refused = world.run(append(Some(Offset(9))));
         assert!(matches!(refused, Err(AppendError::OffsetMismatch { .. })), "{refused:?}");
 
@@ -342,18 +345,18 @@ fn cut_below_a_segment_without_groups_takes_it_along() {
         };
         let (cut, appended) = world.run(join(partition.truncate(Offset(1)), late));
 
-        assert_eq!(cut.expect("it can be cut"), Offset(1));
-        // One that was admitted before the cut began went with it.
-        let appended = appended.expect("it only waits").base_offset;
+        assert_eq!(cut.expect("truncation succeeds"), Offset(1));
+        // An append admitted before the truncation began was truncated too.
+        let appended = appended.expect("it is only delayed").base_offset;
         let end = if appended == Offset(1) { 2 } else { 1 };
         assert_eq!(partition.watermarks().log_end, Offset(end), "after {delay_us} us");
-        assert_eq!(world.run(append(None)).expect("it goes on").base_offset, Offset(end));
+        assert_eq!(world.run(append(None)).expect("appends continue").base_offset, Offset(end));
         drop(partition);
         world.close(engine);
     }
 }
 
-/// The trim's checkpoint may still name the full segment as the active one when that is closed.
+/// The trim's checkpoint may still list the full segment as active while that segment is closed.
 #[test]
 fn crash_around_a_trim_that_follows_a_roll_loses_nothing() {
     crash_everywhere(|world, operation, crash| {
@@ -366,9 +369,9 @@ fn crash_around_a_trim_that_follows_a_roll_loses_nothing() {
             for _ in 0..24 {
                 let records = [workload.record(30_000)];
                 let append = partition.append(batch(&records), AppendOptions::default());
-                let appended = append.await.expect("nothing is wrong");
+                let appended = append.await.expect("no fault occurs");
                 acknowledged.set(appended.base_offset.0 + 1);
-                partition.trim(Offset(acknowledged.get())).await.expect("nothing is wrong");
+                partition.trim(Offset(acknowledged.get())).await.expect("no fault occurs");
             }
         });
         if !crashed {
@@ -378,7 +381,7 @@ fn crash_around_a_trim_that_follows_a_roll_loses_nothing() {
         drop((partition, engine));
         let engine = world.open();
         assert!(engine.report().set_aside.is_empty(), "{:?}", engine.report());
-        let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+        let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
         assert!(log.committed >= acknowledged.get() && log.damage.is_empty(), "{log:?}");
         true
     });

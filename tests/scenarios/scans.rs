@@ -1,4 +1,5 @@
-//! Several readers go through one partition in order, each at a place of its own. None pays for the others.
+//! Several readers scan one partition sequentially at different offsets, without slowing each other
+//! down.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use palisade_tests::{SimulatedWorld, Workload, World, batch};
 const RECORD_BYTES: usize = 60_000;
 const RECORDS_A_SEGMENT: u64 = 96;
 
-/// A log on disk alone, with a reader at the start of each of its closed segments.
+/// A log that is only on disk, with a reader at the start of each closed segment.
 struct Scans {
     engine: Engine,
     partition: Partition,
@@ -34,7 +35,8 @@ impl Scans {
         };
         let open = || {
             let engine = world.open_as(roomy).expect("the engine opens");
-            let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+            let partition =
+                world.run(engine.open_partition(&name("s/0"))).expect("the open succeeds");
             (engine, partition)
         };
         let (engine, partition) = open();
@@ -57,7 +59,7 @@ impl Scans {
         for _ in 0..rounds {
             for next in &mut self.next[..readers] {
                 let read = self.partition.read(Read { bytes_max: 1, ..Read::from(*next) });
-                let answer = self.world.run(read).expect("it is readable");
+                let answer = self.world.run(read).expect("the read succeeds");
                 assert_eq!(answer.next_offset.0, next.0 + 1);
                 *next = answer.next_offset;
             }
@@ -70,10 +72,10 @@ impl Scans {
 }
 
 #[test]
-fn scan_that_comes_late_is_read_ahead_like_the_others() {
+fn late_scan_gets_read_ahead_like_the_others() {
     let mut scans = Scans::of(4);
     scans.read_in_turn(3, 8);
-    // A first read is no scan yet.
+    // A single read does not count as a scan yet.
     scans.read_in_turn(4, 1);
     let before = scans.ahead_reads();
 
@@ -91,7 +93,10 @@ fn eight_scans_do_not_close_each_others_segments() {
     scans.read_in_turn(8, 32);
 
     let operations = scans.world.storage().operations() - before;
-    assert!(operations < 8 * 32 / 4, "{operations}, though a piece holds eight records");
+    assert!(
+        operations < 8 * 32 / 4,
+        "{operations} operations, although a chunk holds eight records"
+    );
 }
 
 /// Runs `read` on a log of two short closed segments and no active one. While the read waits for
@@ -100,7 +105,7 @@ fn overtaken_by_a_trim<T>(read: impl AsyncFnOnce(&Partition) -> T) -> T {
     let world = SimulatedWorld::new(1);
     let open = || {
         let engine = world.open_as(|config| config.shards = 1).expect("the engine opens");
-        let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+        let partition = world.run(engine.open_partition(&name("s/0"))).expect("the open succeeds");
         (engine, partition)
     };
     let (engine, partition) = open();
@@ -113,7 +118,7 @@ fn overtaken_by_a_trim<T>(read: impl AsyncFnOnce(&Partition) -> T) -> T {
     }
     world.close(engine);
     let (_engine, partition) = open();
-    world.run(partition.read(Read { bytes_max: 1, ..Read::from(Offset(0)) })).expect("it is there");
+    world.run(partition.read(Read { bytes_max: 1, ..Read::from(Offset(0)) })).expect("it exists");
     let slow = FaultKind::Delay(Duration::from_secs(1));
     world.storage().inject(Fault::new(DiskOperation::Read, slow).for_ever());
 
@@ -124,7 +129,7 @@ fn overtaken_by_a_trim<T>(read: impl AsyncFnOnce(&Partition) -> T) -> T {
 }
 
 #[test]
-fn scan_that_a_trim_of_every_segment_overtakes_is_told_the_new_start() {
+fn scan_overtaken_by_a_full_trim_is_told_the_new_log_start() {
     let answer = overtaken_by_a_trim(async |partition| partition.read(Read::from(Offset(1))).await);
 
     let is_told = matches!(answer, Err(ReadError::BelowLogStart { log_start: Offset(6), .. }));
@@ -132,8 +137,8 @@ fn scan_that_a_trim_of_every_segment_overtakes_is_told_the_new_start() {
 }
 
 #[test]
-fn search_by_time_that_a_trim_of_every_segment_overtakes_finds_the_new_start() {
+fn seek_by_time_overtaken_by_a_full_trim_finds_the_new_log_start() {
     let found = overtaken_by_a_trim(async |partition| partition.offset_at(WallTime(1)).await);
 
-    assert_eq!(found.expect("the search goes on"), Offset(6));
+    assert_eq!(found.expect("the seek continues"), Offset(6));
 }

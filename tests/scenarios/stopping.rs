@@ -1,4 +1,4 @@
-//! L35: the engine stops with reads and writes in flight; every future resolves.
+//! L35: the engine stops with reads and writes in flight, and every future resolves.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log
 
 use crate::TARGET;
 
-/// Starts appends, reads of old records and waits at the tail, stops the engine under them, and waits for all.
+/// Starts appends, reads of old records and tail reads, stops the engine, and awaits them all.
 async fn stop_under_load(engine: Engine, is_closed: bool) -> Vec<bytes::Bytes> {
-    let partition = engine.open_partition(&name("s/0")).await.expect("nothing is wrong");
+    let partition = engine.open_partition(&name("s/0")).await.expect("no fault occurs");
     let mut workload = Workload::new(35);
     for _ in 0..5 {
         let records = [workload.record(20_000)];
         let append = partition.append(batch(&records), AppendOptions::default());
-        append.await.expect("nothing is wrong");
+        append.await.expect("no fault occurs");
     }
     let more: Vec<_> = (0..40).map(|_| workload.record(10_000)).collect();
     let appends: Vec<_> = more
@@ -37,7 +37,7 @@ async fn stop_under_load(engine: Engine, is_closed: bool) -> Vec<bytes::Bytes> {
     let waits = join_all((0..3).map(|_| reader.read(tail)));
     let stop = async {
         if is_closed {
-            engine.close().await.expect("it closes in order");
+            engine.close().await.expect("it closes cleanly");
         }
         drop((engine, partition));
     };
@@ -64,7 +64,7 @@ async fn stop_under_load(engine: Engine, is_closed: bool) -> Vec<bytes::Bytes> {
                 kept.push(record);
             }
             Err(AppendError::Closed | AppendError::Busy { .. }) => {}
-            Err(error) => panic!("an orderly stop answered {error}"),
+            Err(error) => panic!("a graceful stop returned {error}"),
         }
     }
     kept
@@ -75,8 +75,8 @@ fn every_future_resolves(world: &impl World, is_closed: bool) {
     let kept = world.run(stop_under_load(engine, is_closed));
 
     let engine = world.open();
-    assert!(engine.report().partitions[0].recovery.is_none(), "an orderly stop is clean");
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable").whole();
+    assert!(engine.report().partitions[0].recovery.is_none(), "a graceful stop is clean");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds").whole();
     assert!(log[5..] == kept[..], "{} records are left of {}", log.len(), kept.len() + 5);
     world.close(engine);
 }
@@ -91,7 +91,7 @@ fn l35_engine_that_closes_under_load_resolves_every_future() {
     }
 }
 
-/// The shard is gone without a word: who waits for an append learns that nobody knows.
+/// The shard dies without notice, so pending appends resolve with an unknown outcome.
 #[test]
 fn l35_process_that_dies_under_load_leaves_no_future_hanging() {
     for seed in 0..20 {
@@ -123,7 +123,8 @@ fn l35_process_that_dies_under_load_leaves_no_future_hanging() {
     }
 }
 
-/// The first append of a run starts its log. That waits for a close that came before it, and finds the log closed.
+/// The first append after an open starts the log. The start waits for an earlier close, and then
+/// finds the log closed.
 #[test]
 fn close_in_the_turn_of_the_first_append_leaves_the_log_closed() {
     for (seed, is_whole_engine) in (0..24).map(|seed| (seed, seed % 2 == 0)) {
@@ -134,7 +135,7 @@ fn close_in_the_turn_of_the_first_append_leaves_the_log_closed() {
         let open = |engine: &Engine, text| world.run(engine.open_partition(&name(text)));
         let engine = world.open();
         for text in ["s/0", "s/1"] {
-            world.run(append(&open(&engine, text).expect("it is new"))).expect("nothing is wrong");
+            world.run(append(&open(&engine, text).expect("it is new"))).expect("no fault occurs");
         }
         world.close(engine);
         let engine = world.open();
@@ -157,23 +158,23 @@ fn close_in_the_turn_of_the_first_append_leaves_the_log_closed() {
             Err(error) => panic!("seed {seed}: {error}"),
         };
         if !is_whole_engine {
-            let other = open(&engine, "s/1").expect("it is there");
-            world.run(append(&other)).expect("its shard goes on");
-            world.run(engine.close()).expect("it closes in order");
+            let other = open(&engine, "s/1").expect("it exists");
+            world.run(append(&other)).expect("the shard keeps running");
+            world.run(engine.close()).expect("it closes cleanly");
         }
         drop((partition, engine));
         let engine = world.open();
         let partitions = &engine.report().partitions;
         assert!(partitions.iter().all(|found| found.recovery.is_none()), "{partitions:?}");
-        let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+        let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
         assert_eq!(log.whole().len(), expected);
         world.close(engine);
     }
 }
 
-/// A shard cannot wait for its own end. Until it has come, nobody else opens the directory.
+/// A shard cannot wait for its own exit. The directory must stay locked until the shard has exited.
 #[test]
-fn directory_stays_locked_until_shards_have_closed_whoever_drops_the_last_handle() {
+fn directory_stays_locked_until_shards_exit_even_if_a_shard_drops_the_last_handle() {
     let world = RealWorld::new(TARGET);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -184,11 +185,13 @@ fn directory_stays_locked_until_shards_have_closed_whoever_drops_the_last_handle
         let mut workload = Workload::new(36);
         for _ in 0..60 {
             let records = [workload.record(20_000)];
-            partition.append(batch(&records), accepted).await.expect("there is room");
+            partition.append(batch(&records), accepted).await.expect("the disk has space");
         }
         gone.await.expect("the other handle is dropped first");
     };
-    engine.spawn_on(palisade_engine::engine::ShardIndex(0), task).expect("the shard takes it");
+    engine
+        .spawn_on(palisade_engine::engine::ShardIndex(0), task)
+        .expect("the shard accepts the task");
     drop(engine);
     go.send(()).expect("the task waits for it");
 
@@ -203,31 +206,32 @@ fn directory_stays_locked_until_shards_have_closed_whoever_drops_the_last_handle
     });
 
     assert!(engine.report().partitions[0].recovery.is_none(), "{:?}", engine.report());
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert_eq!(log.whole().len(), 60);
     world.close(engine);
 }
 
-/// The last checkpoint of a partition fails when that is closed. The engine that closes later says that it is not clean.
+/// A partition's final checkpoint fails when it is closed. The engine's later close reports the
+/// partition as unclean.
 #[test]
-fn partition_that_could_not_be_closed_in_order_is_reported_by_the_engine() {
+fn partition_that_failed_to_close_cleanly_is_reported_by_the_engine() {
     let world = SimulatedWorld::new(39);
     let engine = world.open();
     let partition = world.partition(&engine);
     let append = partition.append(batch(&["kept".into()]), AppendOptions::default());
-    world.run(append).expect("nothing is wrong");
+    world.run(append).expect("no fault occurs");
     let PartitionId { stream, index } = partition.id();
     let checkpoint = format!("{DIRECTORY}/streams/{stream}/{index}/checkpoint");
     world.storage().inject(Fault::new(DiskOperation::Write, FaultKind::Io).under(checkpoint));
 
     let closed = world.run(partition.close_partition());
     assert!(closed.is_err(), "{closed:?}");
-    let report = world.run(engine.close()).expect("it ends");
+    let report = world.run(engine.close()).expect("it completes");
 
     assert_eq!(report.unclean, [partition.id()]);
     drop((engine, partition));
     let engine = world.open();
-    let log = world.run(read_log(&world.partition(&engine))).expect("it is readable");
+    let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert_eq!(log.whole(), ["kept"]);
     world.close(engine);
 }

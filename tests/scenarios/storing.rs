@@ -1,5 +1,5 @@
-//! Groups that leave the journal for their segments: many share the sync that makes them durable there, and the journal lets go of none
-//! before.
+//! Write-back of journaled groups to their segments. Many groups share one sync, and the journal
+//! keeps each group until that sync completes.
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -13,26 +13,27 @@ use palisade_tests::{Crash, SimulatedWorld, Workload, World, batch, read_log, se
 
 const PARTITIONS: usize = 200;
 
-/// Short, so that it is used over and over.
+/// Small, so that the journal wraps around often.
 const JOURNAL_BYTES: u64 = 1 << 20;
 
-/// A partition and the records that were acknowledged in it.
+/// A partition and its acknowledged records.
 type Served = (Partition, Vec<Bytes>);
 
 fn open(world: &SimulatedWorld) -> (Engine, Vec<Served>) {
     let engine = world.open_as(|config| {
         config.limits.journal_bytes = JOURNAL_BYTES;
-        // Long enough that no other is made: its syncs would count, and fail, too.
+        // Large segments, so that none is preallocated. Those syncs would be counted, and could
+        // fail too.
         config.settings = PartitionSettings::default();
     });
     let engine = engine.expect("the engine opens");
     let names: Vec<_> = (0..PARTITIONS).map(|index| name(&format!("s/{index}"))).collect();
     let opened = world.run(join_all(names.iter().map(|name| engine.open_partition(name))));
-    let served = opened.into_iter().map(|opened| (opened.expect("it opens"), Vec::new()));
+    let served = opened.into_iter().map(|opened| (opened.expect("the open succeeds"), Vec::new()));
     (engine, served.collect())
 }
 
-/// Appends a small record to every partition at once. Returns what was refused.
+/// Appends a small record to every partition concurrently. Returns the errors.
 fn append_everywhere(
     world: &SimulatedWorld,
     served: &mut [Served],
@@ -53,19 +54,19 @@ fn append_everywhere(
     refused
 }
 
-/// Cuts the power, and finds every acknowledged record.
+/// Cuts the power, and checks that every acknowledged record survives.
 fn check_after_power_cut(world: &SimulatedWorld, served: &[Served]) {
     world.crash(Crash::LoseUnsynced);
     let (engine, reopened) = open(world);
     for ((partition, _), (_, acknowledged)) in reopened.iter().zip(served) {
-        let log = world.run(read_log(partition)).expect("it is readable");
+        let log = world.run(read_log(partition)).expect("the read succeeds");
         assert!(log.whole().starts_with(acknowledged), "{}", partition.name());
     }
     world.close(engine);
 }
 
 #[test]
-fn groups_out_of_the_journal_share_syncs_and_outlive_a_power_cut() {
+fn written_back_groups_share_syncs_and_survive_a_power_cut() {
     let world = SimulatedWorld::new(80);
     let (engine, mut served) = open(&world);
     let mut workload = Workload::new(80);
@@ -81,9 +82,10 @@ fn groups_out_of_the_journal_share_syncs_and_outlive_a_power_cut() {
     check_after_power_cut(&world, &served);
 }
 
-/// Which of the files the device has failed on is unknown: all they belong to stop, and the journal keeps what they have.
+/// It is unknown which file failed. All partitions that the sync covered stop, and the journal
+/// keeps their records.
 #[test]
-fn sync_that_fails_for_many_stops_them_and_loses_nothing() {
+fn failed_shared_sync_stops_its_partitions_and_loses_nothing() {
     let world = SimulatedWorld::new(81);
     let (engine, mut served) = open(&world);
     let mut workload = Workload::new(81);
@@ -106,10 +108,10 @@ fn sync_that_fails_for_many_stops_them_and_loses_nothing() {
     check_after_power_cut(&world, &served);
 }
 
-/// What is written while a sync is on its way lies in the same cache of the device. Once that is lost a later sync would find nothing to do,
-/// and say that all is well.
+/// Writes made during a sync share the device's cache with it. If that cache is lost, a later sync
+/// has nothing to flush and wrongly reports success.
 #[test]
-fn no_later_sync_vouches_for_a_cache_that_was_lost() {
+fn later_sync_is_not_trusted_after_the_device_cache_was_lost() {
     let mut gone_on = 0;
     for seed in 90..98 {
         let world = SimulatedWorld::new(seed);
@@ -123,17 +125,18 @@ fn no_later_sync_vouches_for_a_cache_that_was_lost() {
 
         while append_everywhere(&world, &mut served, &mut workload).is_empty() {}
 
-        // Those that go on have a checkpoint that does not name the journal any more.
+        // The partitions that did not stop get a checkpoint that no longer references the journal.
         let report = world.run(engine.close()).expect("the engine closes");
         gone_on += report.clean;
         check_after_power_cut(&world, &served);
     }
-    assert!(gone_on > 0, "nobody was left for a later sync to vouch for");
+    assert!(gone_on > 0, "no partition was left to rely on a later sync");
 }
 
-/// The device does not tell whose bytes it had lost when the sync of a new partition's checkpoint failed.
+/// When the sync of a new partition's checkpoint fails, the device does not report whose bytes it
+/// lost.
 #[test]
-fn sync_that_fails_for_another_file_casts_doubt_on_them_too() {
+fn failed_sync_of_another_file_makes_written_back_groups_suspect() {
     let mut refused = 0;
     for seed in 100..108 {
         let world = SimulatedWorld::new(seed);
@@ -146,7 +149,7 @@ fn sync_that_fails_for_another_file_casts_doubt_on_them_too() {
         world.storage().inject(fault.with_extension("new").after(seed % 4));
 
         for made in 0..20 {
-            // What the appends before it have left is on its way to segments meanwhile.
+            // Meanwhile, the earlier appends are being written back.
             drop(world.run(engine.open_partition(&name(&format!("t/{made}")))));
             refused += append_everywhere(&world, &mut served, &mut workload).len();
         }
@@ -154,13 +157,13 @@ fn sync_that_fails_for_another_file_casts_doubt_on_them_too() {
         world.run(engine.close()).expect("the engine closes");
         check_after_power_cut(&world, &served);
     }
-    assert!(refused > 0, "nobody was concerned");
+    assert!(refused > 0, "no partition was affected");
 }
 
-/// Behind their last groups files may be shorter than they were made: a copy leaves out what is zeros, say. What is written there needs
-/// more than the device's cache to be emptied.
+/// A file can be shorter than it was preallocated, for example if a copy omitted trailing zeros. A
+/// write beyond its end needs more than a flush of the device's cache.
 #[test]
-fn files_that_were_cut_behind_their_end_keep_what_comes_next() {
+fn files_truncated_at_their_data_end_keep_later_writes() {
     let world = SimulatedWorld::new(82);
     let (engine, mut served) = open(&world);
     let mut workload = Workload::new(82);
@@ -182,9 +185,9 @@ fn files_that_were_cut_behind_their_end_keep_what_comes_next() {
     check_after_power_cut(&world, &served);
 }
 
-/// Others may wait to share a sync with the very group whose write fails.
+/// Other partitions may be waiting to share a sync with the group whose write fails.
 #[test]
-fn write_that_fails_while_the_engine_closes_holds_up_nobody() {
+fn write_that_fails_during_close_blocks_no_other_partition() {
     for spared in (0..PARTITIONS as u64).step_by(40) {
         let world = SimulatedWorld::new(83 + spared);
         let (engine, mut served) = open(&world);
@@ -192,10 +195,11 @@ fn write_that_fails_while_the_engine_closes_holds_up_nobody() {
         while engine.metrics().shards[0].stored_groups == 0 {
             assert!(append_everywhere(&world, &mut served, &mut workload).is_empty());
         }
-        // No error of the device, which would cast doubt on the others, too.
+        // Use ENOSPC, because an I/O error would make the other partitions suspect too.
         let fault = Fault::new(DiskOperation::Write, FaultKind::NoSpace);
         world.storage().inject(fault.with_extension("segment").after(spared));
-        // Sent, not awaited: the turn that takes them also takes groups out of the journal, and then finds that the engine closes.
+        // Send without awaiting. The turn that accepts these appends also starts write-back, and
+        // then sees that the engine is closing.
         let appends = served.iter().map(|(partition, _)| {
             partition.append(batch(&[workload.record(100)]), AppendOptions::default())
         });

@@ -1,4 +1,4 @@
-//! What a shard keeps in memory of the end of its logs: little while nobody reads there, enough for those who do.
+//! The tail cache stays small while a log has no tail reader, and grows when it has one.
 
 use std::time::Duration;
 
@@ -11,19 +11,19 @@ use palisade_tests::{SimulatedWorld, World, batch};
 
 const MIB: u64 = 1 << 20;
 
-/// Appends 1.5 MiB in groups of 64 KiB: it fits the memory of the simulated shard.
+/// Appends 1.5 MiB in groups of 64 KiB, which fits in the simulated shard's arena.
 async fn append_much(partition: &Partition) {
     for _ in 0..24 {
         let record = bytes::Bytes::from(vec![7; 64 << 10]);
         partition
             .append(batch(&[record]), AppendOptions::default())
             .await
-            .expect("nothing is wrong");
+            .expect("no fault occurs");
     }
 }
 
 #[test]
-fn tail_is_kept_in_memory_while_somebody_reads_there() {
+fn tail_is_cached_while_it_has_a_reader() {
     let world = SimulatedWorld::new(29);
     let engine = world.open();
     let partition = world.partition(&engine);
@@ -35,9 +35,9 @@ fn tail_is_kept_in_memory_while_somebody_reads_there() {
 
     world.run(async {
         let end = partition.watermarks().committed;
-        partition.read(Read::from(end)).await.expect("it is readable");
+        partition.read(Read::from(end)).await.expect("the read succeeds");
         append_much(&partition).await;
-        partition.read(Read::from(end)).await.expect("it is readable");
+        partition.read(Read::from(end)).await.expect("the read succeeds");
     });
     let read = shard();
     assert!(read.tail_bytes > MIB, "{}", read.tail_bytes);
@@ -51,16 +51,16 @@ fn tail_is_kept_in_memory_while_somebody_reads_there() {
     world.close(engine);
 }
 
-/// The log may have grown past its place again when a reader who waits there is answered.
+/// By the time that a waiting reader is answered, the log may have grown past its offset again.
 #[test]
-fn reader_at_an_end_that_is_cut_off_is_told() {
+fn reader_waiting_at_a_truncated_end_gets_an_error() {
     let world = SimulatedWorld::new(30);
     let engine = world.open();
     let partition = world.partition(&engine);
     world.run(async {
         for _ in 0..10 {
             let append = partition.append(batch(&["old".into()]), AppendOptions::default());
-            append.await.expect("nothing is wrong");
+            append.await.expect("no fault occurs");
         }
         let waits = partition.read(Read { wait: Wait::Forever, ..Read::from(Offset(10)) });
         let cut = async {
@@ -72,15 +72,15 @@ fn reader_at_an_end_that_is_cut_off_is_told() {
 
         let (read, appended) = join(waits, cut).await;
 
-        assert_eq!(appended.expect("nothing is wrong").base_offset, Offset(5));
+        assert_eq!(appended.expect("no fault occurs").base_offset, Offset(5));
         assert!(matches!(read, Err(ReadError::BeyondEnd { from: Offset(10), .. })), "{read:?}");
     });
     world.close(engine);
 }
 
-/// Each small group keeps a block of what it was gathered in: together they leave no long piece of memory free.
+/// Each small group pins one block of its write buffer. Together they leave no large free extent.
 #[test]
-fn tail_of_small_groups_makes_room_for_a_long_one_from_the_disk() {
+fn tail_of_small_groups_is_evicted_for_a_large_disk_read() {
     let world = SimulatedWorld::new(31);
     let engine = world.open_as(|config| config.settings = Default::default());
     let engine = engine.expect("the engine opens");
@@ -88,7 +88,7 @@ fn tail_of_small_groups_makes_room_for_a_long_one_from_the_disk() {
     let append = async |count, bytes| {
         for _ in 0..count {
             let records = batch(&[bytes::Bytes::from(vec![7; bytes])]);
-            partition.append(records, AppendOptions::default()).await.expect("nothing is wrong");
+            partition.append(records, AppendOptions::default()).await.expect("no fault occurs");
         }
     };
     world.run(append(4, 600_000));
@@ -98,6 +98,6 @@ fn tail_of_small_groups_makes_room_for_a_long_one_from_the_disk() {
         world.run(append(700, 100));
         let (answer, ()) = world.run(join(partition.read(Read::from(from)), append(20, 100)));
 
-        assert_eq!(answer.expect("the tail gives way").batches[0].base_offset(), from);
+        assert_eq!(answer.expect("the tail is evicted").batches[0].base_offset(), from);
     }
 }

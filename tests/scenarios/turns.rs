@@ -1,4 +1,4 @@
-//! Long batches are taken in over several turns of the shard. Callers see nothing of that: no other order, and no refusal.
+//! The shard admits large batches over several turns. Callers see neither reordering nor refusals.
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
@@ -6,9 +6,10 @@ use palisade_engine::partition::{AppendError, AppendOptions};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Workload, World, batch};
 
-/// With few slots more calls are made than may wait; with many the close finds most of them waiting.
+/// With few slots, the calls overflow the mailbox. With many, most are still waiting when the close
+/// arrives.
 #[test]
-fn calls_that_wait_for_a_turn_keep_their_order_and_go_before_the_close() {
+fn calls_that_wait_for_a_turn_keep_their_order_and_precede_the_close() {
     for mailbox_slots in [4, 4_096] {
         let world = SimulatedWorld::new(1);
         let engine = world.open_as(|config| {
@@ -17,7 +18,7 @@ fn calls_that_wait_for_a_turn_keep_their_order_and_go_before_the_close() {
             config.settings.segment_bytes = 8 << 20;
         });
         let engine = engine.expect("the engine opens");
-        let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+        let partition = world.run(engine.open_partition(&name("s/0"))).expect("the open succeeds");
         let mut workload = Workload::new(1);
         let mut append =
             |bytes| partition.append(batch(&[workload.record(bytes)]), AppendOptions::default());
@@ -27,22 +28,24 @@ fn calls_that_wait_for_a_turn_keep_their_order_and_go_before_the_close() {
         let admitted_at_once = partition.watermarks().log_end.0;
         world.close(engine);
 
-        assert!(admitted_at_once < 31, "all were copied before the device had any");
+        assert!(admitted_at_once < 31, "all batches were copied before the first write");
         let answers = world.run(join_all(appends)).into_iter();
-        assert!(answers.map(|answer| answer.expect("it was in time").base_offset.0).eq(1..31));
+        assert!(
+            answers.map(|answer| answer.expect("it came before the close").base_offset.0).eq(1..31)
+        );
     }
 }
 
 #[test]
-fn long_reservations_are_given_over_several_turns() {
+fn large_reservations_are_granted_over_several_turns() {
     let world = SimulatedWorld::new(1);
     let engine = world.open_as(|config| config.arena_bytes = 64 << 20).expect("the engine opens");
-    let partition = world.run(engine.open_partition(&name("s/0"))).expect("it opens");
+    let partition = world.run(engine.open_partition(&name("s/0"))).expect("the open succeeds");
 
     let mut asked: Vec<_> = (0..16).map(|_| Box::pin(partition.reserve(64 << 10))).collect();
     asked.retain_mut(|reservation| reservation.now_or_never().is_none());
 
-    assert_eq!(asked.len(), 12, "a turn takes 256 KiB");
+    assert_eq!(asked.len(), 12, "a turn admits 256 KiB");
     assert!(world.run(join_all(asked)).iter().all(Result::is_ok));
     let absurd = world.run(partition.reserve(usize::MAX));
     assert!(matches!(absurd, Err(AppendError::BatchTooLarge { .. })), "{absurd:?}");

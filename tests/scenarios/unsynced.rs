@@ -1,4 +1,5 @@
-//! Large groups that nobody waits for are written first and synced later, many at once; nothing is said of them before.
+//! Large groups without a durability waiter are written first and synced later, many at once. They
+//! are not reported durable before that sync.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use palisade_engine::partition::{AppendError, AppendOptions, Durability, Read, W
 use palisade_tests::world::name;
 use palisade_tests::{Crash, SimulatedWorld, Workload, World, batch, read_log};
 
-/// Longer than the least group that goes unsynced.
+/// Larger than the smallest group whose sync is deferred.
 const RECORD_BYTES: usize = 70_000;
 
 fn accepted() -> AppendOptions {
@@ -25,7 +26,7 @@ fn open(world: &SimulatedWorld) -> (Engine, Partition) {
         config.settings.segment_bytes = 8 << 20;
     };
     let engine = world.open_as(long_segments).expect("the engine opens");
-    let partition = world.run(engine.open_partition(&name("s/0"))).expect("nothing is wrong");
+    let partition = world.run(engine.open_partition(&name("s/0"))).expect("no fault occurs");
     (engine, partition)
 }
 
@@ -33,23 +34,23 @@ fn metrics(engine: &Engine) -> ShardMetrics {
     engine.metrics().shards[0]
 }
 
-/// Appends `count` records with `window` of them unanswered.
+/// Appends `count` records with up to `window` in flight.
 async fn accept(partition: &Partition, workload: &mut Workload, count: usize, window: usize) {
     let mut unanswered = VecDeque::new();
     for _ in 0..count {
         if unanswered.len() == window {
             let oldest: Append = unanswered.pop_front().expect("it is full");
-            oldest.await.expect("nothing is wrong");
+            oldest.await.expect("no fault occurs");
         }
         let records = [workload.record(RECORD_BYTES)];
         unanswered.push_back(partition.append(batch(&records), accepted()));
     }
     for append in unanswered {
-        append.await.expect("nothing is wrong");
+        append.await.expect("no fault occurs");
     }
 }
 
-/// Waits until everything that was accepted may be read.
+/// Waits until every accepted record is committed.
 async fn settle(partition: &Partition) {
     while partition.watermarks().committed < partition.watermarks().log_end {
         let from = partition.watermarks().committed;
@@ -59,7 +60,7 @@ async fn settle(partition: &Partition) {
 }
 
 #[test]
-fn large_groups_that_nobody_waits_for_share_syncs() {
+fn large_groups_without_a_waiter_share_syncs() {
     let world = SimulatedWorld::new(1);
     let (engine, partition) = open(&world);
 
@@ -75,14 +76,14 @@ fn large_groups_that_nobody_waits_for_share_syncs() {
     world.crash(Crash::LoseUnsynced);
     drop((partition, engine));
     let (engine, partition) = open(&world);
-    let log = world.run(read_log(&partition)).expect("it is readable");
+    let log = world.run(read_log(&partition)).expect("the read succeeds");
     assert_eq!(log.whole().len(), 60);
     world.close(engine);
 }
 
-/// The answer to an append that waits covers everything before it.
+/// The acknowledgement of a durable append covers all earlier appends.
 #[test]
-fn durable_append_behind_accepted_ones_makes_all_of_them_durable() {
+fn durable_append_after_accepted_ones_makes_them_all_durable() {
     for (seed, crash) in [(2, Crash::LoseUnsynced), (3, Crash::Mixed), (4, Crash::Kill)] {
         let world = SimulatedWorld::new(seed);
         let (engine, partition) = open(&world);
@@ -92,17 +93,18 @@ fn durable_append_behind_accepted_ones_makes_all_of_them_durable() {
             partition.append(batch(&["last".into()]), AppendOptions::default()).await
         });
 
-        assert_eq!(appended.expect("nothing is wrong").base_offset, Offset(5));
+        assert_eq!(appended.expect("no fault occurs").base_offset, Offset(5));
         world.crash(crash);
         drop((partition, engine));
         let (engine, partition) = open(&world);
-        let log = world.run(read_log(&partition)).expect("it is readable");
+        let log = world.run(read_log(&partition)).expect("the read succeeds");
         assert_eq!(log.whole().len(), 6);
         world.close(engine);
     }
 }
 
-/// Whoever keeps a few appends in flight meets the device's speed, not the limit on what is gathered.
+/// A caller with a few appends in flight gets backpressure from the device before it hits the write
+/// buffer's limit.
 #[test]
 fn accepted_appends_are_slowed_before_they_are_refused() {
     let world = SimulatedWorld::new(5);
@@ -121,11 +123,11 @@ fn accepted_appends_are_slowed_before_they_are_refused() {
 }
 
 #[test]
-fn failed_sync_leaves_nothing_durable_that_it_was_to_cover() {
+fn failed_sync_marks_none_of_its_groups_durable() {
     let world = SimulatedWorld::new(6);
     let (engine, partition) = open(&world);
     let durable = partition.append(batch(&["first".into()]), AppendOptions::default());
-    world.run(durable).expect("nothing is wrong");
+    world.run(durable).expect("no fault occurs");
     let fault = Fault::new(DiskOperation::Sync, FaultKind::Io).with_extension("segment");
     world.storage().inject(fault);
 
@@ -135,10 +137,10 @@ fn failed_sync_leaves_nothing_durable_that_it_was_to_cover() {
     let append = partition.append(batch(&["last".into()]), AppendOptions::default());
     match world.run(append) {
         Err(AppendError::Stopped { .. }) => {}
-        other => panic!("a durable append behind a failed sync was answered {other:?}"),
+        other => panic!("a durable append after a failed sync returned {other:?}"),
     }
     assert_eq!(partition.watermarks().durable, Offset(1));
-    let log = world.run(read_log(&partition)).expect("reads go on");
+    let log = world.run(read_log(&partition)).expect("reads still work");
     assert_eq!(log.whole().len(), 1);
     let report = world.run(engine.close()).expect("it closes");
     assert_eq!(report.unclean.len(), 1);

@@ -1,4 +1,4 @@
-//! A handful of seeds of the simulated cluster; `simulate` runs as many as asked for.
+//! A few seeds of the cluster simulation. The `simulate` binary runs any number.
 
 use palisade_engine::replica::rules::Rule as EngineRule;
 use palisade_tests::simulation::mutations::{Rule, leave_out, switch_off};
@@ -9,17 +9,17 @@ use crate::world::seeds;
 #[test]
 fn cluster_under_faults_breaks_no_invariant() {
     for seed in seeds(1..5) {
-        // On every other one partitions have several copies.
+        // Only even seeds have replicated partitions.
         let outcome = simulate(seed, if seed.is_multiple_of(2) { COPIED } else { 0 });
 
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
-        assert!(outcome.operations > 0, "seed {seed} asked for nothing");
+        assert!(outcome.operations > 0, "seed {seed} made no request");
     }
 }
 
-/// Takes as many seeds as that needs, which is a few.
+/// Runs seeds until every path has been reached, which takes only a few.
 #[test]
-fn successors_elect_themselves_and_wiped_copies_are_replaced() {
+fn successors_elect_themselves_and_wiped_replicas_are_replaced() {
     let mut reached = Reached::default();
 
     let is_reached = (5..45).any(|seed| {
@@ -32,7 +32,7 @@ fn successors_elect_themselves_and_wiped_copies_are_replaced() {
     assert!(is_reached, "{reached:?}");
 }
 
-/// Takes as many seeds as that needs.
+/// Runs seeds until every fault has occurred.
 #[test]
 fn restored_and_cloned_directories_lose_no_record() {
     let mut missing = vec!["restores", "clones_refused", "originals_back"];
@@ -56,7 +56,7 @@ fn same_seed_gives_the_same_history() {
 }
 
 #[test]
-fn every_rule_left_out_is_caught_and_none_is_missed_when_kept() {
+fn every_abstract_mutation_is_caught_without_false_positives() {
     for rule in Rule::ALL {
         let mutation = leave_out(rule);
 
@@ -65,7 +65,7 @@ fn every_rule_left_out_is_caught_and_none_is_missed_when_kept() {
 }
 
 #[test]
-fn every_switch_of_the_engine_is_caught_and_none_is_missed_when_on() {
+fn every_engine_mutation_is_caught_without_false_positives() {
     for seed in seeds(0..3) {
         for rule in EngineRule::ALL {
             let mutation = switch_off(rule, seed);

@@ -1,8 +1,8 @@
-//! The engine against the model, through crashes at every operation on the device.
+//! Checks the engine against the model, with a crash at every disk operation.
 //!
-//! A run is counted first, then repeated from the same seed with a crash at one operation after the other:
-//! a killed process, a power cut, or both. Recovery itself is crashed, too. Short runs that take each kind of step are
-//! crashed at every operation, long random ones at some.
+//! A first run counts the operations. The run is then repeated from the same seed with a crash at
+//! each operation in turn: a process kill, a power cut, or both. Recovery is crashed too. Short
+//! runs with every kind of step crash at all operations, and long random runs at a sample.
 
 use crate::workload::Workload;
 use crate::world::{Opened, World, seeds};
@@ -13,16 +13,16 @@ const STEPS: usize = 60;
 /// The seeds of the long runs.
 const SEEDS: std::ops::Range<u64> = 0..12;
 
-/// How many operations of each long run are crashed at, spread evenly.
+/// The number of evenly spread crash points in each long run.
 const CRASHES_PER_SEED: u64 = 25;
 
 /// The seeds of the short runs.
 const SHORT_SEEDS: std::ops::Range<u64> = 0..3;
 
-/// A short run has at most so many operations, which bounds what the test costs.
+/// The limit on the operations of a short run, which bounds the test's duration.
 const SHORT_OPERATIONS_MAX: u64 = 400;
 
-/// What is done before the crash.
+/// The workload before the crash.
 #[derive(Clone, Copy, Debug)]
 enum Run {
     /// Many random steps.
@@ -31,7 +31,7 @@ enum Run {
     Short,
 }
 
-/// Names the case when a panic passes through.
+/// Prints the case if the test panics.
 struct Case {
     seed: u64,
     run: Run,
@@ -47,7 +47,7 @@ impl Drop for Case {
     }
 }
 
-/// Works on an empty device, and closes in order.
+/// Runs the workload on an empty disk, and closes cleanly.
 async fn work(world: &World, run: Run) {
     let opened = world.open().await.expect("an empty device");
     let mut workload = Workload::new(world, &opened);
@@ -56,7 +56,7 @@ async fn work(world: &World, run: Run) {
         Run::Short => workload.run_each_kind().await,
     }
     world.check(&opened.partition).await;
-    let report = opened.engine.close().await.expect("it closes in order");
+    let report = opened.engine.close().await.expect("it closes cleanly");
     assert!(report.unclean.is_empty(), "{report:?}");
 }
 
@@ -80,7 +80,7 @@ fn crash_at(seed: u64, run: Run, operation: u64) {
     world.crash(world.draw_crash());
 
     let opened = world.recover();
-    // What was just served survives the loss of the machine.
+    // The records that were just served must survive another crash.
     if world.random.borrow_mut().bool() {
         drop(opened);
         world.crash(world.draw_crash());
@@ -95,13 +95,13 @@ fn go_on(world: &World) {
     append_and_check(world, opened);
 }
 
-/// The log takes new records, closes in order and opens clean.
+/// Checks that the log accepts new records, closes cleanly and reopens.
 fn append_and_check(world: &World, opened: Opened) {
     world
         .run(async {
             Workload::new(world, &opened).run(STEPS / 4).await;
             world.check(&opened.partition).await;
-            opened.engine.close().await.expect("it closes in order");
+            opened.engine.close().await.expect("it closes cleanly");
         })
         .expect("no crash was planned");
     drop(world.recover());
@@ -121,7 +121,7 @@ fn acknowledged_and_served_records_survive_crashes_in_long_runs() {
     for seed in seeds(SEEDS) {
         let operations = count_operations(seed, Run::Long);
         let step = (operations / CRASHES_PER_SEED).max(1);
-        // Another start for each seed.
+        // Each seed starts at a different operation.
         let first = 1 + seed % step;
         let step = usize::try_from(step).expect("short runs");
         for operation in (first..=operations).step_by(step) {

@@ -1,5 +1,5 @@
-//! The engine against the model while the device fails: the first error ends a partition's appends, nothing that
-//! was not durable is ever acknowledged, and the next open finds everything that was.
+//! Checks the engine against the model while the disk fails. The first error stops a partition's
+//! appends, only durable records are acknowledged, and the next open finds all of them.
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ const SEEDS: Range<u64> = 0..60;
 fn run_with_fault(seed: u64, operation: DiskOperation, kind: FaultKind) {
     let world = World::new(seed);
     world.run(async {
-        // The first open makes everything; faults come after it.
+        // Faults begin after the first open has created all files.
         let opened = world.open().await.expect("an empty device");
         let spared = world.random.borrow_mut().u64(0..20);
         world.machine.storage().inject(Fault::new(operation, kind).after(spared));
@@ -23,7 +23,7 @@ fn run_with_fault(seed: u64, operation: DiskOperation, kind: FaultKind) {
     });
     world.machine.storage().clear_faults();
     world.crash(world.draw_crash());
-    // Faults may strike the recovery, too.
+    // Recovery can hit faults too.
     let spared = world.random.borrow_mut().u64(0..20);
     world.machine.storage().inject(Fault::new(operation, kind).after(spared));
     let opened = world.run(world.try_open()).flatten();
@@ -35,13 +35,13 @@ fn run_with_fault(seed: u64, operation: DiskOperation, kind: FaultKind) {
     world.run(async {
         Workload::new(&world, &opened).run(STEPS / 4).await;
         world.check(&opened.partition).await;
-        opened.engine.close().await.expect("it closes in order");
+        opened.engine.close().await.expect("it closes cleanly");
     });
     drop(opened);
     drop(world.recover());
 }
 
-/// L22 and its kind, at any write.
+/// L22 and similar faults, at any write.
 #[test]
 fn failed_write_is_never_acknowledged_and_loses_nothing_else() {
     for seed in seeds(SEEDS) {
@@ -52,16 +52,16 @@ fn failed_write_is_never_acknowledged_and_loses_nothing_else() {
 
 /// L22: one sync fails, later ones succeed.
 #[test]
-fn failed_sync_is_never_taken_for_one_that_worked() {
+fn failed_sync_is_never_treated_as_successful() {
     for seed in seeds(SEEDS) {
         run_with_fault(seed, DiskOperation::Sync, FaultKind::Io);
         run_with_fault(seed, DiskOperation::SyncDirectory, FaultKind::Io);
     }
 }
 
-/// L19, L20: names fail to change in the middle of a replacement.
+/// L19, L20: a rename, removal or resize fails during a file replacement.
 #[test]
-fn failed_changes_of_names_lose_nothing() {
+fn failed_rename_removal_or_resize_loses_nothing() {
     for seed in seeds(SEEDS) {
         run_with_fault(seed, DiskOperation::Rename, FaultKind::Io);
         run_with_fault(seed, DiskOperation::Remove, FaultKind::Io);
@@ -78,7 +78,7 @@ fn files_that_fail_to_open_or_to_be_read_lose_nothing() {
     }
 }
 
-/// L17: the file system fills up; there is room again later.
+/// L17: the file system fills up, and space is freed later.
 #[test]
 fn full_device_refuses_and_resumes() {
     for seed in seeds(SEEDS) {
@@ -86,7 +86,7 @@ fn full_device_refuses_and_resumes() {
         world.run(async {
             let opened = world.open().await.expect("an empty device");
             let mut workload = Workload::new(&world, &opened).expecting(FaultKind::NoSpace);
-            // A journal that is not there by now will hardly find room.
+            // Create the journal first, because it would hardly fit on the full disk.
             let has_journal = seed.is_multiple_of(2);
             if has_journal {
                 workload.crowd(&opened).await;
@@ -99,7 +99,7 @@ fn full_device_refuses_and_resumes() {
             storage.set_capacity_bytes(used_bytes + more_bytes);
             if has_journal {
                 workload.take_steps(STEPS, false).await;
-                assert!(opened.journal_frames() > frames, "seed {seed}: not by the journal");
+                assert!(opened.journal_frames() > frames, "seed {seed}: the journal was not used");
             } else {
                 workload.run(STEPS).await;
             }

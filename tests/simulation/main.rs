@@ -1,9 +1,9 @@
-//! The engine in a simulated world: virtual time, a device that loses power, and a model of what it promised.
+//! The engine in simulation: virtual time, a disk that loses power, and a model of its guarantees.
 //!
-//! Every failure prints its seed and the operation it crashed at. Run that seed alone, and see what the engine asks
-//! of the device, with
-//! `PALISADE_SIMULATION_SEED=7 PALISADE_SIMULATION_TRACE=1 cargo test -p palisade-tests --test simulation crash`;
-//! run many with `PALISADE_SIMULATION_SEED=1000..9000`.
+//! Every failure prints its seed and the operation at which it crashed. To run one seed and trace
+//! its disk operations, use `PALISADE_SIMULATION_SEED=7 PALISADE_SIMULATION_TRACE=1 cargo test -p
+//! palisade-tests --test simulation
+//! crash`. To run many seeds, set `PALISADE_SIMULATION_SEED=1000..9000`.
 
 mod cluster;
 mod crash_everywhere;

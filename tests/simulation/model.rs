@@ -1,13 +1,13 @@
-//! The plain-vector model of one partition: what its log must, may and must not hold.
+//! An in-memory model of one partition: the records that its log must, may and must not hold.
 //!
-//! Knows nothing of files. A run appends, reads, trims and cuts; after a crash the log found is checked against
-//! what was acknowledged, what was served, and what was only asked for.
+//! The model knows nothing about files. A run appends, reads, trims and truncates. After a crash,
+//! the recovered log is checked against the acknowledged, served and merely submitted records.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-/// One append that was asked for in this run.
+/// One append that was submitted in this run.
 #[derive(Clone, Debug)]
 struct Asked {
     records: Vec<Bytes>,
@@ -16,7 +16,7 @@ struct Asked {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
-    /// No answer, or one that promises nothing: it may be in the log.
+    /// There was no response, or the outcome is unknown. The batch may be in the log.
     Open,
     /// It is in the log, from this offset on.
     At(u64),
@@ -31,7 +31,7 @@ pub(crate) struct FoundBatch {
     pub(crate) base_offset: u64,
     /// Its packed epoch.
     pub(crate) epoch: u64,
-    /// When the server took it, in microseconds.
+    /// The append time, in microseconds.
     pub(crate) append_time: u64,
     /// Its records.
     pub(crate) records: Vec<Bytes>,
@@ -40,39 +40,41 @@ pub(crate) struct FoundBatch {
 /// A log as a reader found it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// Its start.
+    /// The log start.
     pub(crate) log_start: u64,
-    /// Its end.
+    /// The committed offset.
     pub(crate) committed: u64,
     /// Its batches, in order.
     pub(crate) batches: Vec<FoundBatch>,
 }
 
-/// A broken promise.
+/// A violated guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Violation {
     /// An acknowledged or served record is not there.
     Lost { offset: u64 },
-    /// Another record stands where an acknowledged or served one was.
+    /// An acknowledged or served record was replaced by another.
     Changed { offset: u64 },
-    /// A batch that nobody appended there, or one that overtook an earlier one.
+    /// A batch was never appended at this offset, or overtook an earlier one.
     Invented { offset: u64 },
-    /// The next batch does not start where the last one ended, or the last one not at the end.
+    /// A batch does not start where the previous one ended, or the last one does not end at the
+    /// committed offset.
     Gap { expected: u64, found: u64 },
-    /// An acknowledgement named another offset than the order of calls gives.
+    /// An acknowledged offset contradicts the order of calls.
     Misplaced { expected: u64, acknowledged: u64 },
-    /// The log starts where no trim put it.
+    /// The log start does not match the trims.
     LogStart { least: u64, most: u64, found: u64 },
-    /// An epoch fell along the log.
+    /// An epoch decreased along the log.
     EpochFell { offset: u64 },
-    /// Server time fell along the log.
+    /// The append time decreased along the log.
     TimeFell { offset: u64 },
 }
 
 /// What one partition's log must look like.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
-    /// Acknowledged as durable, or served: there for ever, until trimmed or cut.
+    /// The records that were acknowledged as durable or served. They must stay until trimmed or
+    /// truncated.
     required: BTreeMap<u64, Bytes>,
     /// Where the log ended when this run began.
     run_base: u64,
@@ -80,22 +82,23 @@ pub(crate) struct Model {
     asked: Vec<Asked>,
     trim_acknowledged: u64,
     trim_asked: u64,
-    /// A cut without an answer: it may have happened.
+    /// A truncation without a response, which may or may not have happened.
     cut_asked: Option<u64>,
 }
 
 impl Model {
-    /// Notes an append at the time of the call; returns its number in this run.
+    /// Records an append at the time of the call. Returns its number in this run.
     pub(crate) fn ask(&mut self, records: Vec<Bytes>) -> usize {
         self.asked.push(Asked { records, fate: Fate::Open });
         self.asked.len() - 1
     }
 
-    /// Notes an acknowledgement. `is_durable` says whether it promises that the batch survives.
+    /// Records an acknowledgement. `is_durable` says whether it guarantees that the batch survives
+    /// a crash.
     ///
     /// # Errors
     ///
-    /// The offset contradicts what was served there before.
+    /// Another record was already served at that offset.
     pub(crate) fn acknowledge(
         &mut self,
         number: usize,
@@ -112,51 +115,51 @@ impl Model {
         Ok(())
     }
 
-    /// Notes an answer that says the batch is not in the log.
+    /// Records a response that says that the batch is not in the log.
     pub(crate) fn refuse(&mut self, number: usize) {
         self.asked[number].fate = Fate::Refused;
     }
 
-    /// Notes a record that a reader was served: it never goes away again.
+    /// Records that a reader was served a record, which must never be lost afterwards.
     ///
     /// # Errors
     ///
-    /// Another record was acknowledged or served there.
+    /// Another record was acknowledged or served at that offset.
     pub(crate) fn serve(&mut self, offset: u64, record: Bytes) -> Result<(), Violation> {
         self.require(offset, record)
     }
 
-    /// Notes a trim at the time of the call.
+    /// Records a trim at the time of the call.
     pub(crate) fn ask_trim(&mut self, to: u64) {
         self.trim_asked = self.trim_asked.max(to);
     }
 
-    /// Notes that a trim is done, and the log start it led to.
+    /// Records a completed trim and the resulting log start.
     pub(crate) fn acknowledge_trim(&mut self, log_start: u64) {
         self.trim_acknowledged = self.trim_acknowledged.max(log_start);
     }
 
-    /// Notes a cut at the time of the call, when no append is on its way.
+    /// Records a truncation at the time of the call. No append may be in flight.
     pub(crate) fn ask_cut(&mut self, to: u64) {
         self.cut_asked = Some(to);
     }
 
-    /// Notes that the cut was done (`true`) or refused.
+    /// Records that the truncation succeeded (`true`) or was refused.
     pub(crate) fn answer_cut(&mut self, is_done: bool) {
-        let to = self.cut_asked.take().expect("a cut was asked for");
+        let to = self.cut_asked.take().expect("a truncation is pending");
         if is_done {
             self.cut(to);
         }
     }
 
-    /// The appends of this run, for the message of a failure: offset if known, records, fate.
+    /// Describes the appends of this run for a failure message: outcome, offset and record sizes.
     pub(crate) fn summary(&self) -> String {
         let asked = self.asked.iter().map(|asked| {
             let sizes: Vec<usize> = asked.records.iter().map(Bytes::len).collect();
             format!("{:?} {sizes:?}", asked.fate)
         });
         let asked: Vec<String> = asked.collect();
-        format!("run base {}, cut {:?}, asked {asked:#?}", self.run_base, self.cut_asked)
+        format!("run base {}, truncation {:?}, submitted {asked:#?}", self.run_base, self.cut_asked)
     }
 
     /// Where the log ends if every append of this run that was not refused is in it.
@@ -164,14 +167,14 @@ impl Model {
         self.run_base + self.accepted().map(|asked| asked.records.len() as u64).sum::<u64>()
     }
 
-    /// Checks a log against every promise.
+    /// Checks a log against every guarantee.
     ///
     /// # Errors
     ///
-    /// The first promise that is broken.
+    /// The first violation.
     pub(crate) fn check(&self, found: &Found) -> Result<(), Violation> {
         match self.cut_asked {
-            // Done or not done, nothing in between.
+            // A truncation is atomic.
             Some(to) if found.committed == to => {
                 let mut after = self.clone();
                 after.cut_asked = None;
@@ -182,7 +185,7 @@ impl Model {
         }
     }
 
-    /// Takes a checked log over as the start of the next run: it was read, so it stays.
+    /// Adopts a checked log as the base of the next run. It was read, so it must stay.
     pub(crate) fn settle(&mut self, found: &Found) {
         self.required.retain(|offset, _| *offset < found.committed);
         for batch in &found.batches {
@@ -215,7 +218,8 @@ impl Model {
         self.check_new(found)
     }
 
-    /// What is new since the run began is a prefix of what was asked for: nothing invented, no hole, no half batch.
+    /// Checks that the batches since the start of the run are a prefix of the submitted ones, with
+    /// no invented batch, hole or partial batch.
     fn check_new(&self, found: &Found) -> Result<(), Violation> {
         let mut expected = self.run_base;
         let mut new = found.batches.iter().filter(|batch| {
@@ -229,7 +233,7 @@ impl Model {
                 return Err(Violation::Misplaced { expected, acknowledged });
             }
             let end = expected + asked.records.len() as u64;
-            // What was trimmed meanwhile need not be there.
+            // A trimmed batch may be absent.
             if end > found.log_start {
                 let Some(batch) = new.next() else { return Ok(()) };
                 if batch.base_offset != expected || batch.records != asked.records {
@@ -272,7 +276,7 @@ fn check_order(found: &Found) -> Result<(), Violation> {
     for batch in &found.batches {
         let offset = batch.base_offset;
         match expected {
-            // The first batch may start below the log start; it has to hold it.
+            // The first batch may start below the log start, but must contain it.
             None if offset > found.log_start => {
                 return Err(Violation::Gap { expected: found.log_start, found: offset });
             }

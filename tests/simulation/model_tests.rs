@@ -1,4 +1,4 @@
-//! The checker is shown to fail: each broken promise is put into a log by hand.
+//! Shows that the model's checker can fail, with a constructed log for each violation.
 
 use bytes::Bytes;
 
@@ -25,8 +25,8 @@ fn model() -> Model {
     let first = model.ask(vec![record("a"), record("b")]);
     let second = model.ask(vec![record("c")]);
     model.ask(vec![record("d"), record("e")]);
-    model.acknowledge(first, 0, true).expect("nothing stands there");
-    model.acknowledge(second, 2, false).expect("nothing stands there");
+    model.acknowledge(first, 0, true).expect("the offset is unused");
+    model.acknowledge(second, 2, false).expect("the offset is unused");
     model
 }
 
@@ -65,7 +65,7 @@ fn lost_changed_and_invented_records_are_found() {
 }
 
 #[test]
-fn gaps_and_falling_epochs_and_times_are_found() {
+fn gaps_and_decreasing_epochs_and_times_are_found() {
     let gap = log(vec![batch(0, &["a", "b"]), batch(3, &["c"])]);
     let mut short = log(vec![batch(0, &["a", "b"])]);
     short.committed = 3;
@@ -84,7 +84,7 @@ fn gaps_and_falling_epochs_and_times_are_found() {
 fn acknowledgement_of_another_offset_is_found() {
     let mut model = model();
     let fourth = model.ask(vec![record("f")]);
-    model.acknowledge(fourth, 4, false).expect("nothing stands there");
+    model.acknowledge(fourth, 4, false).expect("the offset is unused");
 
     let whole = [batch(0, &["a", "b"]), batch(2, &["c"]), batch(3, &["d", "e"])];
 
@@ -93,9 +93,9 @@ fn acknowledgement_of_another_offset_is_found() {
 }
 
 #[test]
-fn what_was_served_stays_and_is_never_another() {
+fn served_record_is_never_lost_or_changed() {
     let mut model = model();
-    model.serve(2, record("c")).expect("nothing stands there");
+    model.serve(2, record("c")).expect("the offset is unused");
 
     assert_eq!(model.serve(0, record("x")), Err(Violation::Changed { offset: 0 }));
     let lost = model.check(&log(vec![batch(0, &["a", "b"])]));
@@ -115,7 +115,7 @@ fn refused_batch_is_not_in_the_log() {
 }
 
 #[test]
-fn settled_log_stays_as_it_was_read() {
+fn adopted_log_must_stay_as_it_was_read() {
     let mut model = model();
     let found = log(vec![batch(0, &["a", "b"]), batch(2, &["c"])]);
     model.settle(&found);
@@ -132,7 +132,7 @@ fn settled_log_stays_as_it_was_read() {
 }
 
 #[test]
-fn log_starts_between_the_trim_that_was_done_and_the_one_asked_for() {
+fn log_start_lies_between_the_completed_and_the_requested_trim() {
     let mut model = model();
     model.ask_trim(1);
     model.acknowledge_trim(1);
@@ -151,7 +151,7 @@ fn log_starts_between_the_trim_that_was_done_and_the_one_asked_for() {
 }
 
 #[test]
-fn cut_without_an_answer_is_done_or_not_done() {
+fn unanswered_truncation_is_atomic() {
     let mut model = Model::default();
     model.settle(&log(vec![batch(0, &["a", "b"]), batch(2, &["c"])]));
     model.ask_cut(2);

@@ -1,5 +1,5 @@
-//! One segment, groups in flight, and a crash at every operation: the walk finds every durable group, takes no
-//! other frame for one, and calls nothing damaged, for nothing is.
+//! One segment with groups in flight, crashed at every operation. The recovery scan must find every
+//! durable group, accept nothing else as a group, and report no damage.
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;
@@ -33,7 +33,7 @@ const GROUPS: usize = 24;
 const DEPTH_MAX: usize = 6;
 const SEEDS: u64 = 150;
 
-/// What the writer knows, shared with its writes in flight.
+/// The writer's progress, shared with its writes in flight.
 #[derive(Default)]
 struct Progress {
     /// Every group framed, and whether its write has resolved.
@@ -42,7 +42,7 @@ struct Progress {
 }
 
 impl Progress {
-    /// What is durable without a hole.
+    /// The end of the durable prefix.
     fn durable(&self) -> DurableMark {
         let groups = self.groups.borrow();
         let last = groups.iter().take_while(|(_, is_durable)| *is_durable).last();
@@ -101,7 +101,7 @@ impl Bed {
         let write = Box::pin(async move {
             let opened =
                 open_segment(&disk, Bed::directory(), PARTITION, SEGMENT, OpenMode::Write).await;
-            let (file, _) = opened.expect("it was made");
+            let (file, _) = opened.expect("it was created");
             let mut writer = Bed::writer();
             for _ in 0..GROUPS {
                 let mut extent = disk.arena().allocate(64 << 10).expect("room");
@@ -124,7 +124,7 @@ impl Bed {
         }
     }
 
-    /// Opens the segment in a new process and walks it.
+    /// Opens the segment in a new process and scans it.
     fn scan(&self, durable: DurableMark) -> (ScanReport, SimulatedFile) {
         let disk = self.disk();
         self.runtime.block_on(async {
@@ -143,11 +143,11 @@ impl Bed {
                 assert_eq!(batch.stamp.base_offset, expected);
                 expected = batch.next_offset();
             });
-            (report.await.expect("it can be walked"), file)
+            (report.await.expect("verification runs"), file)
         })
     }
 
-    /// Checks a walk, and returns where it ended.
+    /// Checks a scan's report, and returns where the scan ended.
     fn check(&self, report: &ScanReport) -> SegmentPoint {
         let durable = self.progress.durable();
         assert!(report.corrupt.is_empty(), "{:?}", report.corrupt);
@@ -156,12 +156,12 @@ impl Bed {
         let groups = self.progress.groups.borrow();
         let is_end_of_group = report.end == Bed::writer().point()
             || groups.iter().any(|(reserved, _)| reserved.after == report.end);
-        assert!(is_end_of_group, "{:?} is the end of no group", report.end);
+        assert!(is_end_of_group, "{:?} is not the end of a group", report.end);
         report.end
     }
 }
 
-/// Fills an extent with some batches behind the group header's place.
+/// Fills an extent with a few batches, leaving space for the group header.
 fn gather(extent: &mut Extent, start: Offset, random: &mut fastrand::Rng) -> usize {
     let mut filled = GROUP_HEADER_BYTES;
     let mut offset = start;
@@ -169,7 +169,7 @@ fn gather(extent: &mut Extent, start: Offset, random: &mut fastrand::Rng) -> usi
         let mut builder = RecordBatch::builder();
         for _ in 0..random.usize(1..4) {
             let record: Vec<u8> = (0..random.usize(0..4_000)).map(|_| random.u8(..)).collect();
-            builder.push(&record).expect("short records");
+            builder.push(&record).expect("the records fit in a batch");
         }
         let batch = builder.finish();
         let stamp = BatchStamp {
@@ -208,7 +208,7 @@ fn crash_everywhere(check: impl Fn(u64, Bed)) {
     for seed in 0..SEEDS {
         let mut bed = Bed::new(seed);
         bed.make();
-        // Open, read of the header, groups.
+        // The operations are the open, the header read and the group writes.
         let operations = GROUPS as u64 + 2;
         bed.storage.crash_at(bed.storage.operations() + 1 + seed % operations);
         let group = bed.runtime.group();
@@ -230,7 +230,7 @@ fn crash_everywhere(check: impl Fn(u64, Bed)) {
 }
 
 #[test]
-fn walk_finds_every_durable_group_and_no_damage() {
+fn scan_finds_every_durable_group_and_no_damage() {
     crash_everywhere(|_, bed| {
         let (report, _) = bed.scan(DurableMark::default());
         bed.check(&report);
@@ -238,9 +238,9 @@ fn walk_finds_every_durable_group_and_no_damage() {
 }
 
 #[test]
-fn walk_that_knows_what_was_durable_finds_the_same_end() {
+fn scan_with_a_known_durable_mark_finds_the_same_end() {
     crash_everywhere(|seed, bed| {
-        // Let what may land late land first: the file must not change between the walks.
+        // Let late writes land first, because the file must not change between the scans.
         bed.runtime.run_for(Duration::from_secs(1));
         let (without, _) = bed.scan(DurableMark::default());
         let (with, _) = bed.scan(bed.progress.durable());
@@ -250,7 +250,7 @@ fn walk_that_knows_what_was_durable_finds_the_same_end() {
     });
 }
 
-/// L6: the tail is synced before it is served, so it is there after the machine was lost, too.
+/// L6: the tail is synced before it is served, so it survives a later power loss.
 #[test]
 fn synced_end_is_never_lost_again() {
     crash_everywhere(|seed, bed| {
@@ -260,13 +260,13 @@ fn synced_end_is_never_lost_again() {
         let (after, _) = bed.scan(DurableMark::default());
 
         let (before, after) = (bed.check(&before), bed.check(&after));
-        // Writes that landed in between may have added groups; none has gone.
+        // Late writes may have added groups, but none may be lost.
         assert!(after.position >= before.position, "seed {seed}: {after:?} < {before:?}");
     });
 }
 
 #[test]
-fn walks_end_in_front_of_torn_and_missing_groups() {
+fn scans_end_before_torn_and_missing_groups() {
     let (clean, torn, short) = (Cell::new(0), Cell::new(0), Cell::new(0));
     crash_everywhere(|_, bed| {
         let (report, _) = bed.scan(DurableMark::default());
@@ -279,7 +279,7 @@ fn walks_end_in_front_of_torn_and_missing_groups() {
         short.set(short.get() + u32::from(report.end.group < framed));
     });
 
-    // The crashes above do happen in the middle of things.
+    // Check that the crashes really interrupt writes.
     assert!(clean.get() > 10 && torn.get() > 10 && short.get() > 30);
 }
 
@@ -292,7 +292,7 @@ fn check_fails_when_a_durable_group_is_gone() {
     bed.write(&group);
     let position = bed.progress.groups.borrow().last().expect("groups were written").0.position;
     let path = segment_path(Bed::directory(), SEGMENT);
-    bed.storage.corrupt(&path, position, &[0; GROUP_HEADER_BYTES]).expect("the file is there");
+    bed.storage.corrupt(&path, position, &[0; GROUP_HEADER_BYTES]).expect("the file exists");
 
     let (report, _) = bed.scan(DurableMark::default());
     bed.check(&report);

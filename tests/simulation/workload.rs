@@ -1,4 +1,5 @@
-//! A random run against an open partition: appends, reads, trims, cuts, rolls and pauses, all noted in the model.
+//! A random workload on an open partition: appends, reads, trims, truncations, rolls and pauses,
+//! all recorded in the model.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -17,16 +18,16 @@ use palisade_engine::{Engine, Partition};
 use crate::model::Model;
 use crate::world::{NEIGHBOURS_RECORD, Opened, World, boundaries, read_all, seeds};
 
-/// How long virtual time may pass before an append that has no answer counts as forgotten.
+/// The virtual time after which an unanswered append counts as hung.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// How long neighbours may append before the journal takes their groups.
+/// The neighbours' groups must reach the journal within this time.
 const JOURNAL_PATIENCE: Duration = Duration::from_secs(5);
 
 /// How long a neighbour pauses between two appends.
 const NEIGHBOURS_PAUSE: Duration = Duration::from_micros(100);
 
-/// The most records of one batch.
+/// The maximum number of records in a batch.
 const RECORDS_MAX: usize = 4;
 
 /// A run in progress.
@@ -38,9 +39,10 @@ pub(crate) struct Workload<'a> {
     model: Rc<RefCell<Model>>,
     outstanding: Rc<Cell<usize>>,
     random: fastrand::Rng,
-    /// Faults are planned: refusals for their sake are right answers.
+    /// Whether faults are injected, so that errors caused by them are expected.
     expects_faults: bool,
-    /// A cut refused for lack of room may be in effect until the next crash: the model has no word for that.
+    /// A truncation refused on a full disk may be in effect until the next crash, which the model
+    /// cannot express.
     may_cut: bool,
     /// The tail reader stops when the run does.
     is_over: Rc<Cell<bool>>,
@@ -62,7 +64,7 @@ impl<'a> Workload<'a> {
         }
     }
 
-    /// Takes refusals for the device's sake as right answers.
+    /// Accepts the errors that this kind of fault causes.
     pub(crate) fn expecting(self, fault: FaultKind) -> Workload<'a> {
         Workload { expects_faults: true, may_cut: fault != FaultKind::NoSpace, ..self }
     }
@@ -79,7 +81,7 @@ impl<'a> Workload<'a> {
         self.take_steps(steps, cuts).await;
     }
 
-    /// Starts a tail reader and the neighbours, and waits until the journal takes their groups.
+    /// Starts a tail reader and the neighbours, and waits until their groups use the journal.
     pub(crate) async fn crowd(&self, opened: &Opened) {
         self.start_tail_reader();
         self.start_neighbours();
@@ -90,7 +92,8 @@ impl<'a> Workload<'a> {
         }
     }
 
-    /// The steps of a run, beside whoever was started. A tail reader goes with no `cuts`.
+    /// Takes random steps alongside the tasks already started. `cuts` must be false if a tail
+    /// reader is running.
     pub(crate) async fn take_steps(&mut self, steps: usize, cuts: bool) {
         for _ in 0..steps {
             match self.random.u8(..100) {
@@ -108,7 +111,7 @@ impl<'a> Workload<'a> {
         self.is_over.set(true);
     }
 
-    /// Takes each kind of step in a fixed order; the flood rolls with groups on their way.
+    /// Takes each kind of step in a fixed order. The flood causes a roll with groups in flight.
     pub(crate) async fn run_each_kind(&mut self) {
         (0..6).for_each(|_| self.append());
         self.flood();
@@ -133,7 +136,7 @@ impl<'a> Workload<'a> {
         self.append_records(records, durability);
     }
 
-    /// Appends so much that nobody waits for that its groups are written and synced later, some behind others.
+    /// Appends enough `Accepted` data that several groups are written with a deferred sync.
     fn flood(&mut self) {
         for _ in 0..self.random.usize(2..6) {
             let records = (0..5).map(|_| self.random_bytes(15_000..40_000)).collect();
@@ -144,10 +147,10 @@ impl<'a> Workload<'a> {
     fn append_records(&mut self, records: Vec<Bytes>, durability: Durability) {
         let mut batch = RecordBatch::builder();
         for record in &records {
-            batch.push(record).expect("short records");
+            batch.push(record).expect("the records fit in a batch");
         }
         let options = AppendOptions { durability, ..AppendOptions::default() };
-        // Noted before the call: the order of calls is the order of offsets.
+        // Record it before the call, because the order of calls is the order of offsets.
         let number = self.model.borrow_mut().ask(records);
         let append = self.partition.append(batch.finish(), options);
         let (model, outstanding) = (self.model.clone(), self.outstanding.clone());
@@ -161,7 +164,7 @@ impl<'a> Workload<'a> {
                     let is_durable = durability != Durability::Accepted;
                     let base_offset = appended.base_offset.0;
                     let noted = model.acknowledge(number, base_offset, is_durable);
-                    noted.expect("the offset is nobody else's");
+                    noted.expect("the offset is unused");
                 }
                 Err(AppendError::Unknown { .. }) => {}
                 Err(_) => model.refuse(number),
@@ -169,7 +172,7 @@ impl<'a> Workload<'a> {
         }));
     }
 
-    /// Random bytes; mostly short, sometimes none, sometimes many.
+    /// A random record: usually small, sometimes empty, sometimes large.
     fn record(&mut self) -> Bytes {
         match self.random.u8(..20) {
             0 => Bytes::new(),
@@ -184,7 +187,8 @@ impl<'a> Workload<'a> {
         bytes.into()
     }
 
-    /// Waits until every append has its answer, and those that were only accepted are committed, too.
+    /// Waits until every append has its answer, and those that were only accepted are committed,
+    /// too.
     async fn drain(&mut self) {
         let deadline = self.world.runtime.now() + PATIENCE;
         while self.outstanding.get() > 0 || !self.is_settled() {
@@ -204,14 +208,17 @@ impl<'a> Workload<'a> {
         watermarks.committed == watermarks.log_end || self.partition.stopped().is_some()
     }
 
-    /// Reads a little from anywhere.
+    /// Reads a little from a random offset.
     async fn read(&mut self) {
         let watermarks = self.partition.watermarks();
         let from = self.draw_offset(watermarks.log_start, watermarks.committed);
         let read = Read { bytes_max: 16 << 10, ..Read::from(from) };
         match self.partition.read(read).await {
             Ok(answer) => {
-                assert!(answer.next_offset <= answer.watermarks.committed, "served too early");
+                assert!(
+                    answer.next_offset <= answer.watermarks.committed,
+                    "an uncommitted record was served"
+                );
                 for batch in &answer.batches {
                     serve(&self.model, batch.iter(), watermarks.log_start);
                 }
@@ -247,7 +254,7 @@ impl<'a> Workload<'a> {
         assert!(is_expected, "a {change}: {error}");
     }
 
-    /// Cuts the log at the beginning of some batch, while nothing is on its way.
+    /// Truncates the log at a random batch boundary, with no append in flight.
     async fn cut(&mut self) {
         self.drain().await;
         if self.partition.stopped().is_some() {
@@ -272,7 +279,7 @@ impl<'a> Workload<'a> {
         let answer = self.partition.truncate(to).await;
         match answer {
             Ok(_) => self.model.borrow_mut().answer_cut(true),
-            // It may be on the medium or not; nothing more is appended in this run.
+            // The truncation may or may not be durable. This run appends nothing more.
             Err(ChangeError::Stopped { .. }) if self.expects_faults => {}
             Err(error) => {
                 self.expect_refusal("cut", &error);
@@ -290,7 +297,7 @@ impl<'a> Workload<'a> {
         Offset(self.random.u64(start.0..=end.0))
     }
 
-    /// Has other partitions append meanwhile: then the journal takes the small groups of all of them.
+    /// Starts other partitions appending, so that all small groups go through the journal.
     fn start_neighbours(&self) {
         for (number, known_end) in self.world.neighbours.iter().cloned().enumerate() {
             let (engine, name) = (self.engine.clone(), self.world.neighbour(number));
@@ -308,7 +315,7 @@ impl<'a> Workload<'a> {
         }
     }
 
-    /// Follows the end of the log; what it is served must stay.
+    /// Starts a reader that tails the log. The records that it is served must never be lost.
     fn start_tail_reader(&self) {
         let (partition, model) = (self.partition.clone(), self.model.clone());
         let (expects_faults, is_over) = (self.expects_faults, self.is_over.clone());
@@ -335,7 +342,7 @@ impl<'a> Workload<'a> {
     }
 }
 
-/// Notes what a reader was served from `from` on.
+/// Records the served records from `from` on in the model.
 fn serve<'a>(
     model: &RefCell<Model>,
     records: impl Iterator<Item = (Offset, &'a [u8])>,
@@ -343,7 +350,7 @@ fn serve<'a>(
 ) {
     for (offset, record) in records.filter(|(offset, _)| *offset >= from) {
         let noted = model.borrow_mut().serve(offset.0, Bytes::copy_from_slice(record));
-        noted.expect("what was served before stays");
+        noted.expect("served records never change");
     }
 }
 

@@ -1,6 +1,7 @@
-//! One machine, the engine on it, one partition and the model beside it.
+//! One machine with an engine, one partition and its model.
 //!
-//! Opens, crashes and reopens; panics, with the seed, where the log found breaks a promise.
+//! It opens, crashes and reopens the engine, and panics with the seed if the recovered log violates
+//! the model.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -22,22 +23,23 @@ const ARENA_BYTES: usize = 16 << 20;
 /// Small, so that a short run rolls often.
 const SEGMENT_BYTES: u64 = 128 << 10;
 
-/// What one read asks for: less than a segment.
+/// The size of one read, which is less than a segment.
 const READ_BYTES: usize = 32 << 10;
 
 /// Where the engine lives on the simulated device.
 pub(crate) const DATA_DIRECTORY: &str = "/data";
 
-/// How many other partitions of the same shard append beside the one that is checked against the model.
+/// How many other partitions of the same shard append beside the one that is checked against the
+/// model.
 pub(crate) const NEIGHBOURS: usize = 2;
 
-/// What they append, again and again.
+/// The record that the neighbours keep appending.
 pub(crate) const NEIGHBOURS_RECORD: &[u8] = b"a neighbour's";
 
-/// Short, so that it goes round.
+/// Small, so that the journal wraps around.
 const JOURNAL_BYTES: u64 = 256 << 10;
 
-/// Runs other seeds than those of an ordinary test run: one (`7`), or a range (`100..200`).
+/// Overrides the default seeds with one seed (`7`) or a range (`100..200`).
 const SEED_VARIABLE: &str = "PALISADE_SIMULATION_SEED";
 
 /// The seeds to run: those given, unless the environment names others.
@@ -50,14 +52,14 @@ pub(crate) fn seeds(ordinary: Range<u64>) -> Range<u64> {
     }
 }
 
-/// How a run ends when it does not end in order.
+/// How a run crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Crash {
-    /// The process dies; what it was writing may still land.
+    /// The process is killed. Its writes in flight may still land.
     Kill,
-    /// The machine dies.
+    /// The machine loses power.
     PowerLoss,
-    /// The process dies, and shortly after it the machine.
+    /// The process is killed, and the machine loses power shortly afterwards.
     KillThenPowerLoss,
 }
 
@@ -69,7 +71,7 @@ pub(crate) struct Opened {
 }
 
 impl Opened {
-    /// How many frames the journals of all shards have taken in this run.
+    /// How many frames the journals of all shards have written in this run.
     pub(crate) fn journal_frames(&self) -> u64 {
         self.engine.metrics().shards.iter().map(|shard| shard.journal_frames).sum()
     }
@@ -84,9 +86,9 @@ pub(crate) struct World {
     seed: u64,
     shards: usize,
     runs: Cell<u64>,
-    /// The partition, once its creation was acknowledged: it never goes away again.
+    /// The partition, once its creation was acknowledged. It must never disappear afterwards.
     created: Cell<Option<PartitionId>>,
-    /// Up to where the logs of the neighbours were acknowledged, or served.
+    /// The acknowledged or served end offset of each neighbour.
     pub(crate) neighbours: [Rc<Cell<u64>>; NEIGHBOURS],
 }
 
@@ -120,7 +122,7 @@ impl World {
             let found = engine.find(&name).map(|partition| partition.id());
             assert_eq!(found, Some(created), "an acknowledged partition: {:?}", engine.report());
         }
-        let partition = engine.open_partition(&name).await.expect("nothing stands in its way");
+        let partition = engine.open_partition(&name).await.expect("the partition opens");
         self.created.set(Some(partition.id()));
         Ok(Opened { engine, partition })
     }
@@ -131,7 +133,7 @@ impl World {
         Engine::open_on(environments, self.config()).await
     }
 
-    /// Ends the run by force.
+    /// Crashes the run.
     pub(crate) fn crash(&self, crash: Crash) {
         match crash {
             Crash::Kill => self.machine.kill_process(),
@@ -153,7 +155,7 @@ impl World {
         }
     }
 
-    /// Opens after a crash, crashing again at operations of the recovery, until it is open; checks the log.
+    /// Opens after a crash and checks the log. Recovery itself may crash a few times first.
     pub(crate) fn recover(&self) -> Opened {
         for _ in 0..3 {
             let storage = self.machine.storage();
@@ -180,7 +182,8 @@ impl World {
         }
     }
 
-    /// Opens while faults are planned: `None` when one was in the way. Checks the log if it can be read.
+    /// Opens while faults are injected, and checks the log if it is readable. Returns `None` if a
+    /// fault prevented the open.
     pub(crate) async fn try_open(&self) -> Option<Opened> {
         let engine = self.open_engine().await.ok()?;
         let partition = engine.find(&partition_name())?;
@@ -191,7 +194,7 @@ impl World {
         Some(Opened { engine, partition })
     }
 
-    /// Opens and reads the whole log: from then on all of it has been served.
+    /// Opens and reads the whole log, so that all of it counts as served.
     async fn open_and_check(&self) -> Opened {
         let opened = self.open().await.expect("a crash never keeps an engine from opening");
         let set_aside = &opened.engine.report().set_aside;
@@ -224,13 +227,13 @@ impl World {
         }
     }
 
-    /// Reads the whole log, checks it, and takes it over into the model.
+    /// Reads and checks the whole log, and adopts it in the model.
     pub(crate) async fn check(&self, partition: &Partition) {
         let found = read_all(partition).await.expect("nothing is damaged");
         self.check_found(&found);
     }
 
-    /// Checks a log that was read while nothing was on its way, and takes it over into the model.
+    /// Checks a log that was read with no append in flight, and adopts it in the model.
     pub(crate) fn check_found(&self, found: &Found) {
         let mut model = self.model.borrow_mut();
         self.expect(&model, found);
@@ -273,7 +276,7 @@ impl World {
 }
 
 impl Drop for World {
-    /// Tasks that are left hold the simulation they run in, and with it their memory.
+    /// Kills the remaining tasks, which would otherwise keep the runtime and its memory alive.
     fn drop(&mut self) {
         if !std::thread::panicking() {
             self.machine.kill_process();
@@ -309,7 +312,7 @@ pub(crate) async fn read_all(partition: &Partition) -> Result<Found, ReadError> 
     }
 }
 
-/// Where a batch begins, for cuts.
+/// The batch boundaries, where a truncation is possible.
 pub(crate) fn boundaries(found: &Found) -> Vec<Offset> {
     found.batches.iter().map(|batch| Offset(batch.base_offset)).collect()
 }

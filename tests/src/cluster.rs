@@ -184,7 +184,8 @@ impl Cluster {
         change(&mut config);
         let opened = self.run(async {
             let environment = machine.environment(arena_bytes.get());
-            let engine = Engine::open_on(vec![environment], config).await.expect("the engine opens");
+            let engine =
+                Engine::open_on(vec![environment], config).await.expect("the engine opens");
             let address = self.address(node);
             engine.listen_for_replicas(address).await.expect("the replica port is free");
             engine

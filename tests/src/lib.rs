@@ -33,7 +33,6 @@ pub fn skipped(reason: &str) {
     eprintln!("skipped: {reason}");
     if let Some(path) = std::env::var_os("PALISADE_SKIPS") {
         let said = std::fs::File::options().create(true).append(true).open(path);
-        said.and_then(|mut said| writeln!(said, "{reason}"))
-            .expect("the skips file is writable");
+        said.and_then(|mut said| writeln!(said, "{reason}")).expect("the skips file is writable");
     }
 }

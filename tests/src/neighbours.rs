@@ -53,7 +53,10 @@ impl Neighbours {
         };
         let ((), output) = join(busy, working).await;
         let shard = self.engine.metrics().shards[0];
-        assert!(shard.journal_groups > self.groups_max.get(), "the scenario did not use the journal: {shard:?}");
+        assert!(
+            shard.journal_groups > self.groups_max.get(),
+            "the scenario did not use the journal: {shard:?}"
+        );
         output
     }
 

@@ -1,4 +1,4 @@
-//! What must hold in every state. The numbers are those of `docs/FENCING.md`.
+//! The invariants of every state, numbered as in `docs/FENCING.md`.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use crate::state::State;
 /// A broken invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Violation {
-    /// I1: two runs took one epoch.
+    /// I1: two processes activated the same epoch.
     TwoOwners,
     /// I1: an entry follows one of a higher epoch.
     EpochsFall,
@@ -15,11 +15,11 @@ pub enum Violation {
     AcknowledgedLost,
     /// I3: an entry that a seal quorum lacks has reached `w` members.
     CommitBehindSeal,
-    /// I5: a fresh read lacks a record that was acknowledged before it began.
+    /// I5: a linearizable read lacks a record that was acknowledged before it began.
     StaleRead,
-    /// I6: a replica shows as committed what was not acknowledged.
+    /// I6: a replica shows an unacknowledged entry as committed.
     CommittedDiffers,
-    /// I10: a replica is asked to cut below what it knows to be committed.
+    /// I10: a replica is asked to truncate below its committed offset.
     CutBelowCommitted,
 }
 
@@ -51,12 +51,12 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Violation::TwoOwners => "I1: an epoch has two owners",
-            Violation::EpochsFall => "I1: epochs fall along a log",
+            Violation::EpochsFall => "I1: epochs decrease along a log",
             Violation::AcknowledgedLost => "I2: a later owner lacks an acknowledged entry",
             Violation::CommitBehindSeal => "I3: an entry that a seal quorum lacks has reached w",
-            Violation::StaleRead => "I5: a fresh read is stale",
+            Violation::StaleRead => "I5: a linearizable read is stale",
             Violation::CommittedDiffers => "I6: a committed prefix differs",
-            Violation::CutBelowCommitted => "I10: a cut goes below what is committed",
+            Violation::CutBelowCommitted => "I10: a truncation removes committed entries",
         })
     }
 }

@@ -20,7 +20,7 @@ impl Epoch {
         Epoch(term << 5 | ballot << 3 | (node + 1))
     }
 
-    /// What the metadata asks replicas to promise before it names an owner of `term`.
+    /// The epoch that replicas promise before the metadata names an owner of `term`.
     pub(crate) fn promise_of(term: u8) -> Epoch {
         Epoch(term << 5)
     }
@@ -83,13 +83,14 @@ impl Log {
         self.prefix(length).iter().map(|entry| u8::from(!entry.is_marker())).sum()
     }
 
-    /// The point behind the first `length` entries.
+    /// The point after the first `length` entries.
     pub(crate) fn point(&self, length: u8) -> Point {
         let epoch = self.prefix(length).last().map_or(Epoch::NONE, |last| last.epoch);
         Point { epoch, end: self.records(length) }
     }
 
-    /// How many entries two logs have in common, judged as replicas do: by points, not by content.
+    /// The length of the common prefix of two logs. Like a replica, it compares points and not
+    /// content.
     pub(crate) fn common(&self, other: &Log) -> u8 {
         let is_alike = |(one, other): &(&Entry, &Entry)| {
             one.epoch == other.epoch && one.is_marker() == other.is_marker()

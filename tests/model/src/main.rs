@@ -18,7 +18,7 @@ fn main() -> ExitCode {
         }
     };
     let report = explore(&scope, mutation);
-    // A reader that leaves early, as `head` does, changes nothing of what was found.
+    // A reader that exits early, as `head` does, must not change the exit code.
     if let Err(error) = writeln!(std::io::stdout(), "{report}")
         && error.kind() != ErrorKind::BrokenPipe
     {
@@ -39,7 +39,9 @@ fn parse(line: &str) -> Result<(Scope, Option<Mutation>), Box<dyn std::error::Er
     let name = name.trim();
     let Some((mutation, _)) = Mutation::ALL.iter().find(|(_, known)| *known == name) else {
         let known: Vec<_> = Mutation::ALL.iter().map(|(_, name)| *name).collect();
-        return Err(format!("{name:?} is no mutation; there are {}", known.join(", ")).into());
+        return Err(
+            format!("unknown mutation {name:?}; the mutations are {}", known.join(", ")).into()
+        );
     };
     Ok((scope.parse()?, Some(*mutation)))
 }

@@ -47,7 +47,7 @@ mutations! {
     PromiseWithoutDescriptor = "promise-without-descriptor",
     /// The metadata names another owner without a new term (rule 1).
     SecondOwnerInTerm = "second-owner-in-term",
-    /// An owner goes on in its epoch after a restart (rule 3).
+    /// An owner continues in its epoch after a restart (rule 3).
     ResumeEpoch = "resume-epoch",
     /// An owner's sync counts although it has promised a higher epoch (rule 6).
     CountLateSync = "count-late-sync",
@@ -55,22 +55,22 @@ mutations! {
     CountUnsyncedOwner = "count-unsynced-owner",
     /// A new owner starts from its own log, not from the winning point (rule 9).
     StartFromOwnLog = "start-from-own-log",
-    /// A removed copy forgets its promise and keeps its storage id (rule 8).
+    /// A removed replica forgets its promise and keeps its storage id (rule 8).
     RemovedCopyForgets = "removed-copy-forgets",
     /// A follower moves `committed` over entries that it has not matched (rule 14).
     CommitUnmatched = "commit-unmatched",
-    /// A repeated append cuts the log behind itself (rule 12).
+    /// A duplicate append truncates the entries after it (rule 12).
     CutBehindDuplicate = "cut-behind-duplicate",
     /// The longest log wins an election, whatever its epoch (rule 7).
     CompareEndOnly = "compare-end-only",
     /// The reports of learners count for `w` (rule 13).
     CountLearner = "count-learner",
-    /// A seal quorum confirms a fresh read (rule 25).
+    /// A seal quorum confirms a linearizable read (rule 25).
     ReadBySealQuorum = "read-by-seal-quorum",
-    /// An owner answers a fresh read before its marker is on `w` members (rule 25).
+    /// An owner answers a linearizable read before its marker is on `w` members (rule 25).
     ReadBeforeReady = "read-before-ready",
-    /// A directory that is behind keeps its storage id (rule 29).
+    /// A stale directory keeps its storage id (rule 29).
     RestoreKeepsStorageId = "restore-keeps-storage-id",
-    /// The metadata takes a clone for the registered run (rule 31).
+    /// The metadata mistakes a clone for the registered incarnation (rule 31).
     CloneSharesIncarnation = "clone-shares-incarnation",
 }

@@ -16,7 +16,7 @@ pub(crate) fn reduce(scope: &Scope, state: &mut State) {
     state.elections.retain(|election| {
         election.candidate.is_none_or(|slot| replicas[usize::from(slot)].promised == election.epoch)
     });
-    // A wiped replica has promised nothing, and takes the messages of any epoch again.
+    // A wiped replica has promised nothing, and accepts the messages of any epoch again.
     if state.used.wipes == scope.limits.wipes {
         forget_reports(scope, state);
     }
@@ -51,7 +51,7 @@ fn forget_reports(scope: &Scope, state: &mut State) {
     }
 }
 
-/// Forgets the start of a grant that was taken up, and a grant that nobody can take up.
+/// Forgets the start point of an activated grant, and any grant that no replica can activate.
 fn forget_grants(scope: &Scope, state: &mut State) {
     for term in 1..=state.current_term() {
         let Some(mut grant) = state.term(term).grant else { continue };

@@ -1,4 +1,4 @@
-//! The bounds of one search: the nodes, their replica sets, and how often each fault may strike.
+//! The bounds of one search: the nodes, their replica sets, and how often each fault may occur.
 
 use std::fmt;
 use std::str::FromStr;
@@ -50,20 +50,20 @@ pub struct Scope {
     pub(crate) withdraws_changes: bool,
     /// An owner syncs in the step that appends. Fewer states, for scopes with many epochs.
     pub(crate) syncs_at_once: bool,
-    /// Nobody remembers a generation, so no copy is found to be behind (rule 33). Records can be
-    /// lost then, and the only invariant is that an epoch has one owner.
+    /// No witness remembers a generation, so no copy is detected as stale (rule 33). Records can
+    /// then be lost, and the only invariant is that an epoch has one owner.
     pub(crate) is_unwitnessed: bool,
     pub(crate) states_max: usize,
 }
 
-/// Why a text names no scope.
+/// Why a scope could not be parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScopeError {
     /// No scope has this name.
     UnknownName(String),
     /// This word is not a known limit followed by `=` and a number.
     BadLimit(String),
-    /// The model's state has no room for such limits.
+    /// The limits exceed the capacity of the model's state.
     TooLarge,
 }
 
@@ -173,7 +173,7 @@ impl fmt::Display for ScopeError {
         match self {
             ScopeError::UnknownName(name) => {
                 let known = LAYOUTS.map(|(name, ..)| name).join(", ");
-                write!(f, "{name:?} is no scope; there are {known}")
+                write!(f, "unknown scope {name:?}; the scopes are {known}")
             }
             ScopeError::BadLimit(word) => {
                 write!(f, "{word:?} is not LIMIT=NUMBER; the limits are {LIMITS}")

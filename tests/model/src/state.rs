@@ -68,7 +68,7 @@ pub(crate) enum Presence {
     Running,
     /// A backup, or a disk that was taken out. It has every generation that others remember.
     Shelved,
-    /// Shelved, and others remember a generation of its storage id that it lacks.
+    /// Shelved and stale: a witness remembers a generation of its storage id that it lacks.
     Behind,
 }
 
@@ -117,10 +117,10 @@ impl Replica {
 pub(crate) struct Ownership {
     pub(crate) epoch: Epoch,
     pub(crate) owner: Slot,
-    /// Whether the run that took the epoch still lasts.
+    /// Whether the process that activated the epoch is still running.
     pub(crate) is_live: bool,
     pub(crate) set: SetId,
-    /// The length of the log in front of the epoch's marker.
+    /// The length of the log before the epoch's marker.
     pub(crate) start: u8,
     pub(crate) acknowledged: u8,
     /// The owner's log. Any entry of it may reach any replica.
@@ -140,7 +140,7 @@ pub(crate) struct Election {
     pub(crate) answers: [Option<Point>; MEMBERS_MAX],
 }
 
-/// The metadata's word to one incarnation that it owns an epoch.
+/// The metadata's assignment of an epoch to one incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Grant {
     pub(crate) epoch: Epoch,
@@ -156,7 +156,7 @@ pub(crate) struct Term {
     pub(crate) grant: Option<Grant>,
 }
 
-/// A fresh read under way.
+/// A linearizable read in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Read {
     pub(crate) epoch: Epoch,

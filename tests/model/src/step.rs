@@ -50,16 +50,18 @@ impl fmt::Display for Step {
                 write!(f, "{who} reports that it matches {epoch} up to entry {length}")
             }
             Step::CutBehindDuplicate(who, epoch, length) => {
-                write!(f, "{who} receives entry {length} of {epoch} again and cuts behind it")
+                write!(f, "{who} receives entry {length} of {epoch} again and truncates after it")
             }
             Step::LearnCommitted(who, epoch, length) => {
                 write!(f, "{who} learns in {epoch} that {length} entries are committed")
             }
             Step::Promise(who, epoch) => write!(f, "{who} promises {epoch}"),
-            Step::Stand(who, epoch) => write!(f, "{who} stands for {epoch}"),
+            Step::Stand(who, epoch) => write!(f, "{who} starts a self-election for {epoch}"),
             Step::WinSelfElection(who, epoch) => write!(f, "{who} has its seal and owns {epoch}"),
-            Step::TakeGrant(who, epoch) => write!(f, "{who} takes up the grant of {epoch}"),
-            Step::NewTerm { term, set } => write!(f, "the metadata takes term {term} on set {set}"),
+            Step::TakeGrant(who, epoch) => write!(f, "{who} activates the grant of {epoch}"),
+            Step::NewTerm { term, set } => {
+                write!(f, "the metadata starts term {term} on set {set}")
+            }
             Step::Withdraw { term, set } => {
                 write!(f, "the metadata goes back to set {set} in term {term}")
             }
@@ -70,7 +72,7 @@ impl fmt::Display for Step {
             }
             Step::Crash(who) => write!(f, "{who} crashes and restarts"),
             Step::Wipe(who) => write!(f, "{who} is wiped"),
-            Step::Delete(who) => write!(f, "{who} deletes its copy and its promise"),
+            Step::Delete(who) => write!(f, "{who} deletes its replica and its promise"),
             Step::Copy(who) => write!(f, "the directory of {who} is copied"),
             Step::Restore { was, is } => {
                 write!(f, "the node stops, and starts as {is} on a shelved directory of {was}")
@@ -78,7 +80,7 @@ impl fmt::Display for Step {
             Step::Clone { was, is } => {
                 write!(f, "a second process starts as {is} on a shelved directory of {was}")
             }
-            Step::BeginRead(epoch) => write!(f, "a fresh read begins in {epoch}"),
+            Step::BeginRead(epoch) => write!(f, "a linearizable read begins in {epoch}"),
             Step::ConfirmRead(who) => write!(f, "{who} confirms the epoch of the read"),
             Step::AnswerRead { records } => write!(f, "the read returns {records} records"),
         }

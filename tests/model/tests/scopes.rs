@@ -3,7 +3,7 @@
 use palisade_model::{Mutation, Outcome, Scope, ScopeError, Violation, explore};
 
 fn violation(scope: &str, mutation: Option<Mutation>) -> Option<Violation> {
-    let report = explore(&scope.parse().expect("it is a scope"), mutation);
+    let report = explore(&scope.parse().expect("the scope is valid"), mutation);
     println!("{scope} with {mutation:?}: {report}");
     match report.outcome {
         Outcome::Exhausted => None,
@@ -78,7 +78,7 @@ fn every_mutation_has_a_counterexample() {
 }
 
 #[test]
-fn incarnations_keep_granted_epochs_apart_where_no_clone_is_detected() {
+fn incarnations_keep_granted_epochs_apart_if_no_clone_is_detected() {
     let scope = "new-owner-disk starts=1 appends=0 unwitnessed=1";
 
     assert_eq!(violation(scope, None), None);
@@ -88,15 +88,15 @@ fn incarnations_keep_granted_epochs_apart_where_no_clone_is_detected() {
 
 /// The reason for rule 32: no incarnation protects an epoch that the metadata does not grant.
 #[test]
-fn an_undetected_clone_that_may_stand_shares_a_self_elected_epoch() {
+fn undetected_clone_that_may_self_elect_shares_an_epoch() {
     let scope = "new-follower-disk terms=1 appends=0 starts=1 self-elections=2 unwitnessed=1";
 
     assert_eq!(violation(scope, None), Some(Violation::TwoOwners));
 }
 
 #[test]
-fn a_search_that_is_cut_short_does_not_pass_for_a_complete_one() {
-    let report = explore(&"3w2 states=100".parse().expect("it is a scope"), None);
+fn search_stopped_at_its_limit_is_not_reported_as_exhaustive() {
+    let report = explore(&"3w2 states=100".parse().expect("the scope is valid"), None);
 
     assert!(matches!(report.outcome, Outcome::Stopped), "{report}");
 }

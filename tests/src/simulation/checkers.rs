@@ -162,7 +162,9 @@ fn acknowledged_stays(findings: &mut Findings<'_>) {
             Event::Owns { log, epoch, .. } => raise(&mut newest, *log, *epoch),
             Event::Acknowledged { log, by, placed, expected } => {
                 if expected.is_some_and(|expected| expected != placed.start) {
-                    let what = format!("{log}: {by} appended {placed}, but the expected offset was {expected:?}");
+                    let what = format!(
+                        "{log}: {by} appended {placed}, but the expected offset was {expected:?}"
+                    );
                     findings.report_at(Invariant::I2, index, (*log, placed.start), what);
                 }
                 raise(&mut newest, *log, placed.epoch);
@@ -355,7 +357,8 @@ fn committed_never_changes(findings: &mut Findings<'_>) {
                 for placed in &found.batches {
                     check_known(findings, index, found.log, known, placed);
                     if placed.end > found.committed {
-                        let what = format!("{}: {placed} was read above the committed offset", found.log);
+                        let what =
+                            format!("{}: {placed} was read above the committed offset", found.log);
                         findings.report_at(Invariant::I6, index, (found.log, placed.start), what);
                     }
                     shown.entry(found.log).or_default().push((at, newest, *placed));
@@ -433,7 +436,9 @@ fn pushes_take_effect_in_order(findings: &mut Findings<'_>) {
             Event::Owns { log, by, epoch, point } => {
                 let applied = applied.get(by).copied().unwrap_or_default();
                 if *point < applied {
-                    let what = format!("{log}: {by} activated {epoch} from {point:?} after applying {applied:?}");
+                    let what = format!(
+                        "{log}: {by} activated {epoch} from {point:?} after applying {applied:?}"
+                    );
                     findings.report(Invariant::I8, index, *log, what);
                 }
             }

@@ -220,7 +220,10 @@ impl Faults<'_> {
         let longest = Duration::from_millis(3 << self.random.u8(..11));
         let (machine, to) = (node.machine(), other.machine().host());
         machine.network().set_delay(machine.host(), to, SHORT_DELAY.start..longest);
-        self.count("delays", format!("{} has a latency of up to {longest:?} to {}", node.name, other.name));
+        self.count(
+            "delays",
+            format!("{} has a latency of up to {longest:?} to {}", node.name, other.name),
+        );
     }
 
     fn heal_network(&self) {

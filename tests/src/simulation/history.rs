@@ -370,7 +370,9 @@ impl fmt::Display for Event {
             Event::ClocksStand { node, until } => {
                 write!(f, "the leases of n{node} may overrun until {until:?}")
             }
-            Event::Halted { log, by } => write!(f, "{by} is asked to truncate {log} below its committed offset"),
+            Event::Halted { log, by } => {
+                write!(f, "{by} is asked to truncate {log} below its committed offset")
+            }
             Event::Unserved { log, last } => write!(f, "{log} is not served again: {last}"),
         }
     }

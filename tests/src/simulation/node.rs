@@ -266,8 +266,10 @@ impl Agent {
             );
             let storage = self.node.next_storage();
             self.node.directory.borrow_mut().renew(storage);
-            self.cluster
-                .happened(format!("{} has a stale directory and takes storage {storage}", self.node.name));
+            self.cluster.happened(format!(
+                "{} has a stale directory and takes storage {storage}",
+                self.node.name
+            ));
         }
     }
 
@@ -463,7 +465,8 @@ impl Applier {
         if self.engine.partition(&id).is_none() {
             let spec = grants::spec_of(push, id, self.engine.config().settings);
             if let Err(error) = self.engine.create_partition(spec).await {
-                self.cluster.refused(log, format!("{} cannot create the partition: {error}", self.run));
+                self.cluster
+                    .refused(log, format!("{} cannot create the partition: {error}", self.run));
                 return false;
             }
         }

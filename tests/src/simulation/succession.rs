@@ -50,7 +50,10 @@ impl Agent {
     }
 
     async fn stand(&self, run: NodeRun, engine: &Engine, copy: &PartitionStatus) {
-        let log = self.cluster.log_of(&copy.id).expect("a partition with successors exists in the metadata");
+        let log = self
+            .cluster
+            .log_of(&copy.id)
+            .expect("a partition with successors exists in the metadata");
         self.cluster.happened(match engine.gate().self_elect(copy.id).await {
             Ok(taken) => format!("{run} elects itself for {log} in {}", taken.epoch),
             Err(error) => format!("{run} fails to self-elect for {log}: {error}"),

@@ -187,7 +187,8 @@ impl Cluster {
         let index = self.metadata().view().index;
         for partition in 0..partitions {
             let id = grants::id_of(state::PartitionId { stream, index: partition });
-            let number = u32::try_from(self.logs.borrow().len()).expect("the partition count fits in a u32");
+            let number =
+                u32::try_from(self.logs.borrow().len()).expect("the partition count fits in a u32");
             let policy = grants::policy_of(policy);
             let known = KnownLog { log: Log(number), policy, is_copied: replicas > 1 };
             self.logs.borrow_mut().insert(id, known);
@@ -208,14 +209,19 @@ impl Cluster {
         let partition = metadata.view().partition(grants::listed(self.id_of(log)))?;
         let (epoch, open, joining) = (partition.epoch, partition.open_sets(), &partition.joining);
         if joining.is_some() || open.len() > 1 {
-            return Some(format!("in {epoch} the replica set is still changing: {open:?}, target {joining:?}"));
+            return Some(format!(
+                "in {epoch} the replica set is still changing: {open:?}, target {joining:?}"
+            ));
         }
         let copies = self.copies(log);
         let end_of = |copy: &OpenCopy| copy.partition.watermarks().committed;
         let end = copies.iter().map(end_of).max();
         partition.descriptor.replica_set.iter().find_map(|(node, storage)| {
             if !self.is_intact(*storage) {
-                return Some(format!("in {epoch} the replica set includes a lost directory of n{}", node.0));
+                return Some(format!(
+                    "in {epoch} the replica set includes a lost directory of n{}",
+                    node.0
+                ));
             }
             let own = copies.iter().find(|copy| copy.run.node == node.0).map(end_of);
             (own < end).then(|| format!("in {epoch} n{} is at {own:?}, not at {end:?}", node.0))

@@ -1,7 +1,7 @@
-//! What happens to directories: crashes, empty disks, backups and clones (rules 8 and 28 to 33).
+//! Steps that affect directories: crashes, empty disks, backups and clones (rules 8 and 28 to 33).
 //!
-//! Generations are not counted. A shelved directory is behind as soon as another directory with its
-//! storage id has changed or started: the model assumes that a witness has heard of a generation
+//! Generations are not counted. A shelved directory is stale as soon as another directory with its
+//! storage id has changed or started. The model assumes that a witness has seen a generation
 //! between the copy and that change. An unwitnessed scope drops the assumption.
 
 use super::Successors;
@@ -15,7 +15,7 @@ use crate::step::Step;
 enum Start {
     /// It stops. Its directory is shelved intact, and may start again later.
     Restore,
-    /// It goes on, although the metadata may have declared it gone.
+    /// It keeps running, although the metadata may have declared it gone.
     Clone,
 }
 
@@ -43,7 +43,7 @@ pub(super) fn steps(next: &mut Successors) {
     }
 }
 
-/// Puts shelved directories behind whose running twin has changed in a step (rule 28).
+/// Marks a shelved directory as stale if its running twin has changed in a step (rule 28).
 pub(super) fn witness_changes(before: &State, after: &mut State) {
     for (slot, shelved) in before.slots().filter(|(_, it)| it.presence == Presence::Shelved) {
         let has_twin_changed = before.running().any(|(other, twin)| {

@@ -1,4 +1,4 @@
-//! Replicas promise, stand for owner and become it (rules 3, 5 to 9, 11 and 22).
+//! Replicas promise, self-elect and become owners (rules 3, 5 to 9, 11 and 22).
 
 use super::Successors;
 use crate::invariants::Violation;

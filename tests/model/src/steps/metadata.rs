@@ -1,4 +1,4 @@
-//! The metadata takes terms, changes sets and names owners (rules 1, 2 and 18 to 21).
+//! The metadata starts terms, changes sets and names owners (rules 1, 2 and 18 to 21).
 
 use super::Successors;
 use super::elections::winning_points;

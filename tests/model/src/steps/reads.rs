@@ -1,4 +1,4 @@
-//! Fresh reads without a lease (rule 25).
+//! Linearizable reads without a lease (rule 25).
 
 use super::Successors;
 use crate::invariants::Violation;

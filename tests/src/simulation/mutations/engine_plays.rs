@@ -158,7 +158,8 @@ fn older_log_is_longer(stage: &mut Stage) {
 
 fn only_a_learner_follows(stage: &mut Stage) {
     let cluster = &stage.cluster;
-    let (gate, epoch) = (cluster.engine(A).gate(), cluster.copy(A).epoch().expect("A is the owner"));
+    let (gate, epoch) =
+        (cluster.engine(A).gate(), cluster.copy(A).epoch().expect("A is the owner"));
     let named = cluster.run(gate.set_learners(PARTITION, epoch, cluster.set(&[D], 1).members));
     named.expect("A is the owner");
     stage.isolate(B);

@@ -18,7 +18,10 @@ use super::history::History;
 
 /// A rule that can be disabled, in the order of PROTOCOL 9.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[expect(missing_docs, reason = "each variant names a rule; its script shows what the rule prevents")]
+#[expect(
+    missing_docs,
+    reason = "each variant names a rule; its script shows what the rule prevents"
+)]
 pub enum Rule {
     PromiseDurable,
     MarkerFirst,
