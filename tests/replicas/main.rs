@@ -1,21 +1,21 @@
 //! One partition replicated over several engines. Acknowledged records survive any failure of the
 //! owner.
 
-mod any_history;
-mod begin_anew;
-mod beginnings;
-mod cuts;
+mod data_loss;
+mod epoch_start;
 mod failover;
 mod followers;
 mod journals;
 mod kept_records;
 mod last_writes;
-mod losses;
-mod lost_copies;
+mod lost_replicas;
+mod random_histories;
 mod real;
-mod removed_copies;
+mod removed_replicas;
 mod repairs;
+mod resets;
 mod shared_promises;
+mod truncations;
 mod without_majority;
 
 use bytes::Bytes;

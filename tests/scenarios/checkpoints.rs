@@ -6,7 +6,7 @@ use palisade_tests::world::name;
 use palisade_tests::{Crash, RealWorld, SimulatedWorld, Workload, World, read_log, segment_files};
 
 use crate::TARGET;
-use crate::promises::Promises;
+use crate::append_tracker::Promises;
 
 /// A closed segment takes about 60 bytes of a checkpoint. This many overflow the initial slot.
 const ROLLS: usize = 170;

@@ -12,7 +12,7 @@ use palisade_tests::{
 };
 
 use crate::TARGET;
-use crate::promises::Promises;
+use crate::append_tracker::Promises;
 
 /// Ten batches, acknowledged one by one, in one segment.
 fn ten_batches(world: &impl World) -> (Engine, Promises, Workload) {

@@ -10,7 +10,7 @@ use palisade_engine::partition::{AppendError, AppendOptions, CopyFault};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, RunName, SimulatedWorld, Workload, World, batch, read_log};
 
-use crate::promises::Promises;
+use crate::append_tracker::Promises;
 
 /// The kind of disk operation that fails.
 #[derive(Clone, Copy, Debug)]

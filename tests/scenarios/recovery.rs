@@ -16,7 +16,7 @@ use palisade_tests::{
     segment_files,
 };
 
-use crate::promises::Promises;
+use crate::append_tracker::Promises;
 
 /// Appends in bursts and singly, across several rolls, until it finishes or the disk freezes.
 async fn appends(world: &SimulatedWorld, promises: &mut Promises, workload: &mut Workload) {

@@ -17,7 +17,7 @@ use palisade_tests::{
 };
 
 use crate::TARGET;
-use crate::promises::Promises;
+use crate::append_tracker::Promises;
 
 /// Checks that the segment files have no gap or overlap.
 fn assert_files_follow(world: &impl World) {

@@ -13,13 +13,13 @@ mod elector;
 mod faults;
 mod grants;
 pub mod history;
+mod learners;
 mod metadata;
 pub mod mutations;
-mod newcomers;
 mod node;
 mod run;
-pub mod story;
-mod succession;
+mod self_election;
+pub mod trace;
 mod world;
 
 pub use faults::FaultCounts;

@@ -17,7 +17,7 @@ use super::clients::{self, Manner, ProducerTask};
 use super::faults::{FaultCounts, Faults};
 use super::grants;
 use super::history::{Event, History, Log, ReadKind};
-use super::story;
+use super::trace;
 use super::world::{Cluster, KnownLog};
 
 const NODES: u8 = 3;
@@ -153,7 +153,7 @@ fn run(seed: u64, copied: u32) -> Outcome {
 }
 
 fn failure(history: &History, violation: &Violation) -> (String, Vec<String>) {
-    (violation.to_string(), story::tell(history, violation))
+    (violation.to_string(), trace::tell(history, violation))
 }
 
 /// Starts the nodes, creates the streams, and spawns the clients.

@@ -12,7 +12,7 @@ use palisade_engine::partition::{LeaseState, LeaseTerm};
 use palisade_sidecar::session::{DRIFT_PER_MILLE, LeaseRules, LeaseTable, Reading, Run};
 
 use super::Rule;
-use super::paper::epoch;
+use super::abstract_protocol::epoch;
 use crate::simulation::history::{Event, History, Log, NodeRun};
 
 const LEASE_MS: u64 = 4_000;

@@ -5,11 +5,11 @@
 //! possible. The rules that the engine can disable also have a script for real engines. Each script
 //! also runs with all rules enabled, and must then have no violation.
 
-mod engine_plays;
+mod abstract_protocol;
+mod driver;
+mod engine_scripts;
 mod leases;
-mod paper;
-mod plays;
-mod stage;
+mod scripts;
 
 use palisade_engine::replica::rules::{Rule as EngineRule, Rules};
 
@@ -113,13 +113,13 @@ pub fn leave_out(rule: Rule) -> Mutation {
 /// Disables one rule in real engines. The result does not depend on the seed.
 #[must_use]
 pub fn switch_off(rule: EngineRule, seed: u64) -> Mutation<EngineRule> {
-    let left_out = checkers::check(&engine_plays::play(rule, Rules::without(rule), seed));
-    let kept = checkers::check(&engine_plays::play(rule, Rules::default(), seed));
+    let left_out = checkers::check(&engine_scripts::play(rule, Rules::without(rule), seed));
+    let kept = checkers::check(&engine_scripts::play(rule, Rules::default(), seed));
     Mutation { rule, left_out, kept }
 }
 
 fn play(rule: Rule, left_out: Option<Rule>) -> History {
-    match plays::play(rule, left_out) {
+    match scripts::play(rule, left_out) {
         Some(paper) => paper.into_history(),
         None => leases::play(left_out),
     }

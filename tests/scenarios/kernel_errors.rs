@@ -169,7 +169,7 @@ fn submission_that_the_kernel_refuses_is_retried() {
         return;
     }
 
-    let child = Child::start_under(&strace, "kernel_answers::child_takes_one_turn", TARGET);
+    let child = Child::start_under(&strace, "kernel_errors::child_takes_one_turn", TARGET);
 
     assert_eq!(child.next(), "done");
 }
@@ -215,7 +215,7 @@ fn send_to_a_closed_peer_raises_no_signal() {
     let blocked = ["env", "--block-signal=PIPE"];
     for way in ["blocking", "ring"].into_iter().filter(|way| *way != "ring" || has_ring()) {
         let child =
-            Child::start_under(&blocked, "kernel_answers::child_sends_to_a_closed_peer", way);
+            Child::start_under(&blocked, "kernel_errors::child_sends_to_a_closed_peer", way);
 
         assert_eq!(child.next(), "failed: true, signals: Ok(0)", "{way}");
     }

@@ -9,7 +9,7 @@ use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::replica::rules::{Rule, Rules};
 
-use super::stage::{STEP, Stage};
+use super::driver::{STEP, Stage};
 use crate::cluster::PARTITION;
 use crate::simulation::history::{History, ReadKind};
 

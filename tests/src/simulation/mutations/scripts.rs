@@ -7,7 +7,7 @@
 use palisade_engine::id::Epoch;
 
 use super::Rule;
-use super::paper::{Paper, Set, epoch};
+use super::abstract_protocol::{Paper, Set, epoch};
 
 const A: u32 = 1;
 const B: u32 = 2;
