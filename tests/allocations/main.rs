@@ -79,16 +79,16 @@ async fn count(case: Case, partitions: Vec<Partition>) -> Vec<u64> {
     let length = u32::try_from(case.record_bytes).expect("records are short");
     let payload = [&length.to_le_bytes()[..], &records[0]].concat();
     let options = AppendOptions { durability: case.durability, ..AppendOptions::default() };
-    let mut on_their_way: VecDeque<Append> = VecDeque::with_capacity(case.depth);
+    let mut in_flight: VecDeque<Append> = VecDeque::with_capacity(case.depth);
     let mut windows = Vec::with_capacity(WINDOWS);
     let mut before = 0;
     for number in 0..case.warm_up + WINDOWS * case.window {
-        if on_their_way.len() == case.depth {
-            let oldest = on_their_way.pop_front().expect("some are in flight");
+        if in_flight.len() == case.depth {
+            let oldest = in_flight.pop_front().expect("some are in flight");
             oldest.await.expect("it is appended");
         }
         let partition = &partitions[number % partitions.len()];
-        on_their_way.push_back(match case.reserves {
+        in_flight.push_back(match case.reserves {
             false => partition.append(batch.clone(), options),
             true => {
                 let mut reservation = partition.reserve(payload.len()).await.expect("memory");
@@ -105,7 +105,7 @@ async fn count(case: Case, partitions: Vec<Partition>) -> Vec<u64> {
             before = HeapStats::get().total_blocks;
         }
     }
-    for append in on_their_way {
+    for append in in_flight {
         append.await.expect("it is appended");
     }
     windows

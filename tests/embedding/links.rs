@@ -126,7 +126,7 @@ fn child_changes_its_working_directory() {
     put(&world, &engine, "t/0", "after");
     world.close(engine);
     drop(world);
-    Child::say("closed");
+    Child::report("closed");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use palisade_engine::partition::{
     AppendError, AppendOptions, Appended, ChangeError, UnknownReason,
 };
 use palisade_tests::world::name;
-use palisade_tests::{Child, RealWorld, RunName, SimulatedWorld, World, batch, read_log};
+use palisade_tests::{Child, FailureContext, RealWorld, SimulatedWorld, World, batch, read_log};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
 use crate::TARGET;
@@ -31,7 +31,7 @@ fn exhaust(world: &SimulatedWorld, spared: u64) {
 #[test]
 fn append_without_descriptors_returns_an_error_and_the_log_resumes_later() {
     for spared in 0..16 {
-        let _name = RunName::new(format!("{spared} opens spared"));
+        let _name = FailureContext::new(format!("{spared} opens spared"));
         let world = SimulatedWorld::new(spared);
         let engine = world.open();
         let log = world.partition(&engine);
@@ -111,7 +111,7 @@ fn child_starts_partitions_up_to_its_limit() {
     append(&world, &last, 1).expect("a slot is free");
     world.close(engine);
     drop(world);
-    Child::say("closed");
+    Child::report("closed");
 }
 
 #[test]

@@ -10,8 +10,8 @@ use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::partition::{AppendError, AppendOptions, Grant, GrantError, PartitionSpec};
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
-    Crash, RealWorld, RunName, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in,
-    read_log,
+    Crash, FailureContext, RealWorld, SimulatedWorld, Workload, World, batch, crash_everywhere,
+    crash_in, read_log,
 };
 
 use crate::TARGET;
@@ -105,7 +105,7 @@ impl Served {
 #[test]
 fn stopped_partition_is_reopened_with_its_journal_only_records() {
     for seed in 0..24 {
-        let _name = RunName::new(format!("seed {seed}"));
+        let _name = FailureContext::new(format!("seed {seed}"));
         let world = SimulatedWorld::new(seed);
         let engine = world.open();
         let mut served = Served::with_journal(&world, &engine);

@@ -33,7 +33,7 @@ async fn rest(reader: &mut Reader) -> Vec<String> {
     found
 }
 
-async fn is_told(reader: &mut Reader, cut: u64) -> bool {
+async fn sees_truncation(reader: &mut Reader, cut: u64) -> bool {
     matches!(reader.next().await, Some(Err(ReadError::Truncated { to, .. })) if to == Offset(cut))
 }
 
@@ -43,7 +43,7 @@ async fn send(log: &Partition, id: u64, sequence: u64) -> Result<u64, AppendErro
     log.append(batch(&["record".into()]), options).await.map(|appended| appended.base_offset.0)
 }
 
-fn readers_over_a_cut(world: &impl World, prepare: fn(Reader) -> Reader) {
+fn readers_across_a_truncation(world: &impl World, prepare: fn(Reader) -> Reader) {
     let engine = world.open();
     let log = world.partition(&engine);
     world.run(async {
@@ -62,8 +62,8 @@ fn readers_over_a_cut(world: &impl World, prepare: fn(Reader) -> Reader) {
         let latest = Read { freshness: Freshness::Latest, ..Read::from(Offset(11)) };
         assert_eq!(log.read(latest).await.expect("it is the owner").batches.len(), 1);
         assert_eq!(rest(&mut behind).await, [vec!["old"], vec!["new"; 7]].concat());
-        assert!(is_told(&mut ahead, 5).await);
-        assert!(is_told(&mut ahead, 5).await, "the reader does not advance");
+        assert!(sees_truncation(&mut ahead, 5).await);
+        assert!(sees_truncation(&mut ahead, 5).await, "the reader does not advance");
         ahead.seek(Offset(5));
         assert_eq!(rest(&mut ahead).await, ["new"; 7]);
     });
@@ -71,9 +71,9 @@ fn readers_over_a_cut(world: &impl World, prepare: fn(Reader) -> Reader) {
 
 #[test]
 fn truncation_is_reported_only_to_readers_that_have_passed_it() {
-    readers_over_a_cut(&SimulatedWorld::new(1), |reader| reader);
+    readers_across_a_truncation(&SimulatedWorld::new(1), |reader| reader);
     for io in [IoChoice::Auto, IoChoice::Blocking] {
-        readers_over_a_cut(&RealWorld::with_io(TARGET, io), Reader::mapping_closed);
+        readers_across_a_truncation(&RealWorld::with_io(TARGET, io), Reader::mapping_closed);
     }
 }
 
@@ -86,7 +86,7 @@ fn tailing_reader_sees_a_truncation_and_ends_with_its_partition() {
         fill(&log, "old", 10).await;
         let mut reader = log.reader(Offset(10)).tailing();
 
-        assert!(join(is_told(&mut reader, 5), cut(&log, 5)).await.0);
+        assert!(join(sees_truncation(&mut reader, 5), cut(&log, 5)).await.0);
         reader.seek(Offset(5));
         let (read, new) = join(reader.next(), fill(&log, "new", 1)).await;
         assert_eq!(read.expect("it waits").expect("the read succeeds").epoch(), new.epoch);
@@ -110,7 +110,7 @@ fn reader_from_before_a_reopen_sees_a_truncation() {
 
         cut(&engine.reopen_partition(log.id()).await.expect("the open succeeds"), 5).await;
 
-        assert!(is_told(&mut reader, 5).await);
+        assert!(sees_truncation(&mut reader, 5).await);
     });
 }
 

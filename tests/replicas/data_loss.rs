@@ -10,7 +10,7 @@ use palisade_tests::cluster::PARTITION;
 use crate::{append, append_all, check_log};
 
 /// Truncates the last groups off the active segment of a closed log.
-fn cut_last_groups(cluster: &Cluster, node: usize) {
+fn truncate_last_groups(cluster: &Cluster, node: usize) {
     let storage = cluster.storage(node);
     let files = storage.files(Path::new("/data/streams"));
     let checkpoint =
@@ -35,14 +35,14 @@ fn replica_that_lost_its_tail_counts_only_after_it_has_caught_up() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.isolate(2, true);
-        append_all(&cluster.copy(0), 10..60).await;
+        append_all(&cluster.replica(0), 10..60).await;
         cluster.committed_on(&[0, 1], 60).await;
         cluster.engine(1).close().await.expect("it closes");
     });
     cluster.kill(1);
-    cut_last_groups(&cluster, 1);
+    truncate_last_groups(&cluster, 1);
 
     for _ in 0..2 {
         cluster.start(1);
@@ -56,8 +56,8 @@ fn replica_that_lost_its_tail_counts_only_after_it_has_caught_up() {
         cluster.isolate(2, false);
         cluster.elect_and_wait(0, &set).await;
         cluster.committed_on(&[0, 1, 2], 60).await;
-        while let Err(doubtful) = cluster.ask(1, &set).await {
-            assert!(is_unknown(&Err::<(), _>(doubtful), UnknownLog::EndLost));
+        while let Err(error) = cluster.ask(1, &set).await {
+            assert!(is_unknown(&Err::<(), _>(error), UnknownLog::EndLost));
             cluster.elect_and_wait(0, &set).await;
         }
         check_log(&cluster, 1, 0..60).await;
@@ -72,10 +72,10 @@ fn replicas_asked_to_truncate_committed_records_halt_until_an_unclean_election()
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[2], 10).await;
         cluster.isolate(2, true);
-        append_all(&cluster.copy(0), 10..20).await;
+        append_all(&cluster.replica(0), 10..20).await;
         cluster.committed_on(&[0, 1], 20).await;
 
         cluster.start_from(2, false);
@@ -100,7 +100,7 @@ fn replicas_asked_to_truncate_committed_records_halt_until_an_unclean_election()
     cluster.run(async {
         cluster.elect_and_wait(2, &set).await;
         for name in 1_010..1_030 {
-            let appended = append(&cluster.copy(2), name, Durability::Committed).await;
+            let appended = append(&cluster.replica(2), name, Durability::Committed).await;
             appended.expect("all replicas are up");
         }
         cluster.committed_on(&[0, 1, 2], 30).await;
@@ -121,19 +121,19 @@ fn replicas_that_return_after_an_unclean_election_adopt_the_new_log() {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.run(async {
             cluster.elect_and_wait(0, &set).await;
-            append_all(&cluster.copy(0), 0..80).await;
+            append_all(&cluster.replica(0), 0..80).await;
             cluster.committed_on(&[2], 80).await;
             cluster.isolate(2, true);
-            append_all(&cluster.copy(0), 80..100).await;
-            cluster.copy(0).trim(palisade_engine::id::Offset(trimmed)).await.expect("committed");
+            append_all(&cluster.replica(0), 80..100).await;
+            cluster.replica(0).trim(palisade_engine::id::Offset(trimmed)).await.expect("committed");
             cluster.committed_on(&[0, 1], 100).await;
-            cluster.until(|| cluster.copy(1).watermarks().log_start.0 == trimmed).await;
+            cluster.until(|| cluster.replica(1).watermarks().log_start.0 == trimmed).await;
         });
         cluster.lose_power(0);
         cluster.lose_power(1);
         let append_some = async |names: std::ops::Range<u64>| {
             for name in names {
-                let appended = append(&cluster.copy(2), name, Durability::Committed).await;
+                let appended = append(&cluster.replica(2), name, Durability::Committed).await;
                 assert_eq!(appended.expect("an ack quorum is up"), name - 1_000);
             }
         };

@@ -16,9 +16,9 @@ fn epoch_released_before_it_began_never_begins() {
     let cluster = Cluster::new(41, 3);
     cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.isolate(2, true);
-        append_all(&cluster.copy(0), 10..40).await;
+        append_all(&cluster.replica(0), 10..40).await;
     });
     cluster.kill(0);
     cluster.run(async {
@@ -31,7 +31,7 @@ fn epoch_released_before_it_began_never_begins() {
         cluster.isolate(2, false);
         cluster.sleep(Duration::from_secs(5)).await;
 
-        let refused = append(&cluster.copy(2), 0, Durability::Committed).await;
+        let refused = append(&cluster.replica(2), 0, Durability::Committed).await;
         assert!(matches!(refused, Err(AppendError::NotOwner)), "{refused:?}");
         cluster.elect_and_wait(2, &set).await;
         check_log(&cluster, 2, 0..40).await;
@@ -46,11 +46,13 @@ fn owner_without_space_to_begin_reports_it() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[1, 2], 10).await;
         cluster.isolate(0, true);
         for name in 1_000..1_040 {
-            append(&cluster.copy(0), name, Durability::Local).await.expect("its own disk is fine");
+            append(&cluster.replica(0), name, Durability::Local)
+                .await
+                .expect("its own disk is fine");
         }
 
         let outcome = cluster.elect(0, &set, &[1, 2]).await.expect("the grant is the newest");
@@ -72,7 +74,7 @@ fn owner_without_space_to_begin_reports_it() {
         cluster.isolate(0, false);
         let outcome = cluster.elect(0, &set, &[1, 2]).await.expect("the grant is the newest");
         cluster.ready(0, outcome.epoch).await;
-        append_all(&cluster.copy(0), 10..20).await;
+        append_all(&cluster.replica(0), 10..20).await;
         cluster.committed_on(&[0, 1, 2], 20).await;
         check_log(&cluster, 0, 0..20).await;
     });
@@ -88,7 +90,7 @@ fn replica_whose_creation_failed_is_created_later() {
         let set = cluster.set(&[0, 1, 2], 2);
         let outcome = cluster.elect(0, &set, &[0, 1]).await.expect("the grant is the newest");
         cluster.ready(0, outcome.epoch).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         assert!(cluster.engine(2).partition(&PARTITION).is_none());
 
         cluster.until(|| cluster.engine(2).partition(&PARTITION).is_some()).await;

@@ -19,7 +19,7 @@ fn committed_records_are_the_same_on_every_replica() {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
 
-        append_all(&cluster.copy(0), 0..100).await;
+        append_all(&cluster.replica(0), 0..100).await;
 
         cluster.committed_on(&[0, 1, 2], 100).await;
         for node in 0..3 {
@@ -38,7 +38,7 @@ fn killed_owners_lose_nothing_acknowledged() {
         let (owner, records) = (round % 3, round as u64 * 20);
         cluster.run(async {
             cluster.elect_and_wait(owner, &set).await;
-            append_all(&cluster.copy(owner), records..records + 20).await;
+            append_all(&cluster.replica(owner), records..records + 20).await;
         });
         match round % 2 {
             0 => cluster.kill(owner),
@@ -63,18 +63,18 @@ fn uncommitted_records_of_a_partitioned_owner_are_truncated() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[1, 2], 10).await;
 
         cluster.isolate(0, true);
-        let late = cluster.copy(0);
+        let late = cluster.replica(0);
         for name in 1_000..1_040 {
             append(&late, name, Durability::Local).await.expect("its own disk is fine");
         }
         let unanswered = append(&late, 1_040, Durability::Committed);
         let outcome = cluster.elect(1, &set, &[1, 2]).await.expect("the grant is the newest");
         cluster.ready(1, outcome.epoch).await;
-        append_all(&cluster.copy(1), 10..30).await;
+        append_all(&cluster.replica(1), 10..30).await;
         cluster.isolate(0, false);
 
         let answer = unanswered.await;
@@ -89,7 +89,7 @@ fn uncommitted_records_of_a_partitioned_owner_are_truncated() {
             check_log(&cluster, node, 0..30).await;
         }
         // The deposed owner's other operations are refused too (M17 in `docs/TESTING.md`).
-        let deposed = cluster.copy(0);
+        let deposed = cluster.replica(0);
         for refused in [deposed.trim(Offset(5)).await, deposed.apply_retention().await] {
             let is_over =
                 matches!(refused, Err(ChangeError::Fenced { .. } | ChangeError::NotOwner));
@@ -106,22 +106,22 @@ fn owner_without_a_quorum_reports_it_and_trims_nothing() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         let owned = cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[0, 1, 2], 10).await;
         let events = cluster.engine(0).gate().events();
 
         cluster.isolate(1, true);
         cluster.sleep(Duration::from_secs(10)).await;
-        assert_eq!(cluster.copy(0).trim(Offset(3)).await.expect("two of three are up").0, 3);
+        assert_eq!(cluster.replica(0).trim(Offset(3)).await.expect("two of three are up").0, 3);
         cluster.isolate(2, true);
 
-        let told = events.next().await.expect("the engine is open");
-        assert!(matches!(told, GateEvent::CutOff { epoch, .. } if epoch == owned), "{told:?}");
-        let refused = cluster.copy(0).trim(Offset(5)).await;
+        let event = events.next().await.expect("the engine is open");
+        assert!(matches!(event, GateEvent::CutOff { epoch, .. } if epoch == owned), "{event:?}");
+        let refused = cluster.replica(0).trim(Offset(5)).await;
         assert!(matches!(refused, Err(ChangeError::Busy { .. })), "{refused:?}");
         cluster.isolate(2, false);
         cluster.ready(0, owned).await;
-        assert_eq!(cluster.copy(0).trim(Offset(5)).await.expect("two of three are up").0, 5);
+        assert_eq!(cluster.replica(0).trim(Offset(5)).await.expect("two of three are up").0, 5);
     });
 }
 
@@ -152,10 +152,10 @@ fn reader_waiting_at_an_owner_gets_an_error_when_the_epoch_ends() {
         cluster.run(async {
             let set = cluster.set(&[0, 1, 2], 2);
             let owned = cluster.elect_and_wait(0, &set).await;
-            append_all(&cluster.copy(0), 0..10).await;
+            append_all(&cluster.replica(0), 0..10).await;
             cluster.committed_on(&[0, 1, 2], 10).await;
             cluster.isolate(0, true);
-            let old = cluster.copy(0);
+            let old = cluster.replica(0);
             let replaced = async {
                 cluster.sleep(Duration::from_millis(1)).await;
                 cluster.elect(1, &set, asked).await.expect("the grant is the newest");
@@ -181,9 +181,9 @@ fn owner_fetches_what_it_lacks_before_it_begins() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.isolate(2, true);
-        append_all(&cluster.copy(0), 10..400).await;
+        append_all(&cluster.replica(0), 10..400).await;
         cluster.isolate(2, false);
         cluster.network().reset(cluster.host(0), cluster.host(2));
     });
@@ -191,11 +191,11 @@ fn owner_fetches_what_it_lacks_before_it_begins() {
     cluster.run(async {
         let set = cluster.set(&[1, 2], 2);
         let outcome = cluster.elect(2, &set, &[1, 2]).await.expect("the grant is the newest");
-        let early = append(&cluster.copy(2), 0, Durability::Committed).await;
+        let early = append(&cluster.replica(2), 0, Durability::Committed).await;
         assert!(outcome.ready || matches!(early, Err(AppendError::NotReady { .. })), "{early:?}");
         cluster.ready(2, outcome.epoch).await;
 
-        append_all(&cluster.copy(2), 400..410).await;
+        append_all(&cluster.replica(2), 400..410).await;
 
         cluster.committed_on(&[1, 2], 410).await;
         check_log(&cluster, 1, 0..410).await;
@@ -213,13 +213,13 @@ fn dead_follower_does_not_block_appends_while_a_quorum_answers() {
     cluster.kill(2);
 
     cluster.run(async {
-        append_all(&cluster.copy(0), 0..50).await;
+        append_all(&cluster.replica(0), 0..50).await;
         cluster.isolate(1, true);
-        let waiting = append(&cluster.copy(0), 50, Durability::Committed);
-        let local = append(&cluster.copy(0), 51, Durability::Local);
+        let waiting = append(&cluster.replica(0), 50, Durability::Committed);
+        let local = append(&cluster.replica(0), 51, Durability::Local);
         assert_eq!(local.await.expect("its own disk is fine"), 51);
         cluster.sleep(Duration::from_secs(1)).await;
-        assert_eq!(cluster.copy(0).watermarks().committed.0, 50);
+        assert_eq!(cluster.replica(0).watermarks().committed.0, 50);
         cluster.isolate(1, false);
         assert_eq!(waiting.await.expect("the other is back"), 50);
     });

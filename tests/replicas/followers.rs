@@ -24,22 +24,22 @@ fn follower_that_was_down_catches_up_from_the_segments() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..20).await;
+        append_all(&cluster.replica(0), 0..20).await;
     });
     cluster.lose_power(2);
-    cluster.run(append_all(&cluster.copy(0), 20..1_500));
+    cluster.run(append_all(&cluster.replica(0), 20..1_500));
     // After a restart, the tail cache is empty.
     cluster.kill(0);
     cluster.start(0);
     cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0, 1], 2)).await;
-        append_all(&cluster.copy(0), 1_500..1_510).await;
+        append_all(&cluster.replica(0), 1_500..1_510).await;
     });
     cluster.start(2);
 
     cluster.run(async {
         cluster.elect_and_wait(1, &set).await;
-        append_all(&cluster.copy(1), 1_510..1_600).await;
+        append_all(&cluster.replica(1), 1_510..1_600).await;
         cluster.committed_on(&[0, 1, 2], 1_600).await;
         for node in 0..3 {
             check_log(&cluster, node, 0..1_600).await;
@@ -62,11 +62,11 @@ fn follower_catches_up_with_a_stream_faster_than_the_catch_up_rate() {
     let produce = async |count| {
         for _ in 0..count {
             let records = batch(&[Bytes::from(vec![7; 20 << 10])]);
-            let appended = cluster.copy(0).append(records, AppendOptions::default());
+            let appended = cluster.replica(0).append(records, AppendOptions::default());
             join(appended, cluster.sleep(Duration::from_millis(20))).await.0.expect("two are up");
         }
     };
-    let durable = |node| cluster.copy(node).watermarks().durable.0;
+    let durable = |node| cluster.replica(node).watermarks().durable.0;
     cluster.kill(2);
     cluster.run(produce(100));
     cluster.start(2);
@@ -87,7 +87,7 @@ fn follower_that_died_while_partitioned_reconnects() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
         cluster.committed_on(&[0, 1, 2], 5).await;
     });
 
@@ -97,7 +97,7 @@ fn follower_that_died_while_partitioned_reconnects() {
     cluster.start(2);
 
     cluster.run(async {
-        append_all(&cluster.copy(0), 5..10).await;
+        append_all(&cluster.replica(0), 5..10).await;
         cluster.committed_on(&[0, 1, 2], 10).await;
         check_log(&cluster, 2, 0..10).await;
     });
@@ -110,13 +110,13 @@ fn follower_below_the_log_start_is_reset() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..20).await;
+        append_all(&cluster.replica(0), 0..20).await;
     });
     cluster.kill(2);
     cluster.run(async {
-        append_all(&cluster.copy(0), 20..300).await;
-        cluster.copy(0).trim(Offset(250)).await.expect("it is committed");
-        append_all(&cluster.copy(0), 300..310).await;
+        append_all(&cluster.replica(0), 20..300).await;
+        cluster.replica(0).trim(Offset(250)).await.expect("it is committed");
+        append_all(&cluster.replica(0), 300..310).await;
     });
     cluster.kill(0);
     cluster.start(0);
@@ -124,10 +124,10 @@ fn follower_below_the_log_start_is_reset() {
 
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 310..320).await;
+        append_all(&cluster.replica(0), 310..320).await;
         cluster.committed_on(&[0, 1, 2], 320).await;
         cluster
-            .until(|| (0..3).all(|node| cluster.copy(node).watermarks().log_start.0 == 250))
+            .until(|| (0..3).all(|node| cluster.replica(node).watermarks().log_start.0 == 250))
             .await;
     });
 }
@@ -140,16 +140,16 @@ fn replaced_disk_does_not_count() {
     let set = cluster.set(&[0, 1, 2], 3);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
     });
     cluster.wipe(2);
     cluster.start(2);
 
     cluster.run(async {
-        let local = append(&cluster.copy(0), 5, Durability::Local).await;
+        let local = append(&cluster.replica(0), 5, Durability::Local).await;
         assert_eq!(local.expect("its own disk is fine"), 5);
         cluster.sleep(Duration::from_secs(2)).await;
-        assert_eq!(cluster.copy(0).watermarks().committed, Offset(5));
+        assert_eq!(cluster.replica(0).watermarks().committed, Offset(5));
     });
 }
 
@@ -161,7 +161,7 @@ fn broken_connections_lose_and_duplicate_nothing() {
         let set = cluster.set(&[0, 1, 2], 3);
         cluster.elect_and_wait(0, &set).await;
         for round in 0..20_u64 {
-            let owner = cluster.copy(0);
+            let owner = cluster.replica(0);
             let appends: Vec<_> = (round * 10..round * 10 + 10)
                 .map(|name| Box::pin(append(&owner, name, Durability::Committed)))
                 .collect();
@@ -192,23 +192,25 @@ fn learner_catches_up_and_becomes_a_member() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         let epoch = cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..200).await;
+        append_all(&cluster.replica(0), 0..200).await;
         let learner = cluster.set(&[3], 1).members[0];
         let gate = cluster.engine(0).gate();
         let is_ready = async || {
-            let copies = gate.set_learners(PARTITION, epoch, vec![learner]).await;
-            let copies = copies.expect("it is the owner");
-            let copy =
-                copies.iter().find(|copy| copy.member == learner).expect("it was just added");
-            assert!(!copy.is_voter);
-            copy.is_following && copy.matched.end.0 == 200
+            let replicas = gate.set_learners(PARTITION, epoch, vec![learner]).await;
+            let replicas = replicas.expect("it is the owner");
+            let replica = replicas
+                .iter()
+                .find(|replica| replica.member == learner)
+                .expect("it was just added");
+            assert!(!replica.is_voter);
+            replica.is_following && replica.matched.end.0 == 200
         };
         while !is_ready().await {
             cluster.sleep(Duration::from_millis(1)).await;
         }
 
         cluster.elect_and_wait(3, &cluster.set(&[0, 1, 3], 2)).await;
-        append_all(&cluster.copy(3), 200..210).await;
+        append_all(&cluster.replica(3), 200..210).await;
 
         cluster.committed_on(&[0, 1, 3], 210).await;
         check_log(&cluster, 3, 0..210).await;
@@ -222,7 +224,7 @@ fn member_with_a_replaced_disk_catches_up_as_a_learner() {
     let mut cluster = Cluster::new(16, 3);
     let epoch = cluster.run(async {
         let epoch = cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
-        append_all(&cluster.copy(0), 0..50).await;
+        append_all(&cluster.replica(0), 0..50).await;
         epoch
     });
     cluster.wipe(2);
@@ -232,11 +234,13 @@ fn member_with_a_replaced_disk_catches_up_as_a_learner() {
         let learner = cluster.set(&[2], 1).members[0];
         let gate = cluster.engine(0).gate();
         loop {
-            let copies = gate.set_learners(PARTITION, epoch, vec![learner]).await;
-            let copies = copies.expect("it is the owner");
-            let copy =
-                copies.iter().find(|copy| copy.member == learner).expect("it was just added");
-            if copy.is_following && copy.matched.end.0 == 50 {
+            let replicas = gate.set_learners(PARTITION, epoch, vec![learner]).await;
+            let replicas = replicas.expect("it is the owner");
+            let replica = replicas
+                .iter()
+                .find(|replica| replica.member == learner)
+                .expect("it was just added");
+            if replica.is_following && replica.matched.end.0 == 50 {
                 break;
             }
             cluster.sleep(Duration::from_millis(1)).await;
@@ -259,13 +263,13 @@ fn batch_too_large_for_a_follower_is_accepted_once_it_has_more_memory() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
         cluster.committed_on(&[0, 1, 2], 5).await;
     });
 
     let refused = cluster.run(async {
         let long = batch(&[Bytes::from(vec![7; LITTLE])]);
-        let appended = cluster.copy(0).append(long, AppendOptions::default()).await;
+        let appended = cluster.replica(0).append(long, AppendOptions::default()).await;
         assert_eq!(appended.expect("two have enough memory").base_offset, Offset(5));
         let events = cluster.engine(2).gate().events();
         loop {
@@ -276,8 +280,8 @@ fn batch_too_large_for_a_follower_is_accepted_once_it_has_more_memory() {
     });
     assert!(refused > LITTLE, "{refused}");
     assert_eq!(cluster.engine(2).failed_copies(), [(PARTITION, CopyFault::TooLittleMemory)]);
-    cluster.run(append_all(&cluster.copy(0), 6..10));
-    assert_eq!(cluster.copy(2).watermarks().durable, Offset(5));
+    cluster.run(append_all(&cluster.replica(0), 6..10));
+    assert_eq!(cluster.replica(2).watermarks().durable, Offset(5));
 
     cluster.kill(2);
     cluster.set_arena(2, 8 * LITTLE);
@@ -294,13 +298,13 @@ fn follower_without_space_to_start_retries_at_intervals() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[0, 1, 2], 10).await;
     });
     cluster.kill(2);
     cluster.storage(2).set_capacity_bytes(64 << 10);
     cluster.start(2);
-    cluster.run(append_all(&cluster.copy(0), 10..20));
+    cluster.run(append_all(&cluster.replica(0), 10..20));
     let before = cluster.storage(2).operations();
 
     cluster.run(cluster.sleep(Duration::from_secs(10)));
@@ -320,16 +324,16 @@ fn follower_that_closes_while_its_owner_trims_closes_cleanly() {
         let set = cluster.set(&[0, 1, 2], 2);
         let closed = cluster.run(async {
             cluster.elect_and_wait(0, &set).await;
-            append_all(&cluster.copy(0), 0..20).await;
+            append_all(&cluster.replica(0), 0..20).await;
             cluster.committed_on(&[0, 1, 2], 20).await;
             let engine = cluster.engine(2);
             cluster.pause(2, true);
-            cluster.copy(0).trim(Offset(10)).await.expect("it owns the log");
-            let goes_on = async {
+            cluster.replica(0).trim(Offset(10)).await.expect("it owns the log");
+            let resume = async {
                 cluster.sleep(Duration::from_millis(50)).await;
                 cluster.pause(2, false);
             };
-            join(engine.close(), goes_on).await.0.expect("no fault occurs")
+            join(engine.close(), resume).await.0.expect("no fault occurs")
         });
         assert!(closed.unclean.is_empty(), "seed {seed}: {closed:?}");
 
@@ -351,7 +355,7 @@ fn records_of_a_replica_that_caught_up_from_disk_expire_by_age() {
     cluster.run(cluster.elect_and_wait(0, &set));
     cluster.kill(2);
     cluster.run(async {
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
         cluster.elect_and_wait(0, &set).await;
         cluster.elect_and_wait(1, &set).await;
     });
@@ -363,13 +367,16 @@ fn records_of_a_replica_that_caught_up_from_disk_expire_by_age() {
         cluster.elect_and_wait(1, &set).await;
         cluster.committed_on(&[2], 5).await;
         cluster.elect_and_wait(2, &set).await;
-        let copy = cluster.copy(2);
-        copy.roll().await.expect("no fault occurs");
+        let replica = cluster.replica(2);
+        replica.roll().await.expect("no fault occurs");
         let retention = RetentionLimits { age_max: Some(age), ..RetentionLimits::default() };
-        copy.alter(PartitionSettings { retention, ..small_segments() }).await.expect("it succeeds");
+        replica
+            .alter(PartitionSettings { retention, ..small_segments() })
+            .await
+            .expect("it succeeds");
         cluster.sleep(2 * age).await;
 
-        assert_eq!(copy.apply_retention().await.expect("it succeeds"), Offset(5));
+        assert_eq!(replica.apply_retention().await.expect("it succeeds"), Offset(5));
     });
 }
 
@@ -381,15 +388,15 @@ fn read_at_the_end_of_an_owner_that_is_not_ready_returns_busy() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.isolate(0, true);
-        let end = cluster.copy(0).watermarks().committed;
+        let end = cluster.replica(0).watermarks().committed;
         cluster.elect(1, &set, &[1, 2]).await.expect("the grant is the newest");
         cluster.isolate(1, true);
-        let known = cluster.copy(1).watermarks();
+        let known = cluster.replica(1).watermarks();
         assert!(known.committed < end && end <= known.log_end, "{known:?}");
 
-        let early = cluster.copy(1).read(Read::from(end)).await;
+        let early = cluster.replica(1).read(Read::from(end)).await;
 
         assert!(matches!(early, Err(ReadError::Busy { .. })), "{early:?}");
     });

@@ -32,22 +32,22 @@ fn checkpointed_epoch_keeps_its_start_offset_after_a_crash() {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.run(async {
             cluster.elect_and_wait(0, &set).await;
-            append_all(&cluster.copy(0), 0..40).await;
+            append_all(&cluster.replica(0), 0..40).await;
             cluster.committed_on(&[0, 1, 2], 40).await;
         });
         let slow = FaultKind::Delay(Duration::from_millis(100));
         let slow = Fault::new(DiskOperation::Write, slow).with_extension("segment").for_ever();
         cluster.storage(1).inject(slow);
         cluster.run(async {
-            append_all(&cluster.copy(0), 40..50).await;
+            append_all(&cluster.replica(0), 40..50).await;
             cluster.elect_and_wait(0, &set).await;
-            append_all(&cluster.copy(0), 50..60).await;
+            append_all(&cluster.replica(0), 50..60).await;
             // Two replicas suffice for those appends, so this one may still be behind.
-            cluster.until(|| cluster.copy(1).watermarks().durable > Offset(50)).await;
+            cluster.until(|| cluster.replica(1).watermarks().durable > Offset(50)).await;
             cluster.sleep(Duration::from_micros(wait_us)).await;
             // Force a checkpoint.
             let settings = PartitionSettings { segment_bytes: 1 << 20, ..small_segments() };
-            cluster.copy(1).alter(settings).await.expect("no fault occurs");
+            cluster.replica(1).alter(settings).await.expect("no fault occurs");
         });
         let remembered = stored_epochs(&cluster, 1);
         assert_eq!(remembered, [(1, 0), (2, 50)], "seed {seed}");
@@ -59,7 +59,7 @@ fn checkpointed_epoch_keeps_its_start_offset_after_a_crash() {
         assert_eq!(stored_epochs(&cluster, 1), remembered, "seed {seed}");
         cluster.run(async {
             cluster.elect_and_wait(1, &set).await;
-            append_all(&cluster.copy(1), 60..70).await;
+            append_all(&cluster.replica(1), 60..70).await;
             cluster.committed_on(&[0, 1, 2], 70).await;
             for node in 0..3 {
                 check_log(&cluster, node, 0..70).await;
@@ -76,16 +76,16 @@ fn slightly_lagging_owner_begins_quickly_alongside_busy_partitions() {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.run(async {
             cluster.elect_and_wait(0, &set).await;
-            append_all(&cluster.copy(0), 0..40).await;
+            append_all(&cluster.replica(0), 0..40).await;
             cluster.committed_on(&[0, 1, 2], 40).await;
             cluster.isolate(2, true);
-            append_all(&cluster.copy(0), 40..45).await;
+            append_all(&cluster.replica(0), 40..45).await;
             // Rejoin only after the promises, or the old owner would catch this replica up.
             let outcome =
                 cluster.elect(2, &set, &[0, 1, 2]).await.expect("the grant is the newest");
             cluster.isolate(2, false);
 
-            cluster.until(|| cluster.copy(2).watermarks().log_end == Offset(45)).await;
+            cluster.until(|| cluster.replica(2).watermarks().log_end == Offset(45)).await;
             let before = cluster.now();
             cluster.ready(2, outcome.epoch).await;
 

@@ -19,10 +19,10 @@ fn cluster_with_a_replica_behind(seed: u64) -> Cluster {
     let cluster = Cluster::new(seed, 3);
     cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
-        append_all(&cluster.copy(0), 0..80).await;
+        append_all(&cluster.replica(0), 0..80).await;
         cluster.committed_on(&[2], 80).await;
         cluster.isolate(2, true);
-        append_all(&cluster.copy(0), 80..100).await;
+        append_all(&cluster.replica(0), 80..100).await;
         cluster.committed_on(&[0, 1], 100).await;
     });
     cluster
@@ -37,7 +37,7 @@ fn accept_loss(cluster: &Cluster) {
         cluster.start_from(2, true);
         cluster.elect_and_wait(2, &cluster.set(&[2], 1)).await;
         for name in 1_080..1_110 {
-            append(&cluster.copy(2), name, Durability::Committed)
+            append(&cluster.replica(2), name, Durability::Committed)
                 .await
                 .expect("it is the sole replica");
         }
@@ -110,7 +110,7 @@ fn records_truncated_after_an_unclean_election_are_kept_durably() {
 fn replica_removed_after_an_unclean_election_keeps_its_whole_log() {
     let cluster = cluster_with_a_replica_behind(72);
     cluster.run(async {
-        cluster.copy(0).trim(Offset(30)).await.expect("it is committed");
+        cluster.replica(0).trim(Offset(30)).await.expect("it is committed");
     });
     accept_loss(&cluster);
 
@@ -120,7 +120,7 @@ fn replica_removed_after_an_unclean_election_keeps_its_whole_log() {
         cluster.remove_copy(0, &cluster.last_term()).await.expect("no set includes it");
     });
 
-    assert_eq!(cluster.copy(0).watermarks().log_end, Offset::ZERO);
+    assert_eq!(cluster.replica(0).watermarks().log_end, Offset::ZERO);
     assert_kept(&cluster, 0, 30..100);
 }
 
@@ -158,7 +158,7 @@ fn replica_without_space_to_keep_records_drops_none_until_it_has_space() {
         cluster.elect_and_wait(2, &set).await;
         cluster.sleep(Duration::from_secs(5)).await;
     });
-    assert_eq!(cluster.copy(0).watermarks().log_end, Offset(100));
+    assert_eq!(cluster.replica(0).watermarks().log_end, Offset(100));
     assert_eq!(files_aside(&cluster, 0), [] as [PathBuf; 0]);
 
     cluster.storage(0).set_capacity_bytes(space.total_bytes);
@@ -172,16 +172,16 @@ fn ordinary_failover_saves_no_records() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[1, 2], 10).await;
         cluster.isolate(0, true);
-        append(&cluster.copy(0), 999, Durability::Local).await.expect("its own disk is fine");
+        append(&cluster.replica(0), 999, Durability::Local).await.expect("its own disk is fine");
     });
     cluster.kill(0);
 
     cluster.run(async {
         cluster.elect_and_wait(1, &set).await;
-        append_all(&cluster.copy(1), 10..20).await;
+        append_all(&cluster.replica(1), 10..20).await;
     });
     cluster.isolate(0, false);
     cluster.start(0);
@@ -213,6 +213,6 @@ fn restarted_idle_replicas_halt_instead_of_truncating_acknowledged_records() {
 
     for node in [0, 1] {
         assert_eq!(cluster.engine(node).failed_copies(), [(PARTITION, CopyFault::Halted)]);
-        assert_eq!(cluster.copy(node).watermarks().log_end, Offset(100));
+        assert_eq!(cluster.replica(node).watermarks().log_end, Offset(100));
     }
 }

@@ -22,13 +22,13 @@ fn last_record_on_two(cluster: &Cluster) {
 fn last_record_on_two_after(cluster: &Cluster, pause: Option<Duration>) {
     cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
-        append_all(&cluster.copy(0), 0..19).await;
+        append_all(&cluster.replica(0), 0..19).await;
         cluster.committed_on(&[0, 1, 2], 19).await;
         if let Some(pause) = pause {
             cluster.sleep(pause).await;
         }
         cluster.isolate(2, true);
-        append_all(&cluster.copy(0), 19..20).await;
+        append_all(&cluster.replica(0), 19..20).await;
     });
 }
 
@@ -122,7 +122,7 @@ fn partially_failed_write_is_dropped_without_suspicion() {
         cluster.storage(1).inject(Fault::new(DiskOperation::Write, FaultKind::Io));
         let records = batch(&[Workload::new(seed).record(7_000)]);
         cluster
-            .run(cluster.copy(0).append(records, AppendOptions::default()))
+            .run(cluster.replica(0).append(records, AppendOptions::default()))
             .expect("two have it");
         cluster.run(cluster.sleep(Duration::from_secs(1)));
         cluster.kill(1);
@@ -162,11 +162,11 @@ fn owner_forgets_the_reports_of_a_replica_that_lost_its_tail() {
     let cluster = Cluster::new(3, 3);
     let _waiting = cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 3)).await;
-        append_all(&cluster.copy(0), 0..19).await;
+        append_all(&cluster.replica(0), 0..19).await;
         // Wait for the next segment's checkpoint, which would otherwise vouch for the last record.
         cluster.sleep(Duration::from_secs(1)).await;
         cluster.isolate(2, true);
-        let waiting = append(&cluster.copy(0), 19, Durability::Committed);
+        let waiting = append(&cluster.replica(0), 19, Durability::Committed);
         cluster.sleep(Duration::from_secs(1)).await;
         Some(waiting)
     });
@@ -174,7 +174,7 @@ fn owner_forgets_the_reports_of_a_replica_that_lost_its_tail() {
     cluster.isolate(1, true);
     damage_last(&cluster, |at| at);
     cluster.start(1);
-    assert_eq!(cluster.copy(1).watermarks().durable.0, 19);
+    assert_eq!(cluster.replica(1).watermarks().durable.0, 19);
     // Let it start its new segment first. It would promise nothing while that write hangs.
     cluster.run(cluster.sleep(Duration::from_secs(5)));
     let hung = Fault::new(DiskOperation::Write, FaultKind::Hang).with_extension("segment");
@@ -185,6 +185,6 @@ fn owner_forgets_the_reports_of_a_replica_that_lost_its_tail() {
         cluster.run(cluster.sleep(Duration::from_secs(5)));
     }
 
-    assert_eq!(cluster.copy(2).watermarks().durable.0, 20);
-    assert_eq!(cluster.copy(0).watermarks().committed.0, 19);
+    assert_eq!(cluster.replica(2).watermarks().durable.0, 20);
+    assert_eq!(cluster.replica(0).watermarks().committed.0, 19);
 }

@@ -14,36 +14,36 @@ use crate::{append_all, check_log};
 
 /// Sets up three replicas with an ack quorum of two, and returns their set. The second follower is
 /// down and has 10 of 100 records. The first has all of them and loses its files.
-fn lose_a_copy(cluster: &Cluster) -> ReplicaSet {
+fn lose_a_replica(cluster: &Cluster) -> ReplicaSet {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[0, 1, 2], 10).await;
         cluster.kill(2);
-        append_all(&cluster.copy(0), 10..100).await;
+        append_all(&cluster.replica(0), 10..100).await;
         cluster.committed_on(&[0, 1], 100).await;
     });
     cluster.kill(1);
-    tidy_up(cluster, 1);
+    move_replica_away(cluster, 1);
     cluster.start(1);
     set
 }
 
 /// Moves the directory of a node's replica away.
-fn tidy_up(cluster: &Cluster, node: usize) {
-    let copy = format!("/data/streams/{}/{}", PARTITION.stream, PARTITION.index);
-    let moved = cluster.storage(node).move_away(Path::new(&copy), Path::new("/moved"));
+fn move_replica_away(cluster: &Cluster, node: usize) {
+    let replica = format!("/data/streams/{}/{}", PARTITION.stream, PARTITION.index);
+    let moved = cluster.storage(node).move_away(Path::new(&replica), Path::new("/moved"));
     moved.expect("the replica existed");
 }
 
 fn bring_back(cluster: &Cluster, node: usize) {
-    let copy = format!("/data/streams/{}/{}", PARTITION.stream, PARTITION.index);
-    let moved = cluster.storage(node).move_away(Path::new("/moved"), Path::new(&copy));
+    let replica = format!("/data/streams/{}/{}", PARTITION.stream, PARTITION.index);
+    let moved = cluster.storage(node).move_away(Path::new("/moved"), Path::new(&replica));
     moved.expect("the path is free");
 }
 
-async fn is_missed(cluster: &Cluster, node: usize, set: &ReplicaSet) {
+async fn assert_missing(cluster: &Cluster, node: usize, set: &ReplicaSet) {
     let answer = cluster.ask(node, set).await;
     let missing = PromiseError::Unknown { reason: UnknownLog::Missing };
     assert_eq!(format!("{:?}", answer.expect_err("it has lost its state")), format!("{missing:?}"));
@@ -53,11 +53,11 @@ async fn is_missed(cluster: &Cluster, node: usize, set: &ReplicaSet) {
 #[test]
 fn lost_replica_does_not_vote_as_an_empty_one() {
     let cluster = Cluster::new(41, 3);
-    let set = lose_a_copy(&cluster);
+    let set = lose_a_replica(&cluster);
     cluster.kill(0);
     cluster.start(2);
     cluster.run(async {
-        is_missed(&cluster, 1, &set).await;
+        assert_missing(&cluster, 1, &set).await;
         // It does not count in a self-election either.
         let alone = cluster.engine(2).gate().self_elect(PARTITION).await;
         assert!(matches!(alone, Err(SelfElectError::NotSealed { .. })), "{alone:?}");
@@ -74,11 +74,11 @@ fn lost_replica_does_not_vote_as_an_empty_one() {
 #[test]
 fn lost_replica_is_missing_until_its_files_are_back() {
     let cluster = Cluster::new(42, 3);
-    let set = lose_a_copy(&cluster);
-    cluster.run(is_missed(&cluster, 1, &set));
+    let set = lose_a_replica(&cluster);
+    cluster.run(assert_missing(&cluster, 1, &set));
     cluster.lose_power(1);
     cluster.start(1);
-    cluster.run(is_missed(&cluster, 1, &set));
+    cluster.run(assert_missing(&cluster, 1, &set));
 
     cluster.kill(1);
     bring_back(&cluster, 1);
@@ -94,7 +94,7 @@ fn lost_replica_is_missing_until_its_files_are_back() {
 #[test]
 fn lost_replica_is_reset_once_it_has_left_the_set() {
     let cluster = Cluster::new(43, 3);
-    lose_a_copy(&cluster);
+    lose_a_replica(&cluster);
     cluster.start(2);
     cluster.run(async {
         let member = cluster.remove_copy(1, &cluster.last_term()).await;
@@ -113,7 +113,7 @@ fn lost_replica_is_reset_once_it_has_left_the_set() {
     assert!(cluster.engine(1).missing_copies().is_empty());
     cluster.run(async {
         cluster.elect_and_wait(1, &cluster.set(&[0, 1, 2], 2)).await;
-        append_all(&cluster.copy(1), 100..110).await;
+        append_all(&cluster.replica(1), 100..110).await;
         cluster.committed_on(&[0, 1, 2], 110).await;
         check_log(&cluster, 1, 0..110).await;
     });
@@ -122,14 +122,14 @@ fn lost_replica_is_reset_once_it_has_left_the_set() {
 #[test]
 fn unclean_election_lets_an_empty_replica_replace_a_lost_one() {
     let cluster = Cluster::new(44, 3);
-    let set = lose_a_copy(&cluster);
+    let set = lose_a_replica(&cluster);
     cluster.kill(0);
     cluster.start(2);
     cluster.start_from(2, true);
 
     cluster.run(async {
         cluster.elect_and_wait(2, &set).await;
-        append_all(&cluster.copy(2), 10..20).await;
+        append_all(&cluster.replica(2), 10..20).await;
         cluster.committed_on(&[1, 2], 20).await;
     });
 
@@ -137,15 +137,15 @@ fn unclean_election_lets_an_empty_replica_replace_a_lost_one() {
     cluster.kill(1);
     let elsewhere = cluster.storage(1).move_away(Path::new("/moved"), Path::new("/elsewhere"));
     elsewhere.expect("the directory was moved there");
-    tidy_up(&cluster, 1);
+    move_replica_away(&cluster, 1);
     cluster.start(1);
-    cluster.run(is_missed(&cluster, 1, &set));
+    cluster.run(assert_missing(&cluster, 1, &set));
 }
 
 #[test]
 fn deleted_replicas_are_not_missing() {
     let cluster = Cluster::new(45, 3);
-    lose_a_copy(&cluster);
+    lose_a_replica(&cluster);
     for node in [0, 1] {
         cluster.run(cluster.engine(node).delete_partition(PARTITION)).expect("no fault occurs");
         assert!(cluster.engine(node).missing_copies().is_empty());
@@ -159,7 +159,7 @@ fn deleted_replicas_are_not_missing() {
 #[test]
 fn journals_are_retained_for_a_replica_until_its_files_are_back() {
     let cluster = Cluster::crowded(45, 3, Rules::default());
-    lose_a_copy(&cluster);
+    lose_a_replica(&cluster);
     cluster.kill(0);
     // Give the open's background work time to finish.
     cluster.run(cluster.sleep(Duration::from_secs(1)));
@@ -169,5 +169,5 @@ fn journals_are_retained_for_a_replica_until_its_files_are_back() {
     cluster.start(1);
 
     assert!(cluster.engine(1).missing_copies().is_empty());
-    assert_eq!(cluster.copy(1).watermarks().log_end, Offset(100));
+    assert_eq!(cluster.replica(1).watermarks().log_end, Offset(100));
 }

@@ -45,7 +45,7 @@ pub(crate) fn append(
 
 /// Checks that the committed log of a node is exactly the records with these names, in order.
 pub(crate) async fn check_log(cluster: &Cluster, node: usize, names: impl Iterator<Item = u64>) {
-    let log = read_log(&cluster.copy(node)).await.expect("the read succeeds");
+    let log = read_log(&cluster.replica(node)).await.expect("the read succeeds");
     let records: Vec<_> = log.whole();
     let expected: Vec<_> = names.map(|name| Bytes::from(format!("record {name}"))).collect();
     assert!(records == expected, "node {node} has {records:?}");

@@ -12,7 +12,7 @@ use futures_util::future::{Either, join_all, select};
 use palisade_engine::format::ReplicaSet;
 use palisade_engine::partition::Durability;
 use palisade_engine::replica::rules::{Rule, Rules};
-use palisade_tests::{Cluster, RunName, read_log};
+use palisade_tests::{Cluster, FailureContext, read_log};
 
 use crate::append;
 
@@ -45,12 +45,12 @@ impl History {
     /// Appends records concurrently, with a timeout. Returns the offset and name of each
     /// acknowledged one.
     async fn append_all(&self, names: Range<u64>) -> Vec<(u64, u64)> {
-        let copy = self.cluster.copy(self.owner);
+        let replica = self.cluster.replica(self.owner);
         let appends = names.map(|name| {
-            let appended = append(&copy, name, Durability::Committed);
-            let patience = self.cluster.sleep(Duration::from_millis(200));
+            let appended = append(&replica, name, Durability::Committed);
+            let timeout = self.cluster.sleep(Duration::from_millis(200));
             async move {
-                match select(pin!(appended), pin!(patience)).await {
+                match select(pin!(appended), pin!(timeout)).await {
                     Either::Left((Ok(offset), _)) => Some((offset, name)),
                     _ => None,
                 }
@@ -84,7 +84,7 @@ impl History {
                 // The old owner is partitioned and keeps appending while another one is elected.
                 let (old, new) = (self.owner, (self.owner + 1 + node % 2) % 3);
                 self.cluster.isolate(old, true);
-                let late = self.cluster.copy(old);
+                let late = self.cluster.replica(old);
                 let name = self.next_name;
                 self.next_name += 1;
                 drop(append(&late, name, Durability::Committed));
@@ -119,11 +119,13 @@ impl History {
         let (cluster, owner) = (&self.cluster, self.owner);
         cluster.run(async {
             cluster.elect_and_wait(owner, &self.set).await;
-            let last = append(&cluster.copy(owner), u64::MAX, Durability::Committed).await;
+            let last = append(&cluster.replica(owner), u64::MAX, Durability::Committed).await;
             cluster.committed_on(&[0, 1, 2], last.expect("all replicas are up") + 1).await;
             let mut logs = Vec::new();
             for node in 0..3 {
-                logs.push(read_log(&cluster.copy(node)).await.expect("the read succeeds").whole());
+                logs.push(
+                    read_log(&cluster.replica(node)).await.expect("the read succeeds").whole(),
+                );
             }
             assert!(logs[0] == logs[1] && logs[1] == logs[2], "the replicas differ");
             for (offset, name) in &self.acknowledged {
@@ -137,7 +139,7 @@ impl History {
 #[test]
 fn acknowledged_records_survive_any_history() {
     for seed in seeds() {
-        let _name = RunName::new(format!("PALISADE_SIMULATION_SEED={seed}"));
+        let _name = FailureContext::new(format!("PALISADE_SIMULATION_SEED={seed}"));
         live(seed, Rules::default());
     }
 }

@@ -10,24 +10,24 @@ use palisade_tests::cluster::PARTITION;
 use crate::{append_all, check_log};
 
 /// Starts with three replicas, and replaces the first follower with a fourth.
-async fn move_a_copy(cluster: &Cluster) {
+async fn move_a_replica(cluster: &Cluster) {
     cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
-    append_all(&cluster.copy(0), 0..300).await;
+    append_all(&cluster.replica(0), 0..300).await;
     cluster.elect_and_wait(0, &cluster.set(&[0, 2, 3], 2)).await;
-    append_all(&cluster.copy(0), 300..310).await;
+    append_all(&cluster.replica(0), 300..310).await;
     cluster.committed_on(&[0, 2, 3], 310).await;
 }
 
 fn segments(cluster: &Cluster, node: usize) -> u64 {
     let partitions = cluster.engine(node).partitions();
-    partitions.iter().find(|copy| copy.id == PARTITION).expect("its promise remains").segments
+    partitions.iter().find(|replica| replica.id == PARTITION).expect("its promise remains").segments
 }
 
 #[test]
 fn removed_replica_frees_its_space_and_keeps_its_promise() {
     let cluster = Cluster::new(31, 4);
     cluster.run(async {
-        move_a_copy(&cluster).await;
+        move_a_replica(&cluster).await;
         assert!(segments(&cluster, 1) > 1);
         let term = cluster.last_term();
 
@@ -46,8 +46,8 @@ fn removed_replica_frees_its_space_and_keeps_its_promise() {
     cluster.start(1);
 
     assert_eq!(segments(&cluster, 1), 0);
-    let copies = cluster.engine(1).partitions();
-    assert_eq!(copies[0].promised.term(), promised);
+    let replicas = cluster.engine(1).partitions();
+    assert_eq!(replicas[0].promised.term(), promised);
     cluster.run(check_log(&cluster, 3, 0..310));
 }
 
@@ -55,11 +55,11 @@ fn removed_replica_frees_its_space_and_keeps_its_promise() {
 fn late_removal_of_a_replica_that_is_a_member_again_is_refused() {
     let cluster = Cluster::new(32, 4);
     cluster.run(async {
-        move_a_copy(&cluster).await;
+        move_a_replica(&cluster).await;
         let late = cluster.last_term();
         cluster.remove_copy(1, &late).await.expect("no set includes it");
         cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
-        append_all(&cluster.copy(0), 310..320).await;
+        append_all(&cluster.replica(0), 310..320).await;
         cluster.committed_on(&[0, 1, 2], 320).await;
 
         let refused = cluster.remove_copy(1, &late).await;

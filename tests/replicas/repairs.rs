@@ -53,7 +53,7 @@ fn damaged_record_is_repaired_from_the_replica_that_has_it() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..200).await;
+        append_all(&cluster.replica(0), 0..200).await;
         cluster.committed_on(&[0, 1, 2], 200).await;
     });
     restart_with(&cluster, &[(0, 3), (1, 3)]);
@@ -61,7 +61,7 @@ fn damaged_record_is_repaired_from_the_replica_that_has_it() {
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
         let events = cluster.engine(0).gate().events();
-        let log = read_log(&cluster.copy(0)).await.expect("the read completes");
+        let log = read_log(&cluster.replica(0)).await.expect("the read completes");
         assert_eq!(log.damage.len(), 1, "the read reports the damage");
         assert!(log.damage[0].offsets.contains(&3));
         for node in [0, 1] {
@@ -78,7 +78,7 @@ fn damaged_record_is_repaired_from_the_replica_that_has_it() {
                 break;
             }
         }
-        append_all(&cluster.copy(0), 200..210).await;
+        append_all(&cluster.replica(0), 200..210).await;
     });
     // The repair survives a restart, and its chain matches the following groups.
     restart_with(&cluster, &[]);
@@ -98,7 +98,7 @@ fn quarantined_records_are_repaired_automatically() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[0, 1, 2], 10).await;
     });
     restart_with(&cluster, &[(2, 4), (2, 7)]);
@@ -110,7 +110,7 @@ fn quarantined_records_are_repaired_automatically() {
         cluster.committed_on(&[2], 10).await;
         check_log(&cluster, 2, 0..10).await;
         cluster.elect_and_wait(2, &set).await;
-        append_all(&cluster.copy(2), 10..20).await;
+        append_all(&cluster.replica(2), 10..20).await;
         check_log(&cluster, 2, 0..20).await;
     });
 }
@@ -123,7 +123,7 @@ fn scrubbing_finds_damage_that_no_read_has_hit() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..200).await;
+        append_all(&cluster.replica(0), 0..200).await;
         cluster.committed_on(&[0, 1, 2], 200).await;
     });
     cluster.kill(2);
@@ -153,7 +153,7 @@ fn power_cut_during_a_repair_loses_nothing() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..60).await;
+        append_all(&cluster.replica(0), 0..60).await;
         cluster.committed_on(&[0, 1, 2], 60).await;
     });
     for operation in 1.. {
@@ -162,12 +162,12 @@ fn power_cut_during_a_repair_loses_nothing() {
         let storage = cluster.storage(2);
         storage.crash_at(storage.operations() + operation);
         let has_crashed = cluster.run(async {
-            let mending = async {
+            let repairing = async {
                 // This read finds the damage, unless recovery already has.
-                drop(read_log(&cluster.copy(2)).await);
+                drop(read_log(&cluster.replica(2)).await);
                 cluster.until(|| repaired_records(&cluster, 2) > 0).await;
             };
-            matches!(select(storage.crashed(), std::pin::pin!(mending)).await, Either::Left(_))
+            matches!(select(storage.crashed(), std::pin::pin!(repairing)).await, Either::Left(_))
         });
         if has_crashed {
             cluster.lose_power(2);
@@ -177,7 +177,12 @@ fn power_cut_during_a_repair_loses_nothing() {
             storage.cancel_crash();
         }
         cluster.run(async {
-            while !read_log(&cluster.copy(2)).await.expect("the read completes").damage.is_empty() {
+            while !read_log(&cluster.replica(2))
+                .await
+                .expect("the read completes")
+                .damage
+                .is_empty()
+            {
                 cluster.sleep(Duration::from_millis(100)).await;
             }
             cluster.committed_on(&[2], 60).await;

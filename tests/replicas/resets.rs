@@ -24,11 +24,11 @@ async fn append_threes(partition: &Partition, end: u64) {
 
 /// Waits until the logs of all `nodes` start at `start`, and checks that they are equal.
 async fn expect_same_logs(cluster: &Cluster, nodes: &[usize], start: u64) {
-    let begins_there = |node: &usize| cluster.copy(*node).watermarks().log_start.0 == start;
+    let begins_there = |node: &usize| cluster.replica(*node).watermarks().log_start.0 == start;
     cluster.until(|| nodes.iter().all(begins_there)).await;
     let mut logs = Vec::new();
     for node in nodes {
-        logs.push(read_log(&cluster.copy(*node)).await.expect("the read succeeds").records());
+        logs.push(read_log(&cluster.replica(*node)).await.expect("the read succeeds").records());
     }
     assert!(!logs[0].is_empty());
     assert!(logs.windows(2).all(|pair| pair[0] == pair[1]), "{logs:?}");
@@ -41,10 +41,10 @@ fn idle_followers_trim_when_their_owner_trims() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..60).await;
+        append_all(&cluster.replica(0), 0..60).await;
         cluster.committed_on(&[0, 1, 2], 60).await;
 
-        cluster.copy(0).trim(Offset(50)).await.expect("it is committed");
+        cluster.replica(0).trim(Offset(50)).await.expect("it is committed");
 
         expect_same_logs(&cluster, &[0, 1, 2], 50).await;
     });
@@ -57,13 +57,13 @@ fn follower_is_reset_to_the_batch_that_holds_the_log_start() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_threes(&cluster.copy(0), 30).await;
+        append_threes(&cluster.replica(0), 30).await;
     });
     cluster.kill(2);
     cluster.run(async {
-        append_threes(&cluster.copy(0), 300).await;
-        cluster.copy(0).trim(Offset(250)).await.expect("it is committed");
-        append_threes(&cluster.copy(0), 330).await;
+        append_threes(&cluster.replica(0), 300).await;
+        cluster.replica(0).trim(Offset(250)).await.expect("it is committed");
+        append_threes(&cluster.replica(0), 330).await;
     });
     // After a restart, the tail cache is empty.
     cluster.kill(0);
@@ -72,12 +72,12 @@ fn follower_is_reset_to_the_batch_that_holds_the_log_start() {
 
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_threes(&cluster.copy(0), 360).await;
+        append_threes(&cluster.replica(0), 360).await;
         cluster.committed_on(&[0, 1, 2], 360).await;
         expect_same_logs(&cluster, &[0, 1, 2], 250).await;
         // After a reconnect, the follower lacks nothing.
         cluster.network().reset(cluster.host(0), cluster.host(2));
-        append_threes(&cluster.copy(0), 390).await;
+        append_threes(&cluster.replica(0), 390).await;
         cluster.committed_on(&[0, 1, 2], 390).await;
     });
 }
@@ -91,13 +91,13 @@ fn replica_catches_up_when_the_log_starts_inside_the_first_batch_of_an_epoch() {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.run(async {
             cluster.elect_and_wait(0, &set).await;
-            append_threes(&cluster.copy(0), end).await;
+            append_threes(&cluster.replica(0), end).await;
             cluster.sleep(Duration::from_secs(1)).await;
             cluster.kill(2);
             cluster.elect_and_wait(0, &set).await;
             cluster.elect_and_wait(0, &set).await;
-            append_threes(&cluster.copy(0), 60).await;
-            cluster.copy(0).trim(Offset(end + 1)).await.expect("it is committed");
+            append_threes(&cluster.replica(0), 60).await;
+            cluster.replica(0).trim(Offset(end + 1)).await.expect("it is committed");
             cluster.sleep(Duration::from_secs(1)).await;
         });
         // After a restart, the tail cache is empty.
@@ -106,9 +106,9 @@ fn replica_catches_up_when_the_log_starts_inside_the_first_batch_of_an_epoch() {
 
         cluster.run(async {
             cluster.elect_and_wait(owner, &set).await;
-            append_threes(&cluster.copy(owner), 90).await;
+            append_threes(&cluster.replica(owner), 90).await;
             cluster.committed_on(&[0, 1, 2], 90).await;
-            cluster.copy(owner).trim(Offset(end + 2)).await.expect("it is committed");
+            cluster.replica(owner).trim(Offset(end + 2)).await.expect("it is committed");
             expect_same_logs(&cluster, &[0, 1, 2], end + 2).await;
         });
     }
@@ -123,14 +123,14 @@ fn reset_replica_knows_the_producers_of_trimmed_batches() {
     let send = async |node: usize| {
         let options = AppendOptions { producer, ..AppendOptions::default() };
         let record = batch(&[Bytes::from_static(b"once")]);
-        cluster.copy(node).append(record, options).await.expect("an ack quorum is up")
+        cluster.replica(node).append(record, options).await.expect("an ack quorum is up")
     };
     cluster.run(cluster.elect_and_wait(0, &set));
     cluster.kill(2);
     cluster.run(async {
         assert_eq!(send(0).await.base_offset, Offset(0));
-        append_all(&cluster.copy(0), 1..300).await;
-        cluster.copy(0).trim(Offset(250)).await.expect("it is committed");
+        append_all(&cluster.replica(0), 1..300).await;
+        cluster.replica(0).trim(Offset(250)).await.expect("it is committed");
     });
     cluster.kill(0);
     cluster.start(0);
@@ -138,7 +138,7 @@ fn reset_replica_knows_the_producers_of_trimmed_batches() {
 
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 300..310).await;
+        append_all(&cluster.replica(0), 300..310).await;
         cluster.committed_on(&[2], 310).await;
         cluster.elect_and_wait(2, &set).await;
 
@@ -153,13 +153,13 @@ fn owner_that_ends_below_the_log_start_is_reset() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..20).await;
+        append_all(&cluster.replica(0), 0..20).await;
     });
     cluster.kill(2);
     cluster.run(async {
-        append_all(&cluster.copy(0), 20..300).await;
-        cluster.copy(0).trim(Offset(250)).await.expect("it is committed");
-        cluster.until(|| cluster.copy(1).watermarks().log_start.0 == 250).await;
+        append_all(&cluster.replica(0), 20..300).await;
+        cluster.replica(0).trim(Offset(250)).await.expect("it is committed");
+        cluster.until(|| cluster.replica(1).watermarks().log_start.0 == 250).await;
     });
     cluster.kill(0);
     cluster.kill(1);
@@ -168,7 +168,7 @@ fn owner_that_ends_below_the_log_start_is_reset() {
 
     cluster.run(async {
         cluster.elect_and_wait(2, &set).await;
-        append_all(&cluster.copy(2), 300..310).await;
+        append_all(&cluster.replica(2), 300..310).await;
         cluster.committed_on(&[1, 2], 310).await;
         expect_same_logs(&cluster, &[1, 2], 250).await;
     });
@@ -181,21 +181,21 @@ fn full_follower_resumes_once_its_owner_trims() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
         cluster.committed_on(&[2], 5).await;
         cluster.storage(2).set_capacity_bytes(2 << 20);
         let large = async || {
             let record = batch(&[Bytes::from(vec![7; 60_000])]);
-            let appended = cluster.copy(0).append(record, AppendOptions::default()).await;
+            let appended = cluster.replica(0).append(record, AppendOptions::default()).await;
             appended.expect("two have space").base_offset.0 + 1
         };
         let mut end = 5;
         while end < 100 {
             end = large().await;
         }
-        assert!(cluster.copy(2).watermarks().log_end.0 < end, "it is not full");
+        assert!(cluster.replica(2).watermarks().log_end.0 < end, "it is not full");
 
-        cluster.copy(0).trim(Offset(end - 3)).await.expect("it is committed");
+        cluster.replica(0).trim(Offset(end - 3)).await.expect("it is committed");
         end = large().await;
 
         cluster.committed_on(&[0, 1, 2], end).await;
@@ -210,13 +210,13 @@ fn owner_trims_although_all_its_followers_are_full() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
         cluster.committed_on(&[1, 2], 5).await;
         for follower in [1, 2] {
             cluster.storage(follower).set_capacity_bytes(2 << 20);
         }
         let options = AppendOptions { durability: Durability::Local, ..AppendOptions::default() };
-        let owner = cluster.copy(0);
+        let owner = cluster.replica(0);
         for _ in 5..100 {
             let record = batch(&[Bytes::from(vec![7; 60_000])]);
             owner.append(record, options).await.expect("its own disk has space");

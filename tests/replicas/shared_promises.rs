@@ -40,7 +40,7 @@ fn descriptor(term: u32, members: Vec<Member>, ack_quorum: u8) -> Descriptor {
 }
 
 /// Grants each partition to the node as its sole replica.
-async fn take_up(
+async fn grant_all(
     engine: &Engine,
     partitions: u32,
     term: u32,
@@ -63,7 +63,7 @@ async fn take_up(
 fn open_with_owners(world: &SimulatedWorld, partitions: u32) -> Engine {
     let engine = open(world);
     assert!(world.run(promise(&engine, partitions, 2)).iter().all(Result::is_ok));
-    assert!(world.run(take_up(&engine, partitions, 3)).iter().all(Result::is_ok));
+    assert!(world.run(grant_all(&engine, partitions, 3)).iter().all(Result::is_ok));
     engine
 }
 
@@ -132,7 +132,7 @@ fn thousand_new_partitions_share_syncs_and_survive_a_power_cut() {
 
     assert!(world.run(promise(&engine, PARTITIONS, 2)).iter().all(Result::is_ok));
     let to_create = world.storage().syncs() - before;
-    assert!(world.run(take_up(&engine, PARTITIONS, 3)).iter().all(Result::is_ok));
+    assert!(world.run(grant_all(&engine, PARTITIONS, 3)).iter().all(Result::is_ok));
     let to_begin = world.storage().syncs() - before - to_create;
 
     assert!(to_create < 100, "{to_create} syncs for {PARTITIONS} new partitions");
@@ -153,7 +153,7 @@ fn thousand_owners_share_the_promise_of_the_next_epoch() {
     world.run(world.runtime().sleep(Duration::from_secs(2)));
 
     let before = world.storage().operations();
-    assert!(world.run(take_up(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
+    assert!(world.run(grant_all(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
     let operations = world.storage().operations() - before;
 
     assert!(operations < 1_100, "{operations} disk operations for {PARTITIONS} owners");
@@ -170,14 +170,14 @@ fn elections_of_idle_partitions_create_no_segments() {
     let engine = open_with_owners(&world, PARTITIONS);
 
     for term in 4..10 {
-        assert!(world.run(take_up(&engine, PARTITIONS, term)).iter().all(Result::is_ok));
+        assert!(world.run(grant_all(&engine, PARTITIONS, term)).iter().all(Result::is_ok));
         world.run(world.runtime().sleep(Duration::from_secs(1)));
     }
 
     assert_eq!(engine.metrics().shards[0].next_segment_bytes, 0);
     // Continue until the markers fill the segments.
     for term in 10..60 {
-        assert!(world.run(take_up(&engine, PARTITIONS, term)).iter().all(Result::is_ok));
+        assert!(world.run(grant_all(&engine, PARTITIONS, term)).iter().all(Result::is_ok));
     }
     world.close(engine);
 }
@@ -197,7 +197,7 @@ fn election_does_not_wait_for_the_next_segments_of_other_partitions() {
         world.run(appended).expect("the disk has space");
     }
 
-    let taken = world.run(take_up(&engine, 1, 4));
+    let taken = world.run(grant_all(&engine, 1, 4));
 
     assert!(taken.iter().all(Result::is_ok), "{taken:?}");
 }
@@ -215,7 +215,7 @@ fn replicas_preallocate_segments_after_a_crash() {
     world.run(world.runtime().sleep(Duration::from_secs(5)));
 
     let before = world.storage().operations();
-    assert!(world.run(take_up(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
+    assert!(world.run(grant_all(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
     let operations = world.storage().operations() - before;
 
     assert!(operations < 300, "{operations} disk operations for {PARTITIONS} owners");
@@ -229,7 +229,7 @@ fn markers_that_share_syncs_are_durable_when_their_owners_are_ready() {
     let engine = open_with_owners(&world, PARTITIONS);
     let before = engine.metrics().shards[0].group_syncs;
 
-    assert!(world.run(take_up(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
+    assert!(world.run(grant_all(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
     let syncs = engine.metrics().shards[0].group_syncs - before;
     world.crash(Crash::LoseUnsynced);
     drop(engine);
@@ -279,7 +279,7 @@ fn shared_promise_survives_when_its_partition_stops_and_is_closed() {
     let fault = Fault::new(DiskOperation::Open, FaultKind::Io).with_extension("segment");
     world.storage().inject(fault.for_ever());
 
-    assert!(world.run(take_up(&engine, 1, 4)).iter().all(Result::is_err));
+    assert!(world.run(grant_all(&engine, 1, 4)).iter().all(Result::is_err));
     assert!(
         world.run(engine.partition(&partition(0)).expect("it exists").close_partition()).is_err()
     );
@@ -300,7 +300,7 @@ fn new_partitions_are_synced_individually_if_the_shared_sync_fails() {
     world.storage().inject(Fault::new(DiskOperation::SyncAll, FaultKind::Io).for_ever());
 
     assert!(world.run(promise(&engine, PARTITIONS, 2)).iter().all(Result::is_ok));
-    assert!(world.run(take_up(&engine, PARTITIONS, 3)).iter().all(Result::is_ok));
+    assert!(world.run(grant_all(&engine, PARTITIONS, 3)).iter().all(Result::is_ok));
 
     drop(engine);
     world.crash(Crash::LoseUnsynced);

@@ -27,7 +27,7 @@ fn truncation_of_an_ended_epoch_removes_nothing_from_the_next_one() {
         let promised = || cluster.engine(2).partitions()[0].promised.term();
         cluster.run(async {
             cluster.elect_and_wait(0, &set).await;
-            append_all(&cluster.copy(0), 0..records).await;
+            append_all(&cluster.replica(0), 0..records).await;
             cluster.committed_on(&[0, 1, 2], records).await;
             cluster.sleep(Duration::from_millis(50)).await;
 
@@ -52,18 +52,18 @@ fn truncation_of_an_ended_epoch_removes_nothing_from_the_next_one() {
             let checkpoint = format!("/data/streams/{stream}/{index}/checkpoint");
             let held_up = Fault::new(DiskOperation::Write, held_up).under(checkpoint);
             cluster.storage(2).inject(held_up);
-            let copy = cluster.copy(2);
+            let replica = cluster.replica(2);
             let settings = PartitionSettings { segment_bytes: 1 << 20, ..small_segments() };
             let (altered, elected) =
-                join(copy.alter(settings), cluster.elect(1, &set, &[0, 1])).await;
+                join(replica.alter(settings), cluster.elect(1, &set, &[0, 1])).await;
             altered.expect("no fault occurs");
             cluster.ready(1, elected.expect("the grant is the newest").epoch).await;
             cluster.isolate(0, true);
 
-            append_all(&cluster.copy(1), records..records + 3).await;
+            append_all(&cluster.replica(1), records..records + 3).await;
 
             for _ in 0..500 {
-                let durable = cluster.copy(2).watermarks().durable;
+                let durable = cluster.replica(2).watermarks().durable;
                 assert!(durable >= Offset(records + 3), "{records} records: back at {durable}");
                 cluster.sleep(Duration::from_micros(100)).await;
             }
@@ -80,7 +80,7 @@ fn committed_marker_is_remembered_by_a_replica_that_continues_alone() {
     let both = |ack_quorum| cluster.set(&[0, 1], ack_quorum);
     cluster.run(async {
         cluster.elect_and_wait(0, &both(1)).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[0, 1], 10).await;
         cluster.elect_and_wait(0, &both(2)).await;
         // Node 1 is told that the marker is committed.
@@ -93,7 +93,7 @@ fn committed_marker_is_remembered_by_a_replica_that_continues_alone() {
     cluster.run(async {
         cluster.elect_and_wait(0, &cluster.set(&[0], 1)).await;
         cluster.elect_and_wait(0, &both(1)).await;
-        append(&cluster.copy(0), 10, Durability::Committed).await.expect("one is enough");
+        append(&cluster.replica(0), 10, Durability::Committed).await.expect("one is enough");
         cluster.committed_on(&[0, 1], 11).await;
         check_log(&cluster, 1, 0..11).await;
     });

@@ -24,7 +24,7 @@ fn successor_takes_over_and_the_old_owner_follows_it() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..40).await;
+        append_all(&cluster.replica(0), 0..40).await;
     });
     cluster.kill(0);
 
@@ -32,12 +32,12 @@ fn successor_takes_over_and_the_old_owner_follows_it() {
         let outcome = self_elect(&cluster, 1).await.expect("two of three are up");
         assert_eq!((outcome.epoch.term(), outcome.epoch.ballot()), (1, 1));
         cluster.ready(1, outcome.epoch).await;
-        append_all(&cluster.copy(1), 40..60).await;
+        append_all(&cluster.replica(1), 40..60).await;
     });
     cluster.start(0);
 
     cluster.run(async {
-        append_all(&cluster.copy(1), 60..70).await;
+        append_all(&cluster.replica(1), 60..70).await;
         cluster.committed_on(&[0, 1, 2], 70).await;
         for node in 0..3 {
             check_log(&cluster, node, 0..70).await;
@@ -52,7 +52,7 @@ fn successors_need_a_seal_and_do_not_share_an_epoch() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..10).await;
+        append_all(&cluster.replica(0), 0..10).await;
         cluster.isolate(2, true);
         let alone = self_elect(&cluster, 2).await;
         assert!(matches!(alone, Err(SelfElectError::NotSealed { answers: 1 })), "{alone:?}");
@@ -77,7 +77,7 @@ fn successors_need_a_seal_and_do_not_share_an_epoch() {
         }
         let (owner, epoch) = owner.expect("the loop found an owner");
         cluster.ready(owner, epoch).await;
-        append_all(&cluster.copy(owner), 10..20).await;
+        append_all(&cluster.replica(owner), 10..20).await;
         cluster.committed_on(&[1, 2], 20).await;
         check_log(&cluster, 1, 0..20).await;
         check_log(&cluster, 2, 0..20).await;
@@ -106,8 +106,8 @@ fn owner_reports_a_member_that_refuses_it() {
             }
         };
         assert_eq!(refused, (epoch, 1));
-        append_all(&cluster.copy(0), 0..10).await;
-        assert_eq!(cluster.copy(2).watermarks().log_end, Offset(0));
+        append_all(&cluster.replica(0), 0..10).await;
+        assert_eq!(cluster.replica(2).watermarks().log_end, Offset(0));
 
         cluster.elect_and_wait(0, &set).await;
         cluster.committed_on(&[0, 1, 2], 10).await;
@@ -129,9 +129,9 @@ fn refusal_before_the_owner_was_ready_is_still_reported() {
             cluster.sleep(Duration::from_secs(5)).await;
         }
 
-        append_all(&cluster.copy(0), 0..10).await;
-        let told = cluster.engine(0).gate().events().next().await;
-        assert!(matches!(told, Some(GateEvent::Refused { .. })), "{told:?}");
+        append_all(&cluster.replica(0), 0..10).await;
+        let event = cluster.engine(0).gate().events().next().await;
+        assert!(matches!(event, Some(GateEvent::Refused { .. })), "{event:?}");
     });
 }
 
@@ -143,24 +143,24 @@ fn deposed_owner_refuses_linearizable_reads() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
         let latest = Read { freshness: Freshness::Latest, ..Read::from(Offset(0)) };
-        let answer = cluster.copy(0).read(latest).await.expect("it is the owner");
+        let answer = cluster.replica(0).read(latest).await.expect("it is the owner");
         assert_eq!(answer.next_offset, Offset(5));
-        let follower = cluster.copy(1).read(latest).await;
+        let follower = cluster.replica(1).read(latest).await;
         assert!(matches!(follower, Err(ReadError::NotOwner)), "{follower:?}");
 
         cluster.isolate(0, true);
         let outcome = cluster.elect(1, &set, &[1, 2]).await.expect("the grant is the newest");
         cluster.ready(1, outcome.epoch).await;
-        append(&cluster.copy(1), 5, Durability::Committed).await.expect("two of three are up");
+        append(&cluster.replica(1), 5, Durability::Committed).await.expect("two of three are up");
 
-        let stale = cluster.copy(0).read(latest).await;
+        let stale = cluster.replica(0).read(latest).await;
         assert!(matches!(stale, Err(ReadError::NotConfirmed { .. })), "{stale:?}");
         let known =
-            cluster.copy(0).read(Read::from(Offset(0))).await.expect("committed data is served");
+            cluster.replica(0).read(Read::from(Offset(0))).await.expect("committed data is served");
         assert_eq!(known.next_offset, Offset(5));
-        let fresh = cluster.copy(1).read(latest).await.expect("it is the owner");
+        let fresh = cluster.replica(1).read(latest).await.expect("it is the owner");
         assert_eq!(fresh.next_offset, Offset(6));
     });
 }
@@ -173,19 +173,19 @@ fn owner_stopped_by_a_device_error_owns_nothing() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
         let broken = Fault::new(DiskOperation::Write, FaultKind::Io).with_extension("segment");
         cluster.storage(0).inject(broken);
-        let unknown = append(&cluster.copy(0), 5, Durability::Committed).await;
+        let unknown = append(&cluster.replica(0), 5, Durability::Committed).await;
         assert!(unknown.is_err(), "{unknown:?}");
 
         let outcome = cluster.elect(1, &set, &[1, 2]).await.expect("the grant is the newest");
         cluster.ready(1, outcome.epoch).await;
-        append(&cluster.copy(1), 6, Durability::Committed).await.expect("two of three are up");
+        append(&cluster.replica(1), 6, Durability::Committed).await.expect("two of three are up");
 
         assert_eq!(cluster.engine(0).partitions()[0].owned, None);
         let latest = Read { freshness: Freshness::Latest, ..Read::from(Offset(0)) };
-        let stale = cluster.copy(0).read(latest).await;
+        let stale = cluster.replica(0).read(latest).await;
         assert!(matches!(stale, Err(ReadError::NotOwner)), "{stale:?}");
     });
 }
@@ -198,13 +198,13 @@ fn owner_that_follows_a_successor_owns_nothing() {
     cluster.run(async {
         let set = cluster.set(&[0, 1, 2], 2);
         cluster.elect_and_wait(0, &set).await;
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
         cluster.isolate(0, true);
         let outcome = self_elect(&cluster, 1).await.expect("two of three are up");
         cluster.ready(1, outcome.epoch).await;
         cluster.isolate(0, false);
 
-        append_all(&cluster.copy(1), 5..10).await;
+        append_all(&cluster.replica(1), 5..10).await;
         cluster.committed_on(&[0, 1, 2], 10).await;
 
         assert_eq!(cluster.engine(0).partitions()[0].owned, None);
@@ -217,20 +217,20 @@ fn epoch_is_released_although_the_disk_hangs() {
     let cluster = Cluster::new(27, 1);
     cluster.run(async {
         let epoch = cluster.elect_and_wait(0, &cluster.set(&[0], 1)).await;
-        append_all(&cluster.copy(0), 0..5).await;
+        append_all(&cluster.replica(0), 0..5).await;
         let hangs = FaultKind::Delay(Duration::from_secs(60));
         let hangs = Fault::new(DiskOperation::Write, hangs).with_extension("segment");
         cluster.storage(0).inject(hangs);
         let began = cluster.now();
         let engine = cluster.engine(0);
-        let given_back = async {
+        let released = async {
             cluster.sleep(Duration::from_millis(1)).await;
             engine.gate().revoke(PARTITION, epoch).await.expect("it owns the epoch");
             cluster.now() - began
         };
 
-        let copy = cluster.copy(0);
-        let (appended, took) = join(append(&copy, 5, Durability::Committed), given_back).await;
+        let replica = cluster.replica(0);
+        let (appended, took) = join(append(&replica, 5, Durability::Committed), released).await;
 
         assert!(took < Duration::from_secs(5), "{took:?}");
         assert!(appended.is_err(), "a released epoch must not acknowledge: {appended:?}");

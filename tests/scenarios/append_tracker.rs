@@ -9,13 +9,13 @@ use palisade_tests::{ReadLog, Workload, batch};
 ///
 /// The log must hold a prefix of them, in whole batches, that includes every guaranteed record.
 #[derive(Debug, Default)]
-pub(crate) struct Promises {
-    asked: Vec<Vec<Bytes>>,
+pub(crate) struct AppendTracker {
+    submitted: Vec<Vec<Bytes>>,
     /// The number of records that were acknowledged as durable or served to a reader.
-    promised: u64,
+    guaranteed: u64,
 }
 
-impl Promises {
+impl AppendTracker {
     /// Appends batches sequentially, each after the previous one is acknowledged.
     pub(crate) async fn append(
         &mut self,
@@ -35,8 +35,8 @@ impl Promises {
         partition: &Partition,
         batches: Vec<Vec<Bytes>>,
     ) -> Result<(), AppendError> {
-        let mut expected = self.asked_end();
-        self.asked.extend(batches.iter().cloned());
+        let mut expected = self.submitted_end();
+        self.submitted.extend(batches.iter().cloned());
         let append =
             |records: &Vec<Bytes>| partition.append(batch(records), AppendOptions::default());
         let appends: Vec<_> = batches.iter().map(append).collect();
@@ -46,7 +46,7 @@ impl Promises {
                 (Ok(appended), None) => {
                     assert_eq!(appended.base_offset.0, expected);
                     expected += records.len() as u64;
-                    self.promised = expected;
+                    self.guaranteed = expected;
                 }
                 (Ok(appended), Some(AppendError::Unknown { .. } | AppendError::Stopped { .. })) => {
                     panic!("{appended:?} was acknowledged after {refused:?}")
@@ -65,21 +65,25 @@ impl Promises {
     pub(crate) fn check(&mut self, log: &ReadLog) {
         let found = log.whole();
         let end = found.len() as u64;
-        assert!(end >= self.promised, "{} records were guaranteed, {end} are left", self.promised);
-        let mut asked = self.asked.iter();
+        assert!(
+            end >= self.guaranteed,
+            "{} records were guaranteed, {end} are left",
+            self.guaranteed
+        );
+        let mut submitted = self.submitted.iter();
         let mut known = Vec::new();
         while (known.len() as u64) < end {
-            let batch = asked.next();
+            let batch = submitted.next();
             known.extend_from_slice(batch.expect("the log holds more than was ever appended"));
         }
         assert!(known == found, "the log holds wrong records or a partial batch");
-        let kept = self.asked.len() - asked.count();
-        self.asked.truncate(kept);
-        self.promised = end;
+        let kept = self.submitted.len() - submitted.count();
+        self.submitted.truncate(kept);
+        self.guaranteed = end;
     }
 
     /// The log end if every submitted batch is in the log.
-    pub(crate) fn asked_end(&self) -> u64 {
-        self.asked.iter().map(|records| records.len() as u64).sum()
+    pub(crate) fn submitted_end(&self) -> u64 {
+        self.submitted.iter().map(|records| records.len() as u64).sum()
     }
 }

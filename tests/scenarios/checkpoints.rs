@@ -6,18 +6,18 @@ use palisade_tests::world::name;
 use palisade_tests::{Crash, RealWorld, SimulatedWorld, Workload, World, read_log, segment_files};
 
 use crate::TARGET;
-use crate::append_tracker::Promises;
+use crate::append_tracker::AppendTracker;
 
 /// A closed segment takes about 60 bytes of a checkpoint. This many overflow the initial slot.
 const ROLLS: usize = 170;
 
 /// Rolls until the checkpoint has outgrown its file.
-async fn grow(engine: &Engine, promises: &mut Promises) {
+async fn grow(engine: &Engine, tracker: &mut AppendTracker) {
     let partition = engine.open_partition(&name("s/0")).await.expect("no fault occurs");
     let mut workload = Workload::new(19);
     for _ in 0..ROLLS {
         let records = vec![workload.record(8)];
-        promises.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
+        tracker.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
         partition.roll().await.expect("no fault occurs");
     }
 }
@@ -32,7 +32,7 @@ fn checkpoint_bytes(world: &impl World) -> usize {
 fn operations_of_the_replacement() -> std::ops::Range<u64> {
     let world = SimulatedWorld::new(19);
     let engine = world.open();
-    let mut promises = Promises::default();
+    let mut tracker = AppendTracker::default();
     let partition = world.partition(&engine);
     let mut workload = Workload::new(19);
     let mut before = world.storage().operations();
@@ -40,7 +40,7 @@ fn operations_of_the_replacement() -> std::ops::Range<u64> {
     for _ in 0..ROLLS {
         world.run(async {
             let records = vec![workload.record(8)];
-            promises.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
+            tracker.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
             partition.roll().await.expect("no fault occurs");
         });
         let now = world.storage().operations();
@@ -56,16 +56,16 @@ fn operations_of_the_replacement() -> std::ops::Range<u64> {
 fn l19_power_loss_during_checkpoint_replacement_leaves_the_old_or_the_new_one() {
     let operations = operations_of_the_replacement();
     assert!(operations.end - operations.start < 100, "{operations:?}");
-    let mut struck = 0;
+    let mut failed = 0;
     for crash in Crash::ALL {
         for operation in operations.clone() {
             let world = SimulatedWorld::new(19);
             let engine = world.open();
-            let mut promises = Promises::default();
+            let mut tracker = AppendTracker::default();
             world.storage().crash_at(operation);
-            assert!(world.run_to_crash(grow(&engine, &mut promises)));
+            assert!(world.run_to_crash(grow(&engine, &mut tracker)));
             let is_replacing = world.files().iter().any(|path| path.ends_with("checkpoint.new"));
-            struck += u32::from(is_replacing);
+            failed += u32::from(is_replacing);
             world.crash(crash);
             drop(engine);
 
@@ -73,26 +73,26 @@ fn l19_power_loss_during_checkpoint_replacement_leaves_the_old_or_the_new_one() 
 
             assert!(engine.report().set_aside.is_empty(), "{crash:?} at {operation}");
             let partition = world.partition(&engine);
-            promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
-            let end = promises.asked_end();
+            tracker.check(&world.run(read_log(&partition)).expect("the read succeeds"));
+            let end = tracker.submitted_end();
             let trimmed = world.run(partition.trim(Offset(end))).expect("the trim succeeds");
             assert_eq!(trimmed, Offset(end));
             world.close(engine);
         }
     }
-    assert!(struck > 0, "no crash hit the replacement");
+    assert!(failed > 0, "no crash hit the replacement");
 }
 
 #[test]
 fn l19_checkpoint_on_real_files_outgrows_its_file() {
     let world = RealWorld::new(TARGET);
     let engine = world.open();
-    let mut promises = Promises::default();
-    world.run(grow(&engine, &mut promises));
+    let mut tracker = AppendTracker::default();
+    world.run(grow(&engine, &mut tracker));
     world.kill(engine);
     let engine = world.open();
     let partition = world.partition(&engine);
-    promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
+    tracker.check(&world.run(read_log(&partition)).expect("the read succeeds"));
     assert_eq!(segment_files(&world).len(), ROLLS);
     world.close(engine);
 }

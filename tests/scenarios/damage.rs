@@ -12,21 +12,21 @@ use palisade_tests::{
 };
 
 use crate::TARGET;
-use crate::append_tracker::Promises;
+use crate::append_tracker::AppendTracker;
 
 /// Ten batches, acknowledged one by one, in one segment.
-fn ten_batches(world: &impl World) -> (Engine, Promises, Workload) {
+fn ten_batches(world: &impl World) -> (Engine, AppendTracker, Workload) {
     let mut workload = Workload::new(1);
-    let mut promises = Promises::default();
+    let mut tracker = AppendTracker::default();
     let engine = world.open();
     let partition = world.partition(&engine);
     world.run(async {
         for _ in 0..10 {
             let records = vec![workload.record(300), workload.record(20)];
-            promises.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
+            tracker.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
         }
     });
-    (engine, promises, workload)
+    (engine, tracker, workload)
 }
 
 fn only_segment(world: &impl World) -> SegmentFile {
@@ -53,7 +53,7 @@ fn nine_are_left(world: &impl World) {
     world.close(engine);
 }
 
-fn cut_after_close(world: &impl World, bytes: u64) {
+fn truncate_after_close(world: &impl World, bytes: u64) {
     let (engine, _, _) = ten_batches(world);
     world.close(engine);
     let segment = only_segment(world);
@@ -64,7 +64,7 @@ fn cut_after_close(world: &impl World, bytes: u64) {
     nine_are_left(world);
 }
 
-fn cut_after_kill(world: &impl World, bytes: u64) {
+fn truncate_after_kill(world: &impl World, bytes: u64) {
     let (engine, _, _) = ten_batches(world);
     world.kill(engine);
     let segment = only_segment(world);
@@ -78,11 +78,11 @@ fn cut_after_kill(world: &impl World, bytes: u64) {
 #[test]
 fn l1_externally_truncated_last_batch_is_reported_and_its_offset_reused() {
     for bytes in [1, 7, 100, 300] {
-        cut_after_close(&SimulatedWorld::new(bytes), bytes);
-        cut_after_kill(&SimulatedWorld::new(bytes), bytes);
+        truncate_after_close(&SimulatedWorld::new(bytes), bytes);
+        truncate_after_kill(&SimulatedWorld::new(bytes), bytes);
     }
-    cut_after_close(&RealWorld::new(TARGET), 7);
-    cut_after_kill(&RealWorld::new(TARGET), 7);
+    truncate_after_close(&RealWorld::new(TARGET), 7);
+    truncate_after_kill(&RealWorld::new(TARGET), 7);
 }
 
 /// L1 with a restart in between: the truncation also removes the start of the last epoch.
@@ -107,15 +107,15 @@ fn l1_file_truncated_below_the_start_of_its_last_epoch_accepts_appends() {
 }
 
 /// Writes five closed segments and an active one. Returns the end offset of each.
-fn six_segments(world: &impl World, promises: &mut Promises) -> Vec<u64> {
+fn six_segments(world: &impl World, tracker: &mut AppendTracker) -> Vec<u64> {
     let mut workload = Workload::new(3);
     let engine = world.open();
     let partition = world.partition(&engine);
     let ends = world.run(async {
         let mut ends = Vec::new();
         for _ in 0..6 {
-            promises.append(&partition, &mut workload, 6).await;
-            ends.push(promises.asked_end());
+            tracker.append(&partition, &mut workload, 6).await;
+            ends.push(tracker.submitted_end());
             if ends.len() < 6 {
                 partition.roll().await.expect("no fault occurs");
             }
@@ -145,8 +145,8 @@ fn answers(world: &impl World) -> (Vec<bytes::Bytes>, Vec<Offset>) {
 }
 
 fn lost_indexes_are_rebuilt(world: &impl World) {
-    let mut promises = Promises::default();
-    six_segments(world, &mut promises);
+    let mut tracker = AppendTracker::default();
+    six_segments(world, &mut tracker);
     let before = answers(world);
     let segments = segment_files(world);
     let closed = &segments[..5];
@@ -171,8 +171,8 @@ fn l3_lost_indexes_are_rebuilt_from_the_groups() {
 
 /// Flips one bit in a group of the middle segment. All records outside that group stay readable.
 fn flipped_bit_is_reported(world: &impl World, position_in_group: u64) {
-    let mut promises = Promises::default();
-    six_segments(world, &mut promises);
+    let mut tracker = AppendTracker::default();
+    six_segments(world, &mut tracker);
     let before = answers(world).0;
     let segment = segment_files(world).remove(2);
     let group = segment.groups[2].clone();
@@ -218,8 +218,8 @@ fn holders_of(world: &impl World, groups: &[u8]) -> Vec<PathBuf> {
 }
 
 fn unreadable_header_deletes_nothing(world: &impl World, was_killed: bool) {
-    let mut promises = Promises::default();
-    let ends = six_segments(world, &mut promises);
+    let mut tracker = AppendTracker::default();
+    let ends = six_segments(world, &mut tracker);
     let segment = segment_files(world).remove(1);
     let end = usize::try_from(segment.end_position()).expect("small");
     let groups = world.read_file(&segment.path)[4096..end].to_vec();
@@ -227,7 +227,7 @@ fn unreadable_header_deletes_nothing(world: &impl World, was_killed: bool) {
     if was_killed {
         let partition = world.partition(&engine);
         let mut workload = Workload::new(77);
-        world.run(promises.append(&partition, &mut workload, 2));
+        world.run(tracker.append(&partition, &mut workload, 2));
         world.kill(engine);
     } else {
         world.close(engine);
@@ -266,7 +266,7 @@ fn l24_segment_with_an_unreadable_header_is_kept_and_never_deleted() {
 fn l24_unreferenced_segment_with_an_unreadable_header_is_moved_aside() {
     for damage in [[0xff; 4096], [0; 4096]] {
         let world = RealWorld::new(TARGET);
-        let (engine, mut promises, _) = ten_batches(&world);
+        let (engine, mut tracker, _) = ten_batches(&world);
         world.kill(engine);
         let named = only_segment(&world);
         let end = usize::try_from(named.end_position()).expect("small");
@@ -281,7 +281,7 @@ fn l24_unreferenced_segment_with_an_unreadable_header_is_moved_aside() {
         assert!(matches!(aside.reason, SetAsideReason::BadSegmentHeader(_)), "{aside:?}");
         assert!(aside.path.starts_with(world.directory().join("set-aside")), "{aside:?}");
         assert!(!unnamed.exists());
-        promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
+        tracker.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
         world.close(engine);
         assert!(holders_of(&world, &groups).contains(&aside_path(&world)), "{:?}", world.files());
     }
@@ -365,7 +365,7 @@ fn fifo_in_place_of_any_file_is_refused_without_blocking() {
 #[test]
 fn damage_is_no_longer_reported_after_it_is_trimmed() {
     let world = SimulatedWorld::new(13);
-    let ends = six_segments(&world, &mut Promises::default());
+    let ends = six_segments(&world, &mut AppendTracker::default());
     let segment = segment_files(&world).remove(1);
     world.flip(&segment.path, segment.groups[0].positions.start + 100, 0x10);
     let engine = world.open();

@@ -40,7 +40,7 @@ fn prepared(is_killed: bool) -> (SimulatedWorld, Vec<Bytes>) {
 }
 
 /// Whether the open report mentions lost or quarantined data.
-fn admits_loss(engine: &palisade_engine::Engine) -> bool {
+fn reports_loss(engine: &palisade_engine::Engine) -> bool {
     let report = engine.report();
     let recoveries = report.partitions.iter().filter_map(|opened| opened.recovery.as_ref());
     let mut recoveries = recoveries.map(|recovery| {
@@ -67,7 +67,7 @@ fn assert_explained(world: &SimulatedWorld, records: &[Bytes]) {
                 assert_eq!(records.get(offset), Some(&record), "at {offset}");
             }
             if log.committed < records.len() as u64 {
-                assert!(admits_loss(&engine), "{} of {}", log.committed, records.len());
+                assert!(reports_loss(&engine), "{} of {}", log.committed, records.len());
             }
         }
         Err(ReadError::NewerVersion { .. } | ReadError::Disk(_)) => {}
@@ -116,7 +116,7 @@ fn flipped_byte_anywhere_is_harmless_or_reported() {
             for place in places {
                 let (world, records) = prepared(is_killed);
                 let place_name = format!("{} at {place}, killed: {is_killed}", path.display());
-                let _name = palisade_tests::RunName::new(place_name);
+                let _name = palisade_tests::FailureContext::new(place_name);
 
                 world.flip(&path, place, 1 << (place % 8));
 
@@ -134,7 +134,7 @@ fn file_truncated_anywhere_is_harmless_or_reported() {
                 let (world, records) = prepared(is_killed);
                 let place_name =
                     format!("{} truncated to {place}, killed: {is_killed}", path.display());
-                let _name = palisade_tests::RunName::new(place_name);
+                let _name = palisade_tests::FailureContext::new(place_name);
 
                 world.set_length(&path, place);
 

@@ -60,7 +60,7 @@ fn crash_in_a_deletion_leaves_all_or_nothing() {
 
 /// Returns a partition whose disk was full and has space again. Its next segment is being
 /// preallocated, slowly.
-fn with_a_maker_at_work(world: &SimulatedWorld) -> (Engine, Partition) {
+fn with_slow_preallocation(world: &SimulatedWorld) -> (Engine, Partition) {
     let engine = world.open();
     let partition = world.partition(&engine);
     world.storage().set_capacity_bytes(900 << 10);
@@ -88,7 +88,7 @@ fn with_a_maker_at_work(world: &SimulatedWorld) -> (Engine, Partition) {
 #[test]
 fn preallocation_for_a_deleted_partition_leaves_its_successor_alone() {
     let world = SimulatedWorld::new(61);
-    let (engine, partition) = with_a_maker_at_work(&world);
+    let (engine, partition) = with_slow_preallocation(&world);
     world.run(engine.delete_partition(partition.id())).expect("no fault occurs");
     let partition = world.partition(&engine);
     let records = [bytes::Bytes::from("first"), bytes::Bytes::from("second")];
@@ -107,7 +107,7 @@ fn preallocation_for_a_deleted_partition_leaves_its_successor_alone() {
 #[test]
 fn preallocation_for_a_closed_partition_leaves_it_clean() {
     let world = SimulatedWorld::new(62);
-    let (engine, partition) = with_a_maker_at_work(&world);
+    let (engine, partition) = with_slow_preallocation(&world);
     let end = world.run(partition.close_partition()).expect("no fault occurs");
     world.runtime().run_for(Duration::from_secs(10));
     drop(partition);

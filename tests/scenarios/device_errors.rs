@@ -8,13 +8,13 @@ use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::partition::{AppendError, AppendOptions, CopyFault};
 use palisade_tests::world::name;
-use palisade_tests::{Crash, RunName, SimulatedWorld, Workload, World, batch, read_log};
+use palisade_tests::{Crash, FailureContext, SimulatedWorld, Workload, World, batch, read_log};
 
-use crate::append_tracker::Promises;
+use crate::append_tracker::AppendTracker;
 
 /// The kind of disk operation that fails.
 #[derive(Clone, Copy, Debug)]
-struct Strike {
+struct FaultTarget {
     operation: DiskOperation,
     /// The extension of the affected files. `None` includes the checkpoint.
     extension: Option<&'static str>,
@@ -23,12 +23,12 @@ struct Strike {
 /// Appends in bursts across a few rolls, and returns the first error.
 async fn append_until_refused(
     partition: &Partition,
-    promises: &mut Promises,
+    tracker: &mut AppendTracker,
     workload: &mut Workload,
 ) -> Option<AppendError> {
     for round in 0..5 {
         let burst: Vec<_> = (0..4).map(|_| vec![workload.record(40_000)]).collect();
-        if let Err(error) = promises.append_at_once(partition, burst).await {
+        if let Err(error) = tracker.append_at_once(partition, burst).await {
             return Some(error);
         }
         if round % 2 == 0 && partition.roll().await.is_err() {
@@ -39,34 +39,34 @@ async fn append_until_refused(
 }
 
 /// Checks that a stopped partition refuses appends and still serves reads.
-async fn assert_stopped(partition: &Partition, promises: &Promises) {
+async fn assert_stopped(partition: &Partition, tracker: &AppendTracker) {
     let append = partition.append(batch(&["late".into()]), AppendOptions::default()).await;
     match append {
         Err(AppendError::Stopped { .. }) => {}
         other => panic!("a stopped partition answered {other:?}"),
     }
     let log = read_log(partition).await.expect("reads still work");
-    assert!(log.whole().len() as u64 <= promises.asked_end());
+    assert!(log.whole().len() as u64 <= tracker.submitted_end());
 }
 
 /// Fails the operation after `spared` successful ones. Returns `false` if the fault had no effect.
-fn strike(strike: Strike, spared: u64, crash: Option<Crash>) -> bool {
+fn fail_once(target: FaultTarget, spared: u64, crash: Option<Crash>) -> bool {
     let world = SimulatedWorld::new(spared);
     let engine: Engine = world.open();
     let partition = world.run(engine.open_partition(&name("s/0"))).expect("no fault occurs");
-    let mut fault = Fault::new(strike.operation, FaultKind::Io).after(spared);
-    if let Some(extension) = strike.extension {
+    let mut fault = Fault::new(target.operation, FaultKind::Io).after(spared);
+    if let Some(extension) = target.extension {
         fault = fault.with_extension(extension);
     }
     world.storage().inject(fault);
-    let mut promises = Promises::default();
+    let mut tracker = AppendTracker::default();
     let mut workload = Workload::new(spared);
-    let refused = world.run(append_until_refused(&partition, &mut promises, &mut workload));
+    let refused = world.run(append_until_refused(&partition, &mut tracker, &mut workload));
     if refused.is_some() || partition.stopped().is_some() {
-        world.run(assert_stopped(&partition, &promises));
+        world.run(assert_stopped(&partition, &tracker));
         assert_eq!(engine.failed_copies(), [(partition.id(), CopyFault::Stopped)]);
     }
-    let is_struck = refused.is_some() || partition.stopped().is_some();
+    let has_failed = refused.is_some() || partition.stopped().is_some();
     world.storage().clear_faults();
 
     match crash {
@@ -76,7 +76,7 @@ fn strike(strike: Strike, spared: u64, crash: Option<Crash>) -> bool {
         }
         None => {
             let report = world.run(engine.close()).expect("it closes");
-            assert_eq!(!report.unclean.is_empty(), is_struck);
+            assert_eq!(!report.unclean.is_empty(), has_failed);
             drop((partition, engine));
             // A real shard's thread waits for its operations in flight.
             world.runtime().run_for(std::time::Duration::from_secs(1));
@@ -84,18 +84,18 @@ fn strike(strike: Strike, spared: u64, crash: Option<Crash>) -> bool {
     }
     let engine = world.open();
     let partition = world.partition(&engine);
-    promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
+    tracker.check(&world.run(read_log(&partition)).expect("the read succeeds"));
     // The retried appends get unused offsets.
-    world.run(promises.append(&partition, &mut workload, 2));
-    promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
+    world.run(tracker.append(&partition, &mut workload, 2));
+    tracker.check(&world.run(read_log(&partition)).expect("the read succeeds"));
     world.close(engine);
-    is_struck
+    has_failed
 }
 
 /// Fails each operation of this kind in turn. No later append is acknowledged, and no offset is
 /// used twice.
-fn strike_everywhere(operation: DiskOperation, extension: Option<&'static str>) {
-    let kind = Strike { operation, extension };
+fn fail_everywhere(operation: DiskOperation, extension: Option<&'static str>) {
+    let kind = FaultTarget { operation, extension };
     for crash in [None, Some(Crash::Kill), Some(Crash::LoseUnsynced), Some(Crash::Mixed)] {
         let mut spared = 0;
         let mut missed = 0;
@@ -103,9 +103,9 @@ fn strike_everywhere(operation: DiskOperation, extension: Option<&'static str>) 
         // operation, all are.
         while missed < 12 {
             let name = format!("{kind:?} spared {spared}, then {crash:?}");
-            let _name = RunName::new(name);
-            let is_struck = strike(kind, spared, crash);
-            missed = if is_struck { 0 } else { missed + 1 };
+            let _name = FailureContext::new(name);
+            let has_failed = fail_once(kind, spared, crash);
+            missed = if has_failed { 0 } else { missed + 1 };
             spared += 1;
         }
         assert!(spared > 12, "{kind:?} never failed");
@@ -114,27 +114,27 @@ fn strike_everywhere(operation: DiskOperation, extension: Option<&'static str>) 
 
 #[test]
 fn l20_l22_failed_segment_write_ends_the_log_there() {
-    strike_everywhere(DiskOperation::Write, Some("segment"));
+    fail_everywhere(DiskOperation::Write, Some("segment"));
 }
 
 #[test]
 fn l20_l22_failed_write_of_any_file_ends_the_log_there() {
-    strike_everywhere(DiskOperation::Write, None);
+    fail_everywhere(DiskOperation::Write, None);
 }
 
 #[test]
 fn l20_l22_failed_sync_ends_the_log_there() {
-    strike_everywhere(DiskOperation::Sync, None);
+    fail_everywhere(DiskOperation::Sync, None);
 }
 
 #[test]
 fn l20_l22_failed_directory_sync_ends_the_log_there() {
-    strike_everywhere(DiskOperation::SyncDirectory, None);
+    fail_everywhere(DiskOperation::SyncDirectory, None);
 }
 
 #[test]
 fn l20_l22_failed_file_open_ends_the_log_there() {
-    strike_everywhere(DiskOperation::Open, None);
+    fail_everywhere(DiskOperation::Open, None);
 }
 
 /// A coordinator detects a hung device by the age of the shard's oldest write, and moves its

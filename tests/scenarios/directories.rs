@@ -62,7 +62,7 @@ fn directory_of_another_mode_cluster_or_node_is_refused() {
 fn child_holds_its_directory() {
     let Some(directory) = Child::directory() else { return };
     let _engine = Engine::open(RealWorld::config(&directory)).expect("the engine opens");
-    Child::say("open");
+    Child::report("open");
     loop {
         std::thread::park();
     }

@@ -105,7 +105,7 @@ fn l12_truncation_at_the_log_end_after_empty_epochs_completes_and_keeps_the_firs
 
 /// After a standalone log is truncated to 0, the next start still takes a new epoch, and offsets
 /// restart at 0.
-fn cut_of_everything(world: &impl World) {
+fn full_truncation(world: &impl World) {
     let mut terms = Vec::new();
     for _ in 0..3 {
         let engine = world.open();
@@ -127,6 +127,6 @@ fn cut_of_everything(world: &impl World) {
 
 #[test]
 fn l12_epoch_at_offset_zero_survives_a_full_truncation() {
-    cut_of_everything(&SimulatedWorld::new(13));
-    cut_of_everything(&RealWorld::new(TARGET));
+    full_truncation(&SimulatedWorld::new(13));
+    full_truncation(&RealWorld::new(TARGET));
 }

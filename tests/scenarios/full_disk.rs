@@ -129,7 +129,7 @@ fn trim_or_truncation_without_space_changes_nothing() {
 
 /// Fills a partition until the checkpoint that closes a full segment hits ENOSPC. Also returns the
 /// number of records.
-fn fill_without_room_to_close(world: &SimulatedWorld) -> (Engine, Partition, u64) {
+fn fill_until_close_fails(world: &SimulatedWorld) -> (Engine, Partition, u64) {
     let opened = world.open_as(|config| config.settings.segment_bytes = 64 << 10);
     let engine = opened.expect("the engine opens");
     let partition = world.partition(&engine);
@@ -146,7 +146,7 @@ fn fill_without_room_to_close(world: &SimulatedWorld) -> (Engine, Partition, u64
 #[test]
 fn partition_is_deleted_while_closing_its_segment_waits_for_space() {
     let world = SimulatedWorld::new(23);
-    let (engine, partition, _end) = fill_without_room_to_close(&world);
+    let (engine, partition, _end) = fill_until_close_fails(&world);
 
     world.run(engine.delete_partition(partition.id())).expect("deletion needs no space");
 
@@ -249,7 +249,7 @@ fn grant_after_a_restart_on_a_full_disk_lets_a_trim_free_space() {
 #[test]
 fn close_on_a_permanently_full_disk_completes_and_loses_nothing() {
     let world = SimulatedWorld::new(23);
-    let (engine, partition, end) = fill_without_room_to_close(&world);
+    let (engine, partition, end) = fill_until_close_fails(&world);
 
     let report = world.run(engine.close()).expect("it completes");
 
@@ -330,21 +330,21 @@ const XFS_BALLAST_BYTES: u64 = 200 << 20;
 
 #[test]
 fn full_ext4_refuses_appends_until_space_is_free() {
-    full_real_disk_refuses_appends_until_there_is_room(EXT4, 1);
+    check_full_real_disk(EXT4, 1);
 }
 
 #[test]
 fn full_xfs_refuses_appends_until_space_is_free() {
-    full_real_disk_refuses_appends_until_there_is_room(XFS, XFS_BALLAST_BYTES);
+    check_full_real_disk(XFS, XFS_BALLAST_BYTES);
 }
 
-fn full_real_disk_refuses_appends_until_there_is_room(kind: FileSystem, ballast_bytes: u64) {
+fn check_full_real_disk(kind: FileSystem, ballast_bytes: u64) {
     for is_crowded in [false, true] {
-        fill_real_disk_and_make_room(kind, ballast_bytes, is_crowded);
+        fill_real_disk_and_free_space(kind, ballast_bytes, is_crowded);
     }
 }
 
-fn fill_real_disk_and_make_room(kind: FileSystem, ballast_bytes: u64, is_crowded: bool) {
+fn fill_real_disk_and_free_space(kind: FileSystem, ballast_bytes: u64, is_crowded: bool) {
     let Some(mounted) = Mounted::make(kind, TARGET) else { return };
     let at = mounted.path();
     let ballast = std::fs::File::create(at.join("ballast")).expect("the directory is writable");
@@ -360,7 +360,7 @@ fn fill_real_disk_and_make_room(kind: FileSystem, ballast_bytes: u64, is_crowded
         true => {
             // Small enough for the journal.
             let filling = fill_with(&partition, &mut workload, 20_000);
-            run_real(run_real(Neighbours::start(&engine)).beside(filling))
+            run_real(run_real(Neighbours::start(&engine)).run_alongside(filling))
         }
         false => run_real(fill(&partition, &mut workload)),
     };

@@ -180,8 +180,8 @@ fn partition_that_stops_during_a_journal_write_blocks_no_other() {
         let mut served = serve(&world, &engine);
         let mut workload = Workload::new(seed);
         append_until_journaled(&world, &engine, &mut served, &mut workload, 5);
-        let struck = served[0].partition.clone();
-        let PartitionId { stream, index } = struck.id();
+        let failed = served[0].partition.clone();
+        let PartitionId { stream, index } = failed.id();
         let checkpoint = format!("{DIRECTORY}/streams/{stream}/{index}/checkpoint");
         let fault = Fault::new(DiskOperation::Write, FaultKind::Io).under(checkpoint);
         world.storage().inject(fault);
@@ -190,7 +190,7 @@ fn partition_that_stops_during_a_journal_write_blocks_no_other() {
             served.partition.append(batch(&["small".into()]), AppendOptions::default())
         });
         let appends = join_all(appends.collect::<Vec<_>>());
-        let (trimmed, _answers) = world.run(join(struck.trim(Offset(1)), appends));
+        let (trimmed, _answers) = world.run(join(failed.trim(Offset(1)), appends));
 
         assert!(trimmed.is_err(), "seed {seed}: its checkpoint was not written");
         let refused = append_everywhere(&world, &mut served, &mut workload);

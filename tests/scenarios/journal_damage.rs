@@ -15,7 +15,7 @@ use palisade_engine::offline::{self, FaultKind, OfflineError};
 use palisade_engine::partition::{AppendOptions, LostRecords};
 use palisade_tests::world::name;
 use palisade_tests::{
-    Crash, ReadLog, RealWorld, RunName, SimulatedWorld, Workload, World, batch, read_log,
+    Crash, FailureContext, ReadLog, RealWorld, SimulatedWorld, Workload, World, batch, read_log,
     segment_files,
 };
 
@@ -114,13 +114,13 @@ fn assert_explained(killed: &Killed<impl World>) -> (usize, Vec<JournalFaultKind
             assert_eq!(acknowledged.get(offset), Some(record), "at {offset}");
         }
         if log.committed < acknowledged.len() as u64 {
-            let is_doubted = lost_of(&engine, partition)
+            let is_reported_lost = lost_of(&engine, partition)
                 .iter()
                 .any(|lost| lost.end.is_none() && lost.start.0 == log.committed);
             // Damage to the newest frame is indistinguishable from a torn write.
             let is_torn =
                 engine.report().journal_faults.iter().any(|fault| !fault.kind.is_damage());
-            assert!(is_doubted || is_torn, "{:?}", engine.report());
+            assert!(is_reported_lost || is_torn, "{:?}", engine.report());
         }
         missing += acknowledged.len() - log.records().len();
         logs.push(log);
@@ -150,7 +150,7 @@ fn flipped_byte_in_a_live_journal_loses_at_most_one_frame_and_is_reported() {
         let places = (0..bytes.len()).filter(|place| bytes[*place] != 0 && place % share == 0);
         for place in places.collect::<Vec<_>>() {
             let killed = simulated(frames);
-            let _name = RunName::new(format!("{frames} frames, byte {place} flipped"));
+            let _name = FailureContext::new(format!("{frames} frames, byte {place} flipped"));
 
             killed.world.flip(&killed.journal, place as u64, 1 << (place % 8));
 
@@ -166,7 +166,7 @@ fn flipped_byte_in_a_live_journal_loses_at_most_one_frame_and_is_reported() {
 fn frames_torn_by_a_crash_are_not_damage() {
     let mut torn = 0;
     for seed in 0..60 {
-        let _name = RunName::new(format!("seed {seed}"));
+        let _name = FailureContext::new(format!("seed {seed}"));
         let world = SimulatedWorld::new(seed);
         let engine = open(&world).expect("the open succeeds");
         let served = partitions(&world, &engine);
@@ -209,7 +209,7 @@ fn frames_torn_by_a_crash_are_not_damage() {
 fn live_journal_truncated_anywhere_is_reported() {
     for place in (0..JOURNAL_BYTES).step_by(2_741) {
         let killed = simulated(6);
-        let _name = RunName::new(format!("truncated to {place}"));
+        let _name = FailureContext::new(format!("truncated to {place}"));
 
         killed.world.set_length(&killed.journal, place);
 

@@ -156,7 +156,7 @@ impl ShardMain for TakesOneTurn {
 fn child_takes_one_turn() {
     if Child::directory().is_some() {
         RingRuntime::run(ThreadOptions::new(ARENA_BYTES), TakesOneTurn).expect("it starts");
-        Child::say("done");
+        Child::report("done");
     }
 }
 
@@ -192,7 +192,7 @@ impl ShardMain for SendsToClosedPeer {
         let status = std::fs::read_to_string("/proc/thread-self/status").expect("/proc is mounted");
         let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
         let pending = u64::from_str_radix(pending.expect("it is listed").trim(), 16);
-        Child::say(&format!("failed: {}, signals: {pending:?}", failures > 1));
+        Child::report(&format!("failed: {}, signals: {pending:?}", failures > 1));
     }
 }
 

@@ -26,7 +26,7 @@ fn child_appends_until_it_is_killed() {
         let appended = append.wait().expect("no fault occurs");
         assert_eq!(appended.base_offset.0, end);
         end += records.len() as u64;
-        Child::say(&end.to_string());
+        Child::report(&end.to_string());
     }
 }
 
@@ -63,9 +63,9 @@ fn l6_l8_acknowledged_records_survive_a_process_kill() {
 #[test]
 fn child_recovers_until_it_is_killed() {
     let Some(directory) = Child::directory() else { return };
-    Child::say("opening");
+    Child::report("opening");
     let _engine = Engine::open(RealWorld::config(&directory)).expect("the engine opens");
-    Child::say("open");
+    Child::report("open");
     loop {
         std::thread::park();
     }
@@ -73,7 +73,7 @@ fn child_recovers_until_it_is_killed() {
 
 /// How often to poll for a file change before killing the child anyway. Its recovery may have
 /// finished.
-const LOOKS_MAX: usize = 5_000;
+const POLLS_MAX: usize = 5_000;
 
 /// The paths and inodes of all files, which show how far recovery has got.
 fn steps(directory: &Path) -> Vec<(PathBuf, u64)> {
@@ -105,7 +105,7 @@ fn l7_killed_recovery_is_repeated() {
         assert_eq!(child.next(), "opening");
         let mut seen = steps(&world.directory());
         for _ in 0..changes {
-            let mut looks = (0..LOOKS_MAX).map(|_| steps(&world.directory()));
+            let mut looks = (0..POLLS_MAX).map(|_| steps(&world.directory()));
             let Some(changed) = looks.find(|now| *now != seen) else { break };
             seen = changed;
         }

@@ -92,7 +92,7 @@ fn segments(world: &SimulatedWorld) -> usize {
 #[test]
 fn preallocation_is_limited_to_a_few_segments_and_skips_closing_logs() {
     const PARTITIONS: usize = 30;
-    const MADE_AT_A_TIME: usize = 4;
+    const CONCURRENT_ALLOCATIONS: usize = 4;
     let world = SimulatedWorld::new(35);
     let engine = world.open();
     world.run(append_to(&engine, 0..PARTITIONS, 1));
@@ -103,12 +103,12 @@ fn preallocation_is_limited_to_a_few_segments_and_skips_closing_logs() {
     world.run(append_to(&engine, 0..PARTITIONS, 10));
     world.runtime().run_for(Duration::from_secs(1));
 
-    assert_eq!(segments(&world), PARTITIONS + MADE_AT_A_TIME);
+    assert_eq!(segments(&world), PARTITIONS + CONCURRENT_ALLOCATIONS);
     world.storage().clear_faults();
     world.close(engine);
     // Partitions that had not started closing when the first allocations finished may have
     // allocated one more.
-    assert!(segments(&world) <= PARTITIONS + 2 * MADE_AT_A_TIME);
+    assert!(segments(&world) <= PARTITIONS + 2 * CONCURRENT_ALLOCATIONS);
     let engine = world.open();
     for index in 0..PARTITIONS {
         let partition = engine.find(&name(&format!("s/{index}"))).expect("it exists");

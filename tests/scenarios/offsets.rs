@@ -27,7 +27,7 @@ fn begin_at(world: &impl World, start: u64) {
     }
 }
 
-fn look_ups_are_exact(world: &impl World, start: u64, is_crowded: bool) {
+fn lookups_are_exact(world: &impl World, start: u64, is_crowded: bool) {
     let engine = world.open();
     drop(world.partition(&engine));
     world.close(engine);
@@ -51,7 +51,7 @@ fn look_ups_are_exact(world: &impl World, start: u64, is_crowded: bool) {
         }
     };
     match is_crowded {
-        true => world.run(world.run(Neighbours::start(&engine)).beside(appends)),
+        true => world.run(world.run(Neighbours::start(&engine)).run_alongside(appends)),
         false => world.run(appends),
     }
 
@@ -82,9 +82,9 @@ async fn assert_exact(partition: &Partition, start: u64, records: &[Bytes]) {
 fn l32_lookups_around_powers_of_two_are_exact() {
     for is_crowded in [false, true] {
         for start in [(1 << 31) - 50, (1 << 32) - 50, (1 << 40) + 7, u64::MAX - 1_000] {
-            look_ups_are_exact(&SimulatedWorld::new(32), start, is_crowded);
+            lookups_are_exact(&SimulatedWorld::new(32), start, is_crowded);
         }
-        look_ups_are_exact(&RealWorld::new(TARGET), (1 << 32) - 50, is_crowded);
+        lookups_are_exact(&RealWorld::new(TARGET), (1 << 32) - 50, is_crowded);
     }
 }
 

@@ -6,7 +6,7 @@ use palisade_engine::Engine;
 use palisade_engine::engine::Partition;
 use palisade_engine::id::Offset;
 use palisade_engine::partition::AppendOptions;
-use palisade_tests::simulated::{Crash, RunName, crash_in};
+use palisade_tests::simulated::{Crash, FailureContext, crash_in};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, World, batch};
 
@@ -65,7 +65,7 @@ fn open_and_lose_power(world: &SimulatedWorld, count: usize) -> Vec<Offset> {
 /// Checks that the log starts exposed by an open survive a power cut. Returns how many trims would
 /// have been lost if the open had synced nothing, or `None` if the kill came too late.
 fn trims_at_stake(count: usize, operation: u64) -> Option<usize> {
-    let _name = RunName::new(format!("{count} partitions, killed at operation {operation}"));
+    let _name = FailureContext::new(format!("{count} partitions, killed at operation {operation}"));
     let world = killed_while_trimming(count, operation)?;
     let shown = open_and_lose_power(&world, count);
     assert_eq!(open_and_lose_power(&world, count), shown, "a visible trim was lost");
@@ -94,7 +94,7 @@ fn l6_state_exposed_by_opening_many_partitions_survives_a_power_cut() {
 #[test]
 fn l6_state_exposed_by_an_open_survives_late_writes_of_a_killed_process() {
     for operation in 1.. {
-        let _name = RunName::new(format!("killed at operation {operation}"));
+        let _name = FailureContext::new(format!("killed at operation {operation}"));
         let world = SimulatedWorld::new(operation);
         let engine = world.open();
         world.run(fill(&engine, FEW));

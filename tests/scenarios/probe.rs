@@ -49,10 +49,10 @@ fn child_opens_with_ring_and_auto() {
     };
     match open(IoChoice::Uring) {
         Ok(engine) => {
-            Child::say("ring");
+            Child::report("ring");
             run_real(engine.close()).expect("it closes");
         }
-        Err(OpenError::ProbeFailed { missing }) => Child::say(&missing.join("; ")),
+        Err(OpenError::ProbeFailed { missing }) => Child::report(&missing.join("; ")),
         Err(error) => panic!("{error}"),
     }
     let engine = open(IoChoice::Auto).expect("blocking I/O is always available");
@@ -61,12 +61,12 @@ fn child_opens_with_ring_and_auto() {
     run_real(append).expect("no fault occurs");
     let log = run_real(read_log(&partition)).expect("the read succeeds");
     let is_ring = engine.report().is_ring;
-    Child::say(&format!("{} records, ring: {is_ring}", log.whole().len()));
+    Child::report(&format!("{} records, ring: {is_ring}", log.whole().len()));
     run_real(engine.close()).expect("it closes");
 }
 
 /// Runs the child under a wrapper, and returns its messages about the ring and the records.
-fn said_under(wrapper: &[&str]) -> (String, String) {
+fn messages_under(wrapper: &[&str]) -> (String, String) {
     let scratch = tempfile::tempdir_in(TARGET).expect("the target directory takes files");
     let directory = scratch.path().join("data");
     let child = Child::start_under(wrapper, "probe::child_opens_with_ring_and_auto", &directory);
@@ -80,7 +80,7 @@ fn forbidden_ring_is_reported_and_replaced_by_blocking_calls() {
         return;
     }
     for (errno, reason) in [(EPERM, "is forbidden"), (ENOSYS, "is missing")] {
-        let (missing, used) = said_under(&["perl", "-e", WITHOUT_RING, errno]);
+        let (missing, used) = messages_under(&["perl", "-e", WITHOUT_RING, errno]);
 
         assert!(missing.contains(reason) && missing.contains("choose blocking I/O"), "{missing}");
         assert!(missing.contains("seccomp"), "{missing}");
@@ -98,7 +98,7 @@ fn low_memlock_limit_is_reported_and_the_ring_still_works() {
     let scratch = tempfile::tempdir_in(TARGET).expect("the target directory takes files");
     let child = Child::start_under(&limited, "probe::child_reports_probe_findings", scratch.path());
     let findings = child.next();
-    let (ring, used) = said_under(&limited);
+    let (ring, used) = messages_under(&limited);
 
     assert!(findings.contains("raise memlock"), "{findings}");
     if ring != "ring" {
@@ -114,7 +114,7 @@ fn child_reports_probe_findings() {
     let Some(directory) = Child::directory() else { return };
     let findings = probe(&directory, 64 << 20);
     let findings: Vec<_> = findings.iter().map(ToString::to_string).collect();
-    Child::say(&findings.join("; "));
+    Child::report(&findings.join("; "));
 }
 
 /// Probes a file system, and tries to open an engine on it that requires io_uring.

@@ -30,7 +30,7 @@ async fn assert_each_once(log: &Partition, count: u64) {
     assert_eq!(found, expected);
 }
 
-fn sent_again(world: &impl World) {
+fn retried_batches(world: &impl World) {
     let engine = world.open();
     let log = world.partition(&engine);
     // Send each batch twice before the log has started. The attempts wait, and none is appended
@@ -73,8 +73,8 @@ fn sent_again(world: &impl World) {
 
 #[test]
 fn l20_retried_batch_gets_the_original_response_in_flight_and_after_any_restart() {
-    sent_again(&SimulatedWorld::new(81));
-    sent_again(&RealWorld::new(TARGET));
+    retried_batches(&SimulatedWorld::new(81));
+    retried_batches(&RealWorld::new(TARGET));
 }
 
 #[test]
@@ -134,11 +134,11 @@ fn retried_conditional_append_gets_the_original_response() {
     world.run(async {
         // All four wait for the log to start. One of each pair of anonymous appends meets its
         // condition.
-        let strangers = [0, 0, 1, 1].map(|at| {
+        let anonymous = [0, 0, 1, 1].map(|at| {
             let expected_offset = Some(Offset(at));
             log.append(record(at), AppendOptions { expected_offset, ..AppendOptions::default() })
         });
-        let met = join_all(strangers).await;
+        let met = join_all(anonymous).await;
         let met: Vec<_> = met.iter().map(Result::is_ok).collect();
         assert_eq!(met, [true, false, true, false]);
 

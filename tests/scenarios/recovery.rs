@@ -16,41 +16,41 @@ use palisade_tests::{
     segment_files,
 };
 
-use crate::append_tracker::Promises;
+use crate::append_tracker::AppendTracker;
 
 /// Appends in bursts and singly, across several rolls, until it finishes or the disk freezes.
-async fn appends(world: &SimulatedWorld, promises: &mut Promises, workload: &mut Workload) {
+async fn appends(world: &SimulatedWorld, tracker: &mut AppendTracker, workload: &mut Workload) {
     let engine = world.run_open().await;
     let partition = engine.open_partition(&palisade_tests::world::name("s/0")).await;
     let partition = partition.expect("no fault occurs");
     for round in 0..6 {
         let burst: Vec<_> = (0..=round % 3).map(|_| vec![workload.record(9_000)]).collect();
-        promises.append_at_once(&partition, burst).await.expect("no fault occurs");
+        tracker.append_at_once(&partition, burst).await.expect("no fault occurs");
     }
     partition.roll().await.expect("no fault occurs");
-    promises.append(&partition, workload, 3).await;
+    tracker.append(&partition, workload, 3).await;
     engine.close().await.expect("no fault occurs");
 }
 
 /// Crashes an appending machine at `operation`. Returns the guaranteed appends, or `None` if the
 /// workload finished first.
-fn crashed(world: &SimulatedWorld, operation: u64, crash: Crash) -> Option<Promises> {
-    let mut promises = Promises::default();
+fn crashed(world: &SimulatedWorld, operation: u64, crash: Crash) -> Option<AppendTracker> {
+    let mut tracker = AppendTracker::default();
     let mut workload = Workload::new(operation);
     crash_in(world, operation);
-    if !world.run_to_crash(appends(world, &mut promises, &mut workload)) {
+    if !world.run_to_crash(appends(world, &mut tracker, &mut workload)) {
         return None;
     }
     world.crash(crash);
-    Some(promises)
+    Some(tracker)
 }
 
-fn check(world: &SimulatedWorld, promises: &mut Promises) {
+fn check(world: &SimulatedWorld, tracker: &mut AppendTracker) {
     let engine = world.open();
     if let Some(partition) = engine.find(&palisade_tests::world::name("s/0")) {
-        promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
+        tracker.check(&world.run(read_log(&partition)).expect("the read succeeds"));
     } else {
-        promises.check(&palisade_tests::ReadLog::default());
+        tracker.check(&palisade_tests::ReadLog::default());
     }
     drop(engine);
 }
@@ -59,19 +59,19 @@ fn check(world: &SimulatedWorld, promises: &mut Promises) {
 #[test]
 fn l6_l8_acknowledged_or_served_records_survive_a_crash_at_every_operation() {
     crash_everywhere(|world, operation, crash| {
-        let Some(mut promises) = crashed(world, operation, crash) else { return false };
+        let Some(mut tracker) = crashed(world, operation, crash) else { return false };
 
-        check(world, &mut promises);
+        check(world, &mut tracker);
         world.crash(Crash::LoseUnsynced);
-        check(world, &mut promises);
+        check(world, &mut tracker);
         world.crash(Crash::Mixed);
-        check(world, &mut promises);
+        check(world, &mut tracker);
         // The log accepts appends again.
         let engine = world.open();
         let partition = world.partition(&engine);
-        world.run(promises.append(&partition, &mut Workload::new(9), 2));
+        world.run(tracker.append(&partition, &mut Workload::new(9), 2));
         world.close(engine);
-        check(world, &mut promises);
+        check(world, &mut tracker);
         true
     });
 }
@@ -93,7 +93,7 @@ fn checkpoint(world: &SimulatedWorld) -> Checkpoint {
 fn l7_crash_during_recovery_leaves_the_log_unclean() {
     for first in [40, 50, 60] {
         crash_everywhere(|world, operation, crash| {
-            let mut promises =
+            let mut tracker =
                 crashed(world, first, Crash::Mixed).expect("the workload is still running");
             let before = checkpoint(world);
             assert!(!before.clean);
@@ -115,9 +115,9 @@ fn l7_crash_during_recovery_leaves_the_log_unclean() {
                 assert!(report.is_some_and(|report| report.recovery.is_some()), "{report:?}");
             }
             drop(engine);
-            check(world, &mut promises);
+            check(world, &mut tracker);
             world.crash(Crash::LoseUnsynced);
-            check(world, &mut promises);
+            check(world, &mut tracker);
             true
         });
     }

@@ -21,21 +21,21 @@ use crate::TARGET;
 const RECORD_BYTES: usize = 30_000;
 
 /// One partition, all records submitted to it, and its acknowledged appends and trims.
-struct Kept {
+struct TrackedLog {
     name: &'static str,
     workload: Workload,
-    asked: Vec<Bytes>,
-    promised: u64,
+    submitted: Vec<Bytes>,
+    guaranteed: u64,
     trimmed: u64,
 }
 
-impl Kept {
-    fn pair() -> [Kept; 2] {
-        ["s/0", "t/0"].map(|name| Kept {
+impl TrackedLog {
+    fn pair() -> [TrackedLog; 2] {
+        ["s/0", "t/0"].map(|name| TrackedLog {
             name,
             workload: Workload::new(name.as_bytes()[0].into()),
-            asked: Vec::new(),
-            promised: 0,
+            submitted: Vec::new(),
+            guaranteed: 0,
             trimmed: 0,
         })
     }
@@ -45,11 +45,11 @@ impl Kept {
         let partition = engine.open_partition(&name(self.name)).await.expect("no fault occurs");
         for _ in 0..3 {
             let record = self.workload.record(RECORD_BYTES);
-            self.asked.push(record.clone());
+            self.submitted.push(record.clone());
             let append = partition.append(batch(&[record]), AppendOptions::default());
-            self.promised = append.await.expect("no fault occurs").base_offset.0 + 1;
+            self.guaranteed = append.await.expect("no fault occurs").base_offset.0 + 1;
         }
-        let to = self.promised - 1;
+        let to = self.guaranteed - 1;
         partition.trim(Offset(to)).await.expect("no fault occurs");
         self.trimmed = to;
     }
@@ -57,15 +57,15 @@ impl Kept {
     /// Checks that the log has every acknowledged record, and only its own records at their
     /// offsets.
     fn check(&mut self, log: &ReadLog) {
-        assert!(log.committed >= self.promised, "{}: {} are left", self.name, log.committed);
+        assert!(log.committed >= self.guaranteed, "{}: {} are left", self.name, log.committed);
         assert!(log.log_start >= self.trimmed);
         assert!(log.damage.is_empty(), "{:?}", log.damage);
         for (offset, record) in log.records() {
-            let asked = usize::try_from(offset).expect("few records");
-            assert!(record == self.asked[asked], "{}: wrong record at {offset}", self.name);
+            let submitted = usize::try_from(offset).expect("few records");
+            assert!(record == self.submitted[submitted], "{}: wrong record at {offset}", self.name);
         }
-        self.promised = log.committed;
-        self.asked.truncate(usize::try_from(log.committed).expect("few records"));
+        self.guaranteed = log.committed;
+        self.submitted.truncate(usize::try_from(log.committed).expect("few records"));
     }
 }
 
@@ -74,7 +74,7 @@ fn small(config: &mut EngineConfig) {
     config.settings.segment_bytes = 64 << 10;
 }
 
-async fn turns(engine: &Engine, logs: &mut [Kept; 2], count: usize) {
+async fn turns(engine: &Engine, logs: &mut [TrackedLog; 2], count: usize) {
     for _ in 0..count {
         for log in logs.iter_mut() {
             log.turn(engine).await;
@@ -82,12 +82,12 @@ async fn turns(engine: &Engine, logs: &mut [Kept; 2], count: usize) {
     }
 }
 
-fn check_all(world: &impl World, engine: &Engine, logs: &mut [Kept; 2]) {
+fn check_all(world: &impl World, engine: &Engine, logs: &mut [TrackedLog; 2]) {
     for kept in logs {
         if let Some(partition) = engine.find(&name(kept.name)) {
             kept.check(&world.run(read_log(&partition)).expect("the read succeeds"));
         } else {
-            assert_eq!(kept.promised, 0);
+            assert_eq!(kept.guaranteed, 0);
         }
     }
 }
@@ -101,9 +101,9 @@ fn metrics(engine: &Engine) -> ShardMetrics {
     engine.metrics().shards[0]
 }
 
-fn recycle_kill_and_go_on(world: &impl World) {
+fn recycle_kill_and_continue(world: &impl World) {
     let engine = world.open_as(small).expect("the engine opens");
-    let mut logs = Kept::pair();
+    let mut logs = TrackedLog::pair();
     world.run(turns(&engine, &mut logs, 8));
     assert!(metrics(&engine).recycled_segments >= 6, "{:?}", metrics(&engine));
     check_all(world, &engine, &mut logs);
@@ -127,18 +127,18 @@ fn recycle_kill_and_go_on(world: &impl World) {
 
 #[test]
 fn log_in_recycled_files_is_intact_after_a_kill_and_a_close() {
-    recycle_kill_and_go_on(&SimulatedWorld::new(41));
+    recycle_kill_and_continue(&SimulatedWorld::new(41));
 }
 
 #[test]
 fn log_in_real_recycled_files_is_intact_after_a_kill_and_a_close() {
-    recycle_kill_and_go_on(&RealWorld::new(TARGET));
+    recycle_kill_and_continue(&RealWorld::new(TARGET));
 }
 
 #[test]
 fn crash_at_every_step_of_recycling_loses_nothing_and_leaves_no_stray_file() {
     crash_everywhere(|world, operation, crash| {
-        let mut logs = Kept::pair();
+        let mut logs = TrackedLog::pair();
         let engine = world.open_as(small).expect("the engine opens");
         world.run(turns(&engine, &mut logs, 2));
         crash_in(world, operation);
@@ -167,7 +167,7 @@ fn crash_at_every_step_of_recycling_loses_nothing_and_leaves_no_stray_file() {
 fn map_of_a_removed_segment_keeps_its_bytes_while_others_are_recycled() {
     let world = RealWorld::new(TARGET);
     let engine = world.open_as(small).expect("the engine opens");
-    let mut logs = Kept::pair();
+    let mut logs = TrackedLog::pair();
     let partition = world.partition(&engine);
     let log = &mut logs[0];
     let first = log.workload.record(RECORD_BYTES);
@@ -180,7 +180,7 @@ fn map_of_a_removed_segment_keeps_its_bytes_while_others_are_recycled() {
         partition.map_closed(Offset(0), Verification::Full).await.expect("it succeeds")
     });
     let mapped = mapped.expect("it is closed");
-    log.asked.push(first.clone());
+    log.submitted.push(first.clone());
 
     world.run(async {
         for _ in 0..8 {
@@ -205,15 +205,15 @@ fn recycled_files_are_kept_up_to_their_limit() {
             config.limits.recycled_bytes_max = bytes_max;
         });
         let engine = engine.expect("the engine opens");
-        let mut logs = Kept::pair();
+        let mut logs = TrackedLog::pair();
         let partition = world.partition(&engine);
         let end = partition.watermarks().log_end;
         world.run(partition.trim(end)).expect("it succeeds");
         for kept in &mut logs {
             let found = engine.find(&name(kept.name)).map(|found| found.watermarks().log_end.0);
             let base = usize::try_from(found.unwrap_or(0)).expect("few records");
-            kept.asked = vec![Bytes::new(); base];
-            kept.promised = base as u64;
+            kept.submitted = vec![Bytes::new(); base];
+            kept.guaranteed = base as u64;
         }
         world.run(async {
             for _ in 0..6 {
@@ -230,7 +230,7 @@ fn recycled_files_are_kept_up_to_their_limit() {
 fn recycled_files_are_deleted_when_a_segment_needs_the_space() {
     let world = SimulatedWorld::new(43);
     let engine = world.open_as(small).expect("the engine opens");
-    let mut logs = Kept::pair();
+    let mut logs = TrackedLog::pair();
     let partition = world.partition(&engine);
     world.run(async {
         logs[0].turn(&engine).await;
@@ -258,7 +258,7 @@ fn recycled_files_are_deleted_when_a_segment_needs_the_space() {
 fn every_preallocated_byte_is_counted() {
     let world = SimulatedWorld::new(44);
     let engine = world.open_as(small).expect("the engine opens");
-    let mut logs = Kept::pair();
+    let mut logs = TrackedLog::pair();
     let partition = world.partition(&engine);
     let other = world.run(async {
         logs[0].turn(&engine).await;

@@ -37,7 +37,7 @@ fn mixed(world: &impl World) {
     let mut workload = Workload::new(41);
     let mut expected = Vec::new();
     world.run(async {
-        let mut on_their_way = Vec::new();
+        let mut in_flight = Vec::new();
         for round in 0..40 {
             // A 60 kB reservation is written in place. A 200 B one is copied into the write buffer.
             let record_bytes = if round % 3 == 0 { 60_000 } else { 200 };
@@ -47,12 +47,12 @@ fn mixed(world: &impl World) {
             let payload_crc = reservation.payload_crc();
             let options = AppendOptions::default();
             let append = reservation.commit(2, payload_crc, options).expect("it is well-formed");
-            on_their_way.push(append);
-            on_their_way.push(partition.append(batch(&callers), AppendOptions::default()));
+            in_flight.push(append);
+            in_flight.push(partition.append(batch(&callers), AppendOptions::default()));
             expected.extend(reserved);
             expected.extend(callers);
             if round % 8 == 7 {
-                for append in on_their_way.drain(..) {
+                for append in in_flight.drain(..) {
                     append.await.expect("no fault occurs");
                 }
             }

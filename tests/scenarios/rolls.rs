@@ -17,7 +17,7 @@ use palisade_tests::{
 };
 
 use crate::TARGET;
-use crate::append_tracker::Promises;
+use crate::append_tracker::AppendTracker;
 
 /// Checks that the segment files have no gap or overlap.
 fn assert_files_follow(world: &impl World) {
@@ -33,14 +33,14 @@ fn assert_files_follow(world: &impl World) {
 
 /// Appends bursts that fill the segment while earlier groups are in flight, and requests a roll
 /// during each.
-async fn bursts(promises: &mut Promises, engine: &Engine) {
+async fn bursts(tracker: &mut AppendTracker, engine: &Engine) {
     let partition = engine.open_partition(&name("s/0")).await.expect("no fault occurs");
     let mut workload = Workload::new(10);
     for _ in 0..3 {
         let mut burst: Vec<_> = (0..5).map(|_| vec![workload.record(30_000)]).collect();
         burst.extend((0..3).map(|_| vec![workload.record(70_000)]));
         // The first poll submits all appends, so the roll finds them in flight.
-        let appended = promises.append_at_once(&partition, burst);
+        let appended = tracker.append_at_once(&partition, burst);
         let (appended, rolled) = join(appended, partition.roll()).await;
         appended.expect("no fault occurs");
         rolled.expect("no fault occurs");
@@ -56,23 +56,23 @@ fn l10_writes_on_either_side_of_a_roll_land_in_the_right_files() {
         let write = Fault::new(DiskOperation::Write, slow);
         world.storage().inject(write.with_extension("segment").after(spared));
     }
-    let mut promises = Promises::default();
-    world.run(bursts(&mut promises, &engine));
-    promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
+    let mut tracker = AppendTracker::default();
+    world.run(bursts(&mut tracker, &engine));
+    tracker.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
     world.kill(engine);
     assert_files_follow(&world);
     let engine = world.open();
-    promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
+    tracker.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
     world.close(engine);
 
     let world = RealWorld::new(TARGET);
     let engine = world.open();
-    let mut promises = Promises::default();
-    world.run(bursts(&mut promises, &engine));
+    let mut tracker = AppendTracker::default();
+    world.run(bursts(&mut tracker, &engine));
     world.kill(engine);
     assert_files_follow(&world);
     let engine = world.open();
-    promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
+    tracker.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
     world.close(engine);
 }
 
@@ -110,9 +110,9 @@ fn l10_group_of_the_old_segment_lands_after_the_first_of_the_new_one() {
 fn l10_crash_at_every_operation_around_a_roll_loses_nothing() {
     crash_everywhere(|world, operation, crash| {
         let engine = world.open();
-        let mut promises = Promises::default();
+        let mut tracker = AppendTracker::default();
         crash_in(world, operation);
-        if !world.run_to_crash(bursts(&mut promises, &engine)) {
+        if !world.run_to_crash(bursts(&mut tracker, &engine)) {
             return false;
         }
         world.crash(crash);
@@ -122,7 +122,7 @@ fn l10_crash_at_every_operation_around_a_roll_loses_nothing() {
             Some(partition) => world.run(read_log(&partition)).expect("the read succeeds"),
             None => ReadLog::default(),
         };
-        promises.check(&log);
+        tracker.check(&log);
         true
     });
 }
@@ -135,17 +135,17 @@ fn roll_often(world: &SimulatedWorld, rolls: u64) {
     let engine = engine.expect("the engine opens");
     let partition = world.partition(&engine);
     let mut workload = Workload::new(31);
-    let mut promises = Promises::default();
+    let mut tracker = AppendTracker::default();
     world.run(async {
         for _ in 0..rolls {
             let records = vec![workload.record(100)];
-            promises.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
+            tracker.append_at_once(&partition, vec![records]).await.expect("no fault occurs");
             partition.roll().await.expect("no fault occurs");
         }
     });
 
     let log = world.run(read_log(&partition)).expect("the read succeeds");
-    promises.check(&log);
+    tracker.check(&log);
     drop(log);
     let open_files = world.storage().open_files();
     assert!(open_files <= 12, "{open_files} files are open");
@@ -168,9 +168,9 @@ fn read_without_a_file_descriptor_returns_busy() {
     let world = SimulatedWorld::new(49);
     let engine = world.open();
     let partition = world.partition(&engine);
-    let mut promises = Promises::default();
+    let mut tracker = AppendTracker::default();
     world.run(async {
-        promises.append(&partition, &mut Workload::new(49), 3).await;
+        tracker.append(&partition, &mut Workload::new(49), 3).await;
         partition.roll().await.expect("no fault occurs");
     });
     drop(partition);
@@ -184,7 +184,7 @@ fn read_without_a_file_descriptor_returns_busy() {
 
     assert!(matches!(refused, Err(ReadError::Busy { .. })), "{refused:?}");
     world.storage().clear_faults();
-    promises.check(&world.run(read_log(&partition)).expect("the read succeeds"));
+    tracker.check(&world.run(read_log(&partition)).expect("the read succeeds"));
     drop(partition);
     world.close(engine);
 }
@@ -196,8 +196,8 @@ fn close_without_file_descriptors_completes_and_loses_nothing() {
     let world = SimulatedWorld::new(50);
     let engine = world.open();
     let partition = world.partition(&engine);
-    let mut promises = Promises::default();
-    world.run(promises.append(&partition, &mut Workload::new(50), 20));
+    let mut tracker = AppendTracker::default();
+    world.run(tracker.append(&partition, &mut Workload::new(50), 20));
     drop(partition);
     world.storage().inject(Fault::new(DiskOperation::Open, FaultKind::OpenFiles).for_ever());
 
@@ -207,7 +207,7 @@ fn close_without_file_descriptors_completes_and_loses_nothing() {
     drop(engine);
     world.storage().clear_faults();
     let engine = world.open();
-    promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
+    tracker.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
     world.close(engine);
 }
 
@@ -219,8 +219,8 @@ fn open_without_file_descriptors_times_out() {
         let world = SimulatedWorld::new(53);
         let engine = world.open();
         let partition = world.partition(&engine);
-        let mut promises = Promises::default();
-        world.run(promises.append(&partition, &mut Workload::new(53), 20));
+        let mut tracker = AppendTracker::default();
+        world.run(tracker.append(&partition, &mut Workload::new(53), 20));
         drop(partition);
         if is_killed {
             world.kill(engine);
@@ -235,7 +235,7 @@ fn open_without_file_descriptors_times_out() {
         assert!(matches!(refused, OpenError::TooFewFiles { .. }), "{refused}");
         world.storage().clear_faults();
         let engine = world.open();
-        promises.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
+        tracker.check(&world.run(read_log(&world.partition(&engine))).expect("the read succeeds"));
         world.close(engine);
     }
 }

@@ -112,7 +112,7 @@ fn failed_shared_sync_stops_its_partitions_and_loses_nothing() {
 /// has nothing to flush and wrongly reports success.
 #[test]
 fn later_sync_is_not_trusted_after_the_device_cache_was_lost() {
-    let mut gone_on = 0;
+    let mut closed_cleanly = 0;
     for seed in 90..98 {
         let world = SimulatedWorld::new(seed);
         let (engine, mut served) = open(&world);
@@ -127,10 +127,10 @@ fn later_sync_is_not_trusted_after_the_device_cache_was_lost() {
 
         // The partitions that did not stop get a checkpoint that no longer references the journal.
         let report = world.run(engine.close()).expect("the engine closes");
-        gone_on += report.clean;
+        closed_cleanly += report.clean;
         check_after_power_cut(&world, &served);
     }
-    assert!(gone_on > 0, "no partition was left to rely on a later sync");
+    assert!(closed_cleanly > 0, "no partition was left to rely on a later sync");
 }
 
 /// When the sync of a new partition's checkpoint fails, the device does not report whose bytes it

@@ -1,8 +1,8 @@
 //! A few seeds of the cluster simulation. The `simulate` binary runs any number.
 
 use palisade_engine::replica::rules::Rule as EngineRule;
-use palisade_tests::simulation::mutations::{Rule, leave_out, switch_off};
-use palisade_tests::simulation::{COPIED, Reached, simulate};
+use palisade_tests::simulation::mutations::{Rule, mutate_abstract, mutate_engine};
+use palisade_tests::simulation::{Coverage, REPLICATED, simulate};
 
 use crate::world::seeds;
 
@@ -10,7 +10,7 @@ use crate::world::seeds;
 fn cluster_under_faults_breaks_no_invariant() {
     for seed in seeds(1..5) {
         // Only even seeds have replicated partitions.
-        let outcome = simulate(seed, if seed.is_multiple_of(2) { COPIED } else { 0 });
+        let outcome = simulate(seed, if seed.is_multiple_of(2) { REPLICATED } else { 0 });
 
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
         assert!(outcome.operations > 0, "seed {seed} made no request");
@@ -20,10 +20,10 @@ fn cluster_under_faults_breaks_no_invariant() {
 /// Runs seeds until every path has been reached, which takes only a few.
 #[test]
 fn successors_elect_themselves_and_wiped_replicas_are_replaced() {
-    let mut reached = Reached::default();
+    let mut reached = Coverage::default();
 
     let is_reached = (5..45).any(|seed| {
-        let outcome = simulate(seed, COPIED);
+        let outcome = simulate(seed, REPLICATED);
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
         reached.add(outcome.reached);
         reached.self_elections > 0 && reached.fresh_reads > 0 && reached.replaced_copies > 0
@@ -38,7 +38,7 @@ fn restored_and_cloned_directories_lose_no_record() {
     let mut missing = vec!["restores", "clones_refused", "originals_back"];
 
     let is_reached = (45..145).any(|seed| {
-        let outcome = simulate(seed, COPIED);
+        let outcome = simulate(seed, REPLICATED);
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
         missing.retain(|fault| !outcome.faults.contains_key(fault));
         missing.is_empty()
@@ -49,16 +49,16 @@ fn restored_and_cloned_directories_lose_no_record() {
 
 #[test]
 fn same_seed_gives_the_same_history() {
-    let first = simulate(3, COPIED).fingerprint;
+    let first = simulate(3, REPLICATED).fingerprint;
 
-    assert_eq!(first, simulate(3, COPIED).fingerprint);
-    assert_ne!(first, simulate(4, COPIED).fingerprint);
+    assert_eq!(first, simulate(3, REPLICATED).fingerprint);
+    assert_ne!(first, simulate(4, REPLICATED).fingerprint);
 }
 
 #[test]
 fn every_abstract_mutation_is_caught_without_false_positives() {
     for rule in Rule::ALL {
-        let mutation = leave_out(rule);
+        let mutation = mutate_abstract(rule);
 
         assert!(mutation.is_caught(), "{mutation:#?}");
     }
@@ -68,7 +68,7 @@ fn every_abstract_mutation_is_caught_without_false_positives() {
 fn every_engine_mutation_is_caught_without_false_positives() {
     for seed in seeds(0..3) {
         for rule in EngineRule::ALL {
-            let mutation = switch_off(rule, seed);
+            let mutation = mutate_engine(rule, seed);
 
             assert!(mutation.is_caught(), "seed {seed}: {mutation:#?}");
         }

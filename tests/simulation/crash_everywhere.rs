@@ -84,13 +84,13 @@ fn crash_at(seed: u64, run: Run, operation: u64) {
     if world.random.borrow_mut().bool() {
         drop(opened);
         world.crash(world.draw_crash());
-        go_on(&world);
+        recover_and_continue(&world);
     } else {
         append_and_check(&world, opened);
     }
 }
 
-fn go_on(world: &World) {
+fn recover_and_continue(world: &World) {
     let opened = world.recover();
     append_and_check(world, opened);
 }

@@ -9,13 +9,13 @@ use bytes::Bytes;
 
 /// One append that was submitted in this run.
 #[derive(Clone, Debug)]
-struct Asked {
+struct Submitted {
     records: Vec<Bytes>,
-    fate: Fate,
+    outcome: Outcome,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum Outcome {
     /// There was no response, or the outcome is unknown. The batch may be in the log.
     Open,
     /// It is in the log, from this offset on.
@@ -65,9 +65,9 @@ pub(crate) enum Violation {
     /// The log start does not match the trims.
     LogStart { least: u64, most: u64, found: u64 },
     /// An epoch decreased along the log.
-    EpochFell { offset: u64 },
+    EpochDecreased { offset: u64 },
     /// The append time decreased along the log.
-    TimeFell { offset: u64 },
+    TimeDecreased { offset: u64 },
 }
 
 /// What one partition's log must look like.
@@ -79,18 +79,18 @@ pub(crate) struct Model {
     /// Where the log ended when this run began.
     run_base: u64,
     /// The appends of this run, in the order of calls.
-    asked: Vec<Asked>,
+    submitted: Vec<Submitted>,
     trim_acknowledged: u64,
-    trim_asked: u64,
+    trim_submitted: u64,
     /// A truncation without a response, which may or may not have happened.
-    cut_asked: Option<u64>,
+    pending_truncation: Option<u64>,
 }
 
 impl Model {
     /// Records an append at the time of the call. Returns its number in this run.
-    pub(crate) fn ask(&mut self, records: Vec<Bytes>) -> usize {
-        self.asked.push(Asked { records, fate: Fate::Open });
-        self.asked.len() - 1
+    pub(crate) fn submit(&mut self, records: Vec<Bytes>) -> usize {
+        self.submitted.push(Submitted { records, outcome: Outcome::Open });
+        self.submitted.len() - 1
     }
 
     /// Records an acknowledgement. `is_durable` says whether it guarantees that the batch survives
@@ -105,11 +105,11 @@ impl Model {
         base_offset: u64,
         is_durable: bool,
     ) -> Result<(), Violation> {
-        self.asked[number].fate = Fate::At(base_offset);
+        self.submitted[number].outcome = Outcome::At(base_offset);
         if !is_durable {
             return Ok(());
         }
-        for (offset, record) in (base_offset..).zip(self.asked[number].records.clone()) {
+        for (offset, record) in (base_offset..).zip(self.submitted[number].records.clone()) {
             self.require(offset, record)?;
         }
         Ok(())
@@ -117,7 +117,7 @@ impl Model {
 
     /// Records a response that says that the batch is not in the log.
     pub(crate) fn refuse(&mut self, number: usize) {
-        self.asked[number].fate = Fate::Refused;
+        self.submitted[number].outcome = Outcome::Refused;
     }
 
     /// Records that a reader was served a record, which must never be lost afterwards.
@@ -130,8 +130,8 @@ impl Model {
     }
 
     /// Records a trim at the time of the call.
-    pub(crate) fn ask_trim(&mut self, to: u64) {
-        self.trim_asked = self.trim_asked.max(to);
+    pub(crate) fn submit_trim(&mut self, to: u64) {
+        self.trim_submitted = self.trim_submitted.max(to);
     }
 
     /// Records a completed trim and the resulting log start.
@@ -140,31 +140,34 @@ impl Model {
     }
 
     /// Records a truncation at the time of the call. No append may be in flight.
-    pub(crate) fn ask_cut(&mut self, to: u64) {
-        self.cut_asked = Some(to);
+    pub(crate) fn submit_truncation(&mut self, to: u64) {
+        self.pending_truncation = Some(to);
     }
 
     /// Records that the truncation succeeded (`true`) or was refused.
-    pub(crate) fn answer_cut(&mut self, is_done: bool) {
-        let to = self.cut_asked.take().expect("a truncation is pending");
+    pub(crate) fn finish_truncation(&mut self, is_done: bool) {
+        let to = self.pending_truncation.take().expect("a truncation is pending");
         if is_done {
-            self.cut(to);
+            self.truncate(to);
         }
     }
 
     /// Describes the appends of this run for a failure message: outcome, offset and record sizes.
     pub(crate) fn summary(&self) -> String {
-        let asked = self.asked.iter().map(|asked| {
-            let sizes: Vec<usize> = asked.records.iter().map(Bytes::len).collect();
-            format!("{:?} {sizes:?}", asked.fate)
+        let submitted = self.submitted.iter().map(|submitted| {
+            let sizes: Vec<usize> = submitted.records.iter().map(Bytes::len).collect();
+            format!("{:?} {sizes:?}", submitted.outcome)
         });
-        let asked: Vec<String> = asked.collect();
-        format!("run base {}, truncation {:?}, submitted {asked:#?}", self.run_base, self.cut_asked)
+        let submitted: Vec<String> = submitted.collect();
+        format!(
+            "run base {}, truncation {:?}, submitted {submitted:#?}",
+            self.run_base, self.pending_truncation
+        )
     }
 
     /// Where the log ends if every append of this run that was not refused is in it.
     pub(crate) fn expected_end(&self) -> u64 {
-        self.run_base + self.accepted().map(|asked| asked.records.len() as u64).sum::<u64>()
+        self.run_base + self.accepted().map(|submitted| submitted.records.len() as u64).sum::<u64>()
     }
 
     /// Checks a log against every guarantee.
@@ -173,15 +176,15 @@ impl Model {
     ///
     /// The first violation.
     pub(crate) fn check(&self, found: &Found) -> Result<(), Violation> {
-        match self.cut_asked {
+        match self.pending_truncation {
             // A truncation is atomic.
             Some(to) if found.committed == to => {
                 let mut after = self.clone();
-                after.cut_asked = None;
-                after.cut(to);
+                after.pending_truncation = None;
+                after.truncate(to);
                 after.check(found)
             }
-            _ => self.check_uncut(found),
+            _ => self.check_untruncated(found),
         }
     }
 
@@ -192,12 +195,12 @@ impl Model {
             self.required.extend((batch.base_offset..).zip(batch.records.iter().cloned()));
         }
         self.run_base = found.committed;
-        self.asked.clear();
-        self.cut_asked = None;
+        self.submitted.clear();
+        self.pending_truncation = None;
     }
 
-    fn check_uncut(&self, found: &Found) -> Result<(), Violation> {
-        let (least, most) = (self.trim_acknowledged, self.trim_asked);
+    fn check_untruncated(&self, found: &Found) -> Result<(), Violation> {
+        let (least, most) = (self.trim_acknowledged, self.trim_submitted);
         if found.log_start < least || found.log_start > most {
             return Err(Violation::LogStart { least, most, found: found.log_start });
         }
@@ -226,17 +229,17 @@ impl Model {
             batch.base_offset >= self.run_base
                 || batch.base_offset + batch.records.len() as u64 > self.run_base
         });
-        for asked in self.accepted() {
-            if let Fate::At(acknowledged) = asked.fate
+        for submitted in self.accepted() {
+            if let Outcome::At(acknowledged) = submitted.outcome
                 && acknowledged != expected
             {
                 return Err(Violation::Misplaced { expected, acknowledged });
             }
-            let end = expected + asked.records.len() as u64;
+            let end = expected + submitted.records.len() as u64;
             // A trimmed batch may be absent.
             if end > found.log_start {
                 let Some(batch) = new.next() else { return Ok(()) };
-                if batch.base_offset != expected || batch.records != asked.records {
+                if batch.base_offset != expected || batch.records != submitted.records {
                     return Err(Violation::Invented { offset: batch.base_offset });
                 }
             }
@@ -248,8 +251,8 @@ impl Model {
         }
     }
 
-    fn accepted(&self) -> impl Iterator<Item = &Asked> {
-        self.asked.iter().filter(|asked| asked.fate != Fate::Refused)
+    fn accepted(&self) -> impl Iterator<Item = &Submitted> {
+        self.submitted.iter().filter(|submitted| submitted.outcome != Outcome::Refused)
     }
 
     fn require(&mut self, offset: u64, record: Bytes) -> Result<(), Violation> {
@@ -263,10 +266,10 @@ impl Model {
         }
     }
 
-    fn cut(&mut self, to: u64) {
+    fn truncate(&mut self, to: u64) {
         self.required.retain(|offset, _| *offset < to);
         self.run_base = to;
-        self.asked.clear();
+        self.submitted.clear();
     }
 }
 
@@ -286,10 +289,10 @@ fn check_order(found: &Found) -> Result<(), Violation> {
             _ => {}
         }
         if batch.epoch < epoch {
-            return Err(Violation::EpochFell { offset });
+            return Err(Violation::EpochDecreased { offset });
         }
         if batch.append_time < append_time {
-            return Err(Violation::TimeFell { offset });
+            return Err(Violation::TimeDecreased { offset });
         }
         (epoch, append_time) = (batch.epoch, batch.append_time);
         expected = Some(offset + batch.records.len() as u64);

@@ -22,9 +22,9 @@ fn log(batches: Vec<FoundBatch>) -> Found {
 /// Three appends: `a b` acknowledged as durable, `c` accepted, `d e` without an answer.
 fn model() -> Model {
     let mut model = Model::default();
-    let first = model.ask(vec![record("a"), record("b")]);
-    let second = model.ask(vec![record("c")]);
-    model.ask(vec![record("d"), record("e")]);
+    let first = model.submit(vec![record("a"), record("b")]);
+    let second = model.submit(vec![record("c")]);
+    model.submit(vec![record("d"), record("e")]);
     model.acknowledge(first, 0, true).expect("the offset is unused");
     model.acknowledge(second, 2, false).expect("the offset is unused");
     model
@@ -76,14 +76,14 @@ fn gaps_and_decreasing_epochs_and_times_are_found() {
 
     assert_eq!(model().check(&gap), Err(Violation::Gap { expected: 2, found: 3 }));
     assert_eq!(model().check(&short), Err(Violation::Gap { expected: 3, found: 2 }));
-    assert_eq!(model().check(&epochs), Err(Violation::EpochFell { offset: 2 }));
-    assert_eq!(model().check(&times), Err(Violation::TimeFell { offset: 2 }));
+    assert_eq!(model().check(&epochs), Err(Violation::EpochDecreased { offset: 2 }));
+    assert_eq!(model().check(&times), Err(Violation::TimeDecreased { offset: 2 }));
 }
 
 #[test]
 fn acknowledgement_of_another_offset_is_found() {
     let mut model = model();
-    let fourth = model.ask(vec![record("f")]);
+    let fourth = model.submit(vec![record("f")]);
     model.acknowledge(fourth, 4, false).expect("the offset is unused");
 
     let whole = [batch(0, &["a", "b"]), batch(2, &["c"]), batch(3, &["d", "e"])];
@@ -119,7 +119,7 @@ fn adopted_log_must_stay_as_it_was_read() {
     let mut model = model();
     let found = log(vec![batch(0, &["a", "b"]), batch(2, &["c"])]);
     model.settle(&found);
-    model.ask(vec![record("g")]);
+    model.submit(vec![record("g")]);
 
     let shorter = model.check(&log(vec![batch(0, &["a", "b"])]));
     let back =
@@ -134,9 +134,9 @@ fn adopted_log_must_stay_as_it_was_read() {
 #[test]
 fn log_start_lies_between_the_completed_and_the_requested_trim() {
     let mut model = model();
-    model.ask_trim(1);
+    model.submit_trim(1);
     model.acknowledge_trim(1);
-    model.ask_trim(2);
+    model.submit_trim(2);
     let found = |log_start| {
         let mut found = log(vec![batch(0, &["a", "b"]), batch(2, &["c"])]);
         found.batches.retain(|batch| batch.base_offset + batch.records.len() as u64 > log_start);
@@ -154,7 +154,7 @@ fn log_start_lies_between_the_completed_and_the_requested_trim() {
 fn unanswered_truncation_is_atomic() {
     let mut model = Model::default();
     model.settle(&log(vec![batch(0, &["a", "b"]), batch(2, &["c"])]));
-    model.ask_cut(2);
+    model.submit_truncation(2);
 
     let done = log(vec![batch(0, &["a", "b"])]);
     let not_done = log(vec![batch(0, &["a", "b"]), batch(2, &["c"])]);
@@ -163,6 +163,6 @@ fn unanswered_truncation_is_atomic() {
     assert_eq!(model.check(&done), Ok(()));
     assert_eq!(model.check(&not_done), Ok(()));
     assert_eq!(model.check(&too_much), Err(Violation::Lost { offset: 0 }));
-    model.answer_cut(true);
+    model.finish_truncation(true);
     assert_eq!(model.check(&not_done), Err(Violation::Invented { offset: 2 }));
 }

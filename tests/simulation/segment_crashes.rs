@@ -53,19 +53,19 @@ impl Progress {
     }
 }
 
-struct Bed {
+struct Fixture {
     runtime: SimulatedRuntime,
     storage: SimulatedStorage,
     random: fastrand::Rng,
     progress: Rc<Progress>,
 }
 
-impl Bed {
-    fn new(seed: u64) -> Bed {
+impl Fixture {
+    fn new(seed: u64) -> Fixture {
         let runtime = SimulatedRuntime::new(seed);
         let storage = SimulatedStorage::new(&runtime);
         let random = runtime.fork_random();
-        Bed { runtime, storage, random, progress: Rc::default() }
+        Fixture { runtime, storage, random, progress: Rc::default() }
     }
 
     fn disk(&self) -> SimulatedDisk {
@@ -84,7 +84,7 @@ impl Bed {
             created: WallTime(1),
         };
         let disk = self.disk();
-        let made = make_segment(&disk, Bed::directory(), &header);
+        let made = make_segment(&disk, Fixture::directory(), &header);
         drop(self.runtime.block_on(made).expect("an empty device"));
     }
 
@@ -100,9 +100,10 @@ impl Bed {
         let (mut random, progress) = (self.random.fork(), self.progress.clone());
         let write = Box::pin(async move {
             let opened =
-                open_segment(&disk, Bed::directory(), PARTITION, SEGMENT, OpenMode::Write).await;
+                open_segment(&disk, Fixture::directory(), PARTITION, SEGMENT, OpenMode::Write)
+                    .await;
             let (file, _) = opened.expect("it was created");
-            let mut writer = Bed::writer();
+            let mut writer = Fixture::writer();
             for _ in 0..GROUPS {
                 let mut extent = disk.arena().allocate(64 << 10).expect("room");
                 let start = writer.point().offset;
@@ -129,11 +130,12 @@ impl Bed {
         let disk = self.disk();
         self.runtime.block_on(async {
             let opened =
-                open_segment(&disk, Bed::directory(), PARTITION, SEGMENT, OpenMode::Write).await;
+                open_segment(&disk, Fixture::directory(), PARTITION, SEGMENT, OpenMode::Write)
+                    .await;
             let (file, _) = opened.expect("it was made durable");
             let range = ScanRange {
                 segment: SEGMENT,
-                start: Bed::writer().point(),
+                start: Fixture::writer().point(),
                 is_chain_known: true,
                 durable,
                 end: None,
@@ -154,7 +156,7 @@ impl Bed {
         assert!(!matches!(report.tail, Tail::CutShort { .. }), "{:?}", report.tail);
         assert!(report.end.offset >= durable.offset, "{} < {durable:?}", report.end.offset);
         let groups = self.progress.groups.borrow();
-        let is_end_of_group = report.end == Bed::writer().point()
+        let is_end_of_group = report.end == Fixture::writer().point()
             || groups.iter().any(|(reserved, _)| reserved.after == report.end);
         assert!(is_end_of_group, "{:?} is not the end of a group", report.end);
         report.end
@@ -204,48 +206,48 @@ fn submit(
 }
 
 /// Runs `check` on crashes spread over every operation, three kinds of crash each.
-fn crash_everywhere(check: impl Fn(u64, Bed)) {
+fn crash_everywhere(check: impl Fn(u64, Fixture)) {
     for seed in 0..SEEDS {
-        let mut bed = Bed::new(seed);
-        bed.make();
+        let mut fixture = Fixture::new(seed);
+        fixture.make();
         // The operations are the open, the header read and the group writes.
         let operations = GROUPS as u64 + 2;
-        bed.storage.crash_at(bed.storage.operations() + 1 + seed % operations);
-        let group = bed.runtime.group();
+        fixture.storage.crash_at(fixture.storage.operations() + 1 + seed % operations);
+        let group = fixture.runtime.group();
         let writers: Rc<dyn Runtime> = Rc::new(group.clone());
-        bed.write(&writers);
+        fixture.write(&writers);
         group.kill();
-        match bed.random.u8(..3) {
-            0 => bed.storage.kill_process(),
-            1 => bed.storage.lose_power(PowerLoss::Random),
+        match fixture.random.u8(..3) {
+            0 => fixture.storage.kill_process(),
+            1 => fixture.storage.lose_power(PowerLoss::Random),
             _ => {
-                bed.storage.kill_process();
-                let delay = Duration::from_micros(bed.random.u64(0..1_000));
-                bed.runtime.run_for(delay);
-                bed.storage.lose_power(PowerLoss::Random);
+                fixture.storage.kill_process();
+                let delay = Duration::from_micros(fixture.random.u64(0..1_000));
+                fixture.runtime.run_for(delay);
+                fixture.storage.lose_power(PowerLoss::Random);
             }
         }
-        check(seed, bed);
+        check(seed, fixture);
     }
 }
 
 #[test]
 fn scan_finds_every_durable_group_and_no_damage() {
-    crash_everywhere(|_, bed| {
-        let (report, _) = bed.scan(DurableMark::default());
-        bed.check(&report);
+    crash_everywhere(|_, fixture| {
+        let (report, _) = fixture.scan(DurableMark::default());
+        fixture.check(&report);
     });
 }
 
 #[test]
 fn scan_with_a_known_durable_mark_finds_the_same_end() {
-    crash_everywhere(|seed, bed| {
+    crash_everywhere(|seed, fixture| {
         // Let late writes land first, because the file must not change between the scans.
-        bed.runtime.run_for(Duration::from_secs(1));
-        let (without, _) = bed.scan(DurableMark::default());
-        let (with, _) = bed.scan(bed.progress.durable());
+        fixture.runtime.run_for(Duration::from_secs(1));
+        let (without, _) = fixture.scan(DurableMark::default());
+        let (with, _) = fixture.scan(fixture.progress.durable());
 
-        bed.check(&with);
+        fixture.check(&with);
         assert_eq!(with.end, without.end, "seed {seed}");
     });
 }
@@ -253,13 +255,13 @@ fn scan_with_a_known_durable_mark_finds_the_same_end() {
 /// L6: the tail is synced before it is served, so it survives a later power loss.
 #[test]
 fn synced_end_is_never_lost_again() {
-    crash_everywhere(|seed, bed| {
-        let (before, file) = bed.scan(DurableMark::default());
-        bed.runtime.block_on(file.sync()).expect("no fault is planned");
-        bed.storage.lose_power(PowerLoss::Random);
-        let (after, _) = bed.scan(DurableMark::default());
+    crash_everywhere(|seed, fixture| {
+        let (before, file) = fixture.scan(DurableMark::default());
+        fixture.runtime.block_on(file.sync()).expect("no fault is planned");
+        fixture.storage.lose_power(PowerLoss::Random);
+        let (after, _) = fixture.scan(DurableMark::default());
 
-        let (before, after) = (bed.check(&before), bed.check(&after));
+        let (before, after) = (fixture.check(&before), fixture.check(&after));
         // Late writes may have added groups, but none may be lost.
         assert!(after.position >= before.position, "seed {seed}: {after:?} < {before:?}");
     });
@@ -268,14 +270,14 @@ fn synced_end_is_never_lost_again() {
 #[test]
 fn scans_end_before_torn_and_missing_groups() {
     let (clean, torn, short) = (Cell::new(0), Cell::new(0), Cell::new(0));
-    crash_everywhere(|_, bed| {
-        let (report, _) = bed.scan(DurableMark::default());
+    crash_everywhere(|_, fixture| {
+        let (report, _) = fixture.scan(DurableMark::default());
         let count = match report.tail {
             Tail::Clean => &clean,
             _ => &torn,
         };
         count.set(count.get() + 1);
-        let framed = bed.progress.groups.borrow().len() as u64;
+        let framed = fixture.progress.groups.borrow().len() as u64;
         short.set(short.get() + u32::from(report.end.group < framed));
     });
 
@@ -286,14 +288,14 @@ fn scans_end_before_torn_and_missing_groups() {
 #[test]
 #[should_panic(expected = "< DurableMark")]
 fn check_fails_when_a_durable_group_is_gone() {
-    let mut bed = Bed::new(1);
-    bed.make();
-    let group: Rc<dyn Runtime> = Rc::new(bed.runtime.group());
-    bed.write(&group);
-    let position = bed.progress.groups.borrow().last().expect("groups were written").0.position;
-    let path = segment_path(Bed::directory(), SEGMENT);
-    bed.storage.corrupt(&path, position, &[0; GROUP_HEADER_BYTES]).expect("the file exists");
+    let mut fixture = Fixture::new(1);
+    fixture.make();
+    let group: Rc<dyn Runtime> = Rc::new(fixture.runtime.group());
+    fixture.write(&group);
+    let position = fixture.progress.groups.borrow().last().expect("groups were written").0.position;
+    let path = segment_path(Fixture::directory(), SEGMENT);
+    fixture.storage.corrupt(&path, position, &[0; GROUP_HEADER_BYTES]).expect("the file exists");
 
-    let (report, _) = bed.scan(DurableMark::default());
-    bed.check(&report);
+    let (report, _) = fixture.scan(DurableMark::default());
+    fixture.check(&report);
 }

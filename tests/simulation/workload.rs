@@ -19,10 +19,10 @@ use crate::model::Model;
 use crate::world::{NEIGHBOURS_RECORD, Opened, World, boundaries, read_all, seeds};
 
 /// The virtual time after which an unanswered append counts as hung.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The neighbours' groups must reach the journal within this time.
-const JOURNAL_PATIENCE: Duration = Duration::from_secs(5);
+const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a neighbour pauses between two appends.
 const NEIGHBOURS_PAUSE: Duration = Duration::from_micros(100);
@@ -43,7 +43,7 @@ pub(crate) struct Workload<'a> {
     expects_faults: bool,
     /// A truncation refused on a full disk may be in effect until the next crash, which the model
     /// cannot express.
-    may_cut: bool,
+    may_truncate: bool,
     /// The tail reader stops when the run does.
     is_over: Rc<Cell<bool>>,
 }
@@ -59,42 +59,42 @@ impl<'a> Workload<'a> {
             outstanding: Rc::default(),
             random: world.random.borrow_mut().fork(),
             expects_faults: false,
-            may_cut: true,
+            may_truncate: true,
             is_over: Rc::default(),
         }
     }
 
     /// Accepts the errors that this kind of fault causes.
     pub(crate) fn expecting(self, fault: FaultKind) -> Workload<'a> {
-        Workload { expects_faults: true, may_cut: fault != FaultKind::NoSpace, ..self }
+        Workload { expects_faults: true, may_truncate: fault != FaultKind::NoSpace, ..self }
     }
 
     /// Takes `steps` random steps, then waits for every answer.
     pub(crate) async fn run(&mut self, steps: usize) {
-        let cuts = self.may_cut && self.random.bool();
-        if !cuts {
+        let truncates = self.may_truncate && self.random.bool();
+        if !truncates {
             self.start_tail_reader();
         }
         if self.random.u8(..3) > 0 {
             self.start_neighbours();
         }
-        self.take_steps(steps, cuts).await;
+        self.take_steps(steps, truncates).await;
     }
 
     /// Starts a tail reader and the neighbours, and waits until their groups use the journal.
     pub(crate) async fn crowd(&self, opened: &Opened) {
         self.start_tail_reader();
         self.start_neighbours();
-        let deadline = self.world.runtime.now() + JOURNAL_PATIENCE;
+        let deadline = self.world.runtime.now() + JOURNAL_TIMEOUT;
         while opened.journal_frames() == 0 {
             assert!(self.world.runtime.now() < deadline, "the journal is not used");
             self.runtime.sleep(NEIGHBOURS_PAUSE).await;
         }
     }
 
-    /// Takes random steps alongside the tasks already started. `cuts` must be false if a tail
+    /// Takes random steps alongside the tasks already started. `truncates` must be false if a tail
     /// reader is running.
-    pub(crate) async fn take_steps(&mut self, steps: usize, cuts: bool) {
+    pub(crate) async fn take_steps(&mut self, steps: usize, truncates: bool) {
         for _ in 0..steps {
             match self.random.u8(..100) {
                 0..60 => self.append(),
@@ -102,7 +102,7 @@ impl<'a> Workload<'a> {
                 70..78 => self.read().await,
                 78..82 => self.trim().await,
                 82..88 => self.roll().await,
-                88..91 if cuts => self.cut().await,
+                88..91 if truncates => self.truncate().await,
                 91..93 => self.flood(),
                 _ => self.pause().await,
             }
@@ -121,7 +121,7 @@ impl<'a> Workload<'a> {
         self.roll().await;
         (0..3).for_each(|_| self.append());
         self.read().await;
-        self.cut().await;
+        self.truncate().await;
         (0..3).for_each(|_| self.append());
         self.drain().await;
     }
@@ -151,7 +151,7 @@ impl<'a> Workload<'a> {
         }
         let options = AppendOptions { durability, ..AppendOptions::default() };
         // Record it before the call, because the order of calls is the order of offsets.
-        let number = self.model.borrow_mut().ask(records);
+        let number = self.model.borrow_mut().submit(records);
         let append = self.partition.append(batch.finish(), options);
         let (model, outstanding) = (self.model.clone(), self.outstanding.clone());
         outstanding.set(outstanding.get() + 1);
@@ -190,7 +190,7 @@ impl<'a> Workload<'a> {
     /// Waits until every append has its answer, and those that were only accepted are committed,
     /// too.
     async fn drain(&mut self) {
-        let deadline = self.world.runtime.now() + PATIENCE;
+        let deadline = self.world.runtime.now() + TIMEOUT;
         while self.outstanding.get() > 0 || !self.is_settled() {
             assert!(
                 self.world.runtime.now() < deadline,
@@ -231,7 +231,7 @@ impl<'a> Workload<'a> {
     async fn trim(&mut self) {
         let watermarks = self.partition.watermarks();
         let to = self.draw_offset(watermarks.log_start, watermarks.committed);
-        self.model.borrow_mut().ask_trim(to.0);
+        self.model.borrow_mut().submit_trim(to.0);
         match self.partition.trim(to).await {
             Ok(log_start) => self.model.borrow_mut().acknowledge_trim(log_start.0),
             Err(error) => self.expect_refusal("trim", &error),
@@ -255,7 +255,7 @@ impl<'a> Workload<'a> {
     }
 
     /// Truncates the log at a random batch boundary, with no append in flight.
-    async fn cut(&mut self) {
+    async fn truncate(&mut self) {
         self.drain().await;
         if self.partition.stopped().is_some() {
             return;
@@ -275,15 +275,15 @@ impl<'a> Workload<'a> {
             .chain([Offset(found.committed)])
             .collect();
         let to = candidates[self.random.usize(..candidates.len())];
-        self.model.borrow_mut().ask_cut(to.0);
+        self.model.borrow_mut().submit_truncation(to.0);
         let answer = self.partition.truncate(to).await;
         match answer {
-            Ok(_) => self.model.borrow_mut().answer_cut(true),
+            Ok(_) => self.model.borrow_mut().finish_truncation(true),
             // The truncation may or may not be durable. This run appends nothing more.
             Err(ChangeError::Stopped { .. }) if self.expects_faults => {}
             Err(error) => {
                 self.expect_refusal("cut", &error);
-                self.model.borrow_mut().answer_cut(false);
+                self.model.borrow_mut().finish_truncation(false);
             }
         }
     }

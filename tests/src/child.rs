@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
-use crate::real::PATIENCE;
+use crate::real::TIMEOUT;
 
 /// The environment variable that passes the data directory. It is set only in a child.
 const DIRECTORY: &str = "PALISADE_CHILD_DIRECTORY";
@@ -19,7 +19,7 @@ const MARK: char = '@';
 #[derive(Debug)]
 pub struct Child {
     process: std::process::Child,
-    said: Receiver<String>,
+    messages: Receiver<String>,
 }
 
 impl Child {
@@ -44,23 +44,23 @@ impl Child {
             .spawn()
             .expect("the child process starts");
         let output = process.stdout.take().expect("stdout is piped");
-        let (say, said) = channel();
+        let (sender, messages) = channel();
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 if let Some((_, word)) = line.split_once(MARK)
-                    && say.send(word.to_owned()).is_err()
+                    && sender.send(word.to_owned()).is_err()
                 {
                     return;
                 }
             }
         });
-        Child { process, said }
+        Child { process, messages }
     }
 
     /// Waits for the child's next message.
     #[must_use]
     pub fn next(&self) -> String {
-        self.said.recv_timeout(PATIENCE).expect("the child sends a message before the timeout")
+        self.messages.recv_timeout(TIMEOUT).expect("the child sends a message before the timeout")
     }
 
     /// Sends SIGKILL and waits for the child to exit. Returns its unread messages.
@@ -68,7 +68,7 @@ impl Child {
     pub fn kill(mut self) -> Vec<String> {
         self.process.kill().expect("the process is our child");
         self.process.wait().expect("the process is our child");
-        self.said.iter().collect()
+        self.messages.iter().collect()
     }
 
     /// The data directory, in the child; `None` in an ordinary run of the test.
@@ -78,7 +78,7 @@ impl Child {
     }
 
     /// Sends a message from the child to the parent.
-    pub fn say(word: &str) {
+    pub fn report(word: &str) {
         println!("\n{MARK}{word}");
     }
 }

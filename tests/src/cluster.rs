@@ -42,7 +42,7 @@ const ARENA_BYTES: usize = 16 << 20;
 const JOURNAL_BYTES: u64 = 4 << 20;
 
 /// The virtual time after which a test counts as hung.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The number of unreplicated partitions on each node of a crowded cluster, and the pause between
 /// their appends.
@@ -68,12 +68,12 @@ pub struct Cluster {
     runtime: SimulatedRuntime,
     network: SimulatedNetwork,
     nodes: Vec<Node>,
-    decided: RefCell<Decided>,
+    metadata: RefCell<MetadataState>,
 }
 
 /// The state that the metadata role would keep.
 #[derive(Clone, Debug, Default)]
-struct Decided {
+struct MetadataState {
     /// The last term.
     term: u32,
     /// The replica sets that the next term must seal.
@@ -116,8 +116,8 @@ impl Cluster {
             arena_bytes: Cell::new(ARENA_BYTES),
         };
         let nodes = (1..=nodes).map(node).collect();
-        let decided = RefCell::default();
-        let cluster = Cluster { seed, rules, is_crowded, runtime, network, nodes, decided };
+        let metadata = RefCell::default();
+        let cluster = Cluster { seed, rules, is_crowded, runtime, network, nodes, metadata };
         for node in 0..cluster.nodes.len() {
             cluster.start(node);
         }
@@ -127,10 +127,14 @@ impl Cluster {
     /// Runs a future to completion, and panics on a timeout.
     pub fn run<F: Future>(&self, work: F) -> F::Output {
         self.runtime.block_on(async {
-            match select(pin!(work), self.runtime.sleep(PATIENCE)).await {
+            match select(pin!(work), self.runtime.sleep(TIMEOUT)).await {
                 Either::Left((output, _)) => output,
                 Either::Right(_) => {
-                    panic!("seed {}: timed out after {PATIENCE:?}: {:#?}", self.seed, self.copies())
+                    panic!(
+                        "seed {}: timed out after {TIMEOUT:?}: {:#?}",
+                        self.seed,
+                        self.replicas()
+                    )
                 }
             }
         })
@@ -138,7 +142,7 @@ impl Cluster {
 
     /// The partition status of every running node.
     #[must_use]
-    pub fn copies(&self) -> Vec<(NodeId, Vec<PartitionStatus>)> {
+    pub fn replicas(&self) -> Vec<(NodeId, Vec<PartitionStatus>)> {
         let running = |node: &Node| Some((node.id, node.engine.borrow().as_ref()?.partitions()));
         self.nodes.iter().filter_map(running).collect()
     }
@@ -269,7 +273,7 @@ impl Cluster {
 
     /// The replica on a running node.
     #[must_use]
-    pub fn copy(&self, node: usize) -> Partition {
+    pub fn replica(&self, node: usize) -> Partition {
         self.engine(node).partition(&PARTITION).expect("an election has created the replica")
     }
 
@@ -351,7 +355,7 @@ impl Cluster {
         let start = decide(&seal_sets, &answers);
         assert!(start.is_some() || seal_sets.is_empty(), "too few answers to seal {seal_sets:?}");
         // In these tests, every set is settled before the next change.
-        self.decided.borrow_mut().seal_sets = vec![set.clone()];
+        self.metadata.borrow_mut().seal_sets = vec![set.clone()];
         (descriptor, start)
     }
 
@@ -368,30 +372,30 @@ impl Cluster {
     /// `is_accepted` this is an unclean election. Without it, it models a faulty coordinator.
     pub fn start_from(&self, node: usize, is_accepted: bool) {
         let alone = self.set(&[node], 1);
-        let mut decided = self.decided.borrow_mut();
-        decided.seal_sets = vec![alone];
-        decided.loss_generation += u64::from(is_accepted);
+        let mut metadata = self.metadata.borrow_mut();
+        metadata.seal_sets = vec![alone];
+        metadata.loss_generation += u64::from(is_accepted);
     }
 
     fn next_term(&self, set: &ReplicaSet) -> Descriptor {
-        let mut decided = self.decided.borrow_mut();
-        decided.term += 1;
+        let mut metadata = self.metadata.borrow_mut();
+        metadata.term += 1;
         let descriptor = Descriptor {
-            term: decided.term,
+            term: metadata.term,
             set: set.clone(),
-            seal_sets: decided.seal_sets.clone(),
+            seal_sets: metadata.seal_sets.clone(),
             policy: Policy::SelfElect,
-            loss_generation: decided.loss_generation,
+            loss_generation: metadata.loss_generation,
             successors: self.nodes.iter().map(|node| node.id).collect(),
         };
-        decided.last = Some(descriptor.clone());
+        metadata.last = Some(descriptor.clone());
         descriptor
     }
 
     /// The descriptor of the last term.
     #[must_use]
     pub fn last_term(&self) -> Descriptor {
-        self.decided.borrow().last.clone().expect("a term has started")
+        self.metadata.borrow().last.clone().expect("a term has started")
     }
 
     pub(crate) async fn grant(
@@ -463,7 +467,7 @@ impl Cluster {
 
     /// Waits until the committed offset has reached `end` on all of `nodes`.
     pub async fn committed_on(&self, nodes: &[usize], end: u64) {
-        let has_all = |node: &usize| self.copy(*node).watermarks().committed.0 >= end;
+        let has_all = |node: &usize| self.replica(*node).watermarks().committed.0 >= end;
         self.until(|| nodes.iter().all(has_all)).await;
     }
 

@@ -24,7 +24,7 @@ pub use layout::{GroupSpan, SegmentFile, segment_files};
 pub use log::{Damage, ReadLog, read_log};
 pub use neighbours::Neighbours;
 pub use real::RealWorld;
-pub use simulated::{Crash, RunName, SimulatedWorld, crash_everywhere, crash_in};
+pub use simulated::{Crash, FailureContext, SimulatedWorld, crash_everywhere, crash_in};
 pub use workload::{Workload, batch};
 pub use world::World;
 
@@ -32,7 +32,7 @@ pub use world::World;
 pub fn skipped(reason: &str) {
     eprintln!("skipped: {reason}");
     if let Some(path) = std::env::var_os("PALISADE_SKIPS") {
-        let said = std::fs::File::options().create(true).append(true).open(path);
-        said.and_then(|mut said| writeln!(said, "{reason}")).expect("the skips file is writable");
+        let file = std::fs::File::options().create(true).append(true).open(path);
+        file.and_then(|mut file| writeln!(file, "{reason}")).expect("the skips file is writable");
     }
 }

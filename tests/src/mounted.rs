@@ -89,8 +89,8 @@ fn run(command: &mut Command) -> Option<String> {
             Some(String::from_utf8_lossy(&output.stdout).into_owned())
         }
         Ok(output) => {
-            let said = String::from_utf8_lossy(&output.stderr).into_owned();
-            crate::skipped(&format!("{command:?}: {said}"));
+            let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+            crate::skipped(&format!("{command:?}: {stderr}"));
             None
         }
         Err(error) => {

@@ -43,7 +43,7 @@ impl Neighbours {
     /// # Panics
     ///
     /// If the journal contains only the neighbours' groups.
-    pub async fn beside<T>(&self, work: impl Future<Output = T>) -> T {
+    pub async fn run_alongside<T>(&self, work: impl Future<Output = T>) -> T {
         let is_done = Cell::new(false);
         let busy = async { while !is_done.get() && self.append().await {} };
         let working = async {

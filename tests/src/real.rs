@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use crate::world::{World, small_segments};
 
 /// The time after which a test counts as hung.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 const ARENA_BYTES: usize = 8 << 20;
 
@@ -109,7 +109,7 @@ pub fn run_real<F: Future>(work: F) -> F::Output {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let runtime = runtime.expect("the runtime starts");
     runtime.block_on(async {
-        tokio::time::timeout(PATIENCE, work).await.expect("the future completes before the timeout")
+        tokio::time::timeout(TIMEOUT, work).await.expect("the future completes before the timeout")
     })
 }
 

@@ -22,7 +22,7 @@ pub const DIRECTORY: &str = "/data";
 const ARENA_BYTES: usize = 8 << 20;
 
 /// The virtual time after which a test counts as hung.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How a machine goes down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,9 +134,9 @@ impl World for SimulatedWorld {
 
     fn run<F: Future>(&self, work: F) -> F::Output {
         self.runtime.block_on(async {
-            match select(pin!(work), self.runtime.sleep(PATIENCE)).await {
+            match select(pin!(work), self.runtime.sleep(TIMEOUT)).await {
                 Either::Left((output, _)) => output,
-                Either::Right(_) => panic!("seed {}: timed out after {PATIENCE:?}", self.seed),
+                Either::Right(_) => panic!("seed {}: timed out after {TIMEOUT:?}", self.seed),
             }
         })
     }
@@ -167,17 +167,17 @@ impl World for SimulatedWorld {
 
 /// Prints the name of the current run if the test panics.
 #[derive(Debug)]
-pub struct RunName(String);
+pub struct FailureContext(String);
 
-impl RunName {
+impl FailureContext {
     /// Names the run until dropped.
     #[must_use]
-    pub fn new(name: String) -> RunName {
-        RunName(name)
+    pub fn new(name: String) -> FailureContext {
+        FailureContext(name)
     }
 }
 
-impl Drop for RunName {
+impl Drop for FailureContext {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("failed in the run with {}", self.0);
@@ -195,7 +195,7 @@ pub fn crash_everywhere(scenario: impl Fn(&SimulatedWorld, u64, Crash) -> bool) 
         let mut operation = 1;
         loop {
             let name = format!("seed {operation}, {crash:?} at operation {operation}");
-            let _name = RunName::new(name);
+            let _name = FailureContext::new(name);
             if !scenario(&SimulatedWorld::new(operation), operation, crash) {
                 break;
             }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use clap::Parser;
 use palisade_engine::replica::rules::Rule as EngineRule;
-use palisade_tests::simulation::mutations::{Mutation, Rule, leave_out, switch_off};
-use palisade_tests::simulation::{COPIED, FaultCounts, Outcome, Reached, simulate};
+use palisade_tests::simulation::mutations::{Mutation, Rule, mutate_abstract, mutate_engine};
+use palisade_tests::simulation::{Coverage, FaultCounts, Outcome, REPLICATED, simulate};
 use serde_json::{Value, json};
 
 /// One in this many seeds runs twice, to check that the run is deterministic.
@@ -26,7 +26,7 @@ struct Arguments {
     first_seed: u64,
     /// The number of partitions that are replicated on every node, in addition to four unreplicated
     /// ones. They use the policies self-elect, fail-closed and serve-settled in turn.
-    #[arg(long, default_value_t = COPIED, value_name = "N")]
+    #[arg(long, default_value_t = REPLICATED, value_name = "N")]
     copied: u32,
     /// Also disables each protocol rule in turn, and verifies that the checkers report a violation.
     #[arg(long)]
@@ -46,15 +46,15 @@ struct Total {
     failures: Vec<(u64, String, Vec<String>)>,
     replayed: u64,
     differed: Vec<u64>,
-    reached: Reached,
-    on_paper: Tally,
+    reached: Coverage,
+    on_abstract: Tally,
     on_engines: Tally,
 }
 
 /// The number of mutations that ran, and the number that were caught without a false positive.
 #[derive(Debug, Default)]
 struct Tally {
-    played: usize,
+    run: usize,
     caught: usize,
 }
 
@@ -63,7 +63,7 @@ impl Tally {
     fn of(mutations: &[Mutation<impl Debug>]) -> Tally {
         let missed: Vec<_> = mutations.iter().filter(|mutation| !mutation.is_caught()).collect();
         missed.iter().for_each(|missed| eprintln!("not caught: {missed:?}"));
-        Tally { played: mutations.len(), caught: mutations.len() - missed.len() }
+        Tally { run: mutations.len(), caught: mutations.len() - missed.len() }
     }
 }
 
@@ -77,20 +77,20 @@ impl Total {
             *self.faults.entry(fault).or_default() += count;
         }
         let failures = outcome.failures.into_iter();
-        self.failures.extend(failures.map(|(what, story)| (outcome.seed, what, story)));
+        self.failures.extend(failures.map(|(what, trace)| (outcome.seed, what, trace)));
     }
 
     /// The sum of the abstract and the engine mutations.
     fn mutations(&self) -> Tally {
-        let Total { on_paper, on_engines, .. } = self;
+        let Total { on_abstract, on_engines, .. } = self;
         Tally {
-            played: on_paper.played + on_engines.played,
-            caught: on_paper.caught + on_engines.caught,
+            run: on_abstract.run + on_engines.run,
+            caught: on_abstract.caught + on_engines.caught,
         }
     }
 
     fn to_json(&self) -> Value {
-        let failure = |(seed, what, story): &(u64, String, Vec<String>)| json!({ "seed": seed, "what": what, "story": story });
+        let failure = |(seed, what, trace): &(u64, String, Vec<String>)| json!({ "seed": seed, "what": what, "story": trace });
         json!({
             "seeds": self.seeds,
             "virtual_s": self.virtual_time.as_secs(),
@@ -103,11 +103,11 @@ impl Total {
             "failures": self.failures.iter().map(failure).collect::<Vec<_>>(),
             "replayed": self.replayed,
             "replayed_equal": self.differed.is_empty(),
-            "mutations": self.mutations().played,
+            "mutations": self.mutations().run,
             "caught": self.mutations().caught,
-            "paper_mutations": self.on_paper.played,
-            "paper_caught": self.on_paper.caught,
-            "engine_mutations": self.on_engines.played,
+            "paper_mutations": self.on_abstract.run,
+            "paper_caught": self.on_abstract.caught,
+            "engine_mutations": self.on_engines.run,
             "engine_caught": self.on_engines.caught,
         })
     }
@@ -126,16 +126,16 @@ fn main() -> ExitCode {
                 total.differed.push(seed);
             }
         }
-        for (what, story) in &outcome.failures {
+        for (what, trace) in &outcome.failures {
             eprintln!("seed {seed}: {what}");
-            story.iter().for_each(|line| eprintln!("  {line}"));
+            trace.iter().for_each(|line| eprintln!("  {line}"));
         }
         total.add(outcome);
     }
     if arguments.mutations {
-        total.on_paper = Tally::of(&Rule::ALL.map(leave_out));
+        total.on_abstract = Tally::of(&Rule::ALL.map(mutate_abstract));
         total.on_engines =
-            Tally::of(&EngineRule::ALL.map(|rule| switch_off(rule, arguments.first_seed)));
+            Tally::of(&EngineRule::ALL.map(|rule| mutate_engine(rule, arguments.first_seed)));
     }
     if arguments.json {
         println!("{}", total.to_json());
@@ -148,12 +148,12 @@ fn main() -> ExitCode {
             total.reached.self_elections,
             total.failures.len(),
             total.on_engines.caught,
-            total.on_engines.played,
-            total.on_paper.caught,
-            total.on_paper.played,
+            total.on_engines.run,
+            total.on_abstract.caught,
+            total.on_abstract.run,
         );
     }
-    let Tally { played, caught } = total.mutations();
-    let is_sound = total.failures.is_empty() && total.differed.is_empty() && caught == played;
+    let Tally { run, caught } = total.mutations();
+    let is_sound = total.failures.is_empty() && total.differed.is_empty() && caught == run;
     if is_sound { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -23,7 +23,7 @@ pub(super) struct Backups {
 impl Backups {
     /// Performs one random action on the directory of `node`. Returns the action's name, or `None`
     /// if it was not possible.
-    pub(super) fn strike(
+    pub(super) fn inject(
         &mut self,
         runtime: &SimulatedRuntime,
         cluster: &Cluster,

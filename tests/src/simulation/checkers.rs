@@ -10,7 +10,9 @@ use std::time::Duration;
 use palisade_engine::format::Policy;
 use palisade_engine::id::Epoch;
 
-use super::history::{BatchName, Entry, Event, Found, History, Log, NodeRun, Placed, ReadKind};
+use super::history::{
+    BatchName, Entry, Event, History, Log, NodeRun, PlacedBatch, ReadKind, ReadResult,
+};
 
 /// A property that every history must have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -66,14 +68,14 @@ pub fn check(history: &History) -> Vec<Violation> {
         one_owner_in_each_epoch,
         acknowledged_stays,
         acknowledged_was_sealed,
-        promises_never_fall,
+        promises_never_decrease,
         one_authority_at_a_time,
-        fresh_reads_are_fresh,
+        linearizable_reads_are_not_stale,
         committed_never_changes,
-        admitted_stays,
+        created_partitions_stay,
         pushes_take_effect_in_order,
-        silent_after_the_end,
-        nothing_committed_is_cut,
+        no_acknowledgement_after_stop,
+        committed_is_never_truncated,
     ];
     let mut findings = Findings { entries: history.entries(), violations: Vec::new() };
     checkers.iter().for_each(|checker| checker(&mut findings));
@@ -126,7 +128,7 @@ fn one_owner_in_each_epoch(findings: &mut Findings<'_>) {
                     findings.report(Invariant::I1, index, *log, what);
                 }
             }
-            Event::Whole { found, .. } => {
+            Event::WholeLog { found, .. } => {
                 let falls = found.batches.windows(2).find(|pair| pair[1].epoch < pair[0].epoch);
                 if let Some([before, after]) = falls {
                     let what = format!("{}: {after} follows {before}", found.log);
@@ -140,12 +142,17 @@ fn one_owner_in_each_epoch(findings: &mut Findings<'_>) {
 
 /// The batches acknowledged or read in each partition, each with the time and the highest epoch
 /// that had an owner by then.
-type Claims = BTreeMap<Log, Vec<(Duration, Epoch, Placed)>>;
+type Claims = BTreeMap<Log, Vec<(Duration, Epoch, PlacedBatch)>>;
 
 /// Returns the first claimed batch that an owner's log lacks. Claims from a later epoch than the
 /// owner's do not apply.
-fn broken_claim(claims: &Claims, epoch: Epoch, log_start: u64, found: &Found) -> Option<Placed> {
-    let is_due = |(at, newest, placed): &&(Duration, Epoch, Placed)| {
+fn broken_claim(
+    claims: &Claims,
+    epoch: Epoch,
+    log_start: u64,
+    found: &ReadResult,
+) -> Option<PlacedBatch> {
+    let is_due = |(at, newest, placed): &&(Duration, Epoch, PlacedBatch)| {
         *at < found.began && *newest <= epoch && placed.start >= log_start
     };
     let due = claims.get(&found.log)?.iter().filter(is_due).map(|(_, _, placed)| *placed);
@@ -171,11 +178,11 @@ fn acknowledged_stays(findings: &mut Findings<'_>) {
                 let newest = newest[log];
                 acknowledged.entry(*log).or_default().push((at, newest, *placed));
             }
-            Event::TrimAsked { log, to } => {
+            Event::TrimRequested { log, to } => {
                 let highest = trims.entry(*log).or_default();
                 *highest = (*highest).max(*to);
             }
-            Event::Whole { epoch, log_start, found } => {
+            Event::WholeLog { epoch, log_start, found } => {
                 let trimmed = trims.get(&found.log).copied().unwrap_or(0);
                 if *log_start > trimmed {
                     let what = format!("{}: trimmed to {log_start}, not {trimmed}", found.log);
@@ -200,12 +207,12 @@ fn raise(newest: &mut BTreeMap<Log, Epoch>, log: Log, epoch: Epoch) {
     *highest = (*highest).max(epoch);
 }
 
-fn holds(found: &Found, placed: &Placed) -> bool {
+fn holds(found: &ReadResult, placed: &PlacedBatch) -> bool {
     let place = found.batches.binary_search_by_key(&placed.start, |batch| batch.start);
     place.is_ok_and(|place| found.batches[place] == *placed)
 }
 
-fn check_clients_order(findings: &mut Findings<'_>, index: usize, found: &Found) {
+fn check_clients_order(findings: &mut Findings<'_>, index: usize, found: &ReadResult) {
     let mut last: BTreeMap<u32, BatchName> = BTreeMap::new();
     for placed in &found.batches {
         let Some(batch) = placed.batch else { continue };
@@ -246,14 +253,14 @@ fn acknowledged_was_sealed(findings: &mut Findings<'_>) {
     }
 }
 
-fn promises_never_fall(findings: &mut Findings<'_>) {
+fn promises_never_decrease(findings: &mut Findings<'_>) {
     let mut said: BTreeMap<(Log, (u32, u32)), (u32, Epoch)> = BTreeMap::new();
     for (index, _, event) in findings.events() {
         let (Event::Owns { log, by, epoch, .. } | Event::Promised { log, by, epoch }) = event
         else {
             continue;
         };
-        let (run, highest) = said.entry((*log, by.copy())).or_default();
+        let (run, highest) = said.entry((*log, by.replica())).or_default();
         if std::mem::replace(run, by.incarnation) != by.incarnation && highest.ballot() == 0 {
             // A replica does not persist the named owner of a term whose promise is already on disk
             // (`docs/design/replication.md`).
@@ -269,7 +276,7 @@ fn promises_never_fall(findings: &mut Findings<'_>) {
 
 fn fail_closed(findings: &Findings<'_>) -> BTreeSet<Log> {
     let logs = findings.events().filter_map(|(_, _, event)| match event {
-        Event::Admitted { log, policy: Policy::FailClosed, .. } => Some(*log),
+        Event::Created { log, policy: Policy::FailClosed, .. } => Some(*log),
         _ => None,
     });
     logs.collect()
@@ -284,8 +291,8 @@ fn one_authority_at_a_time(findings: &mut Findings<'_>) {
         // because a linearizable read asks the replicas.
         let is_excused = |run: &NodeRun| unbounded.get(&run.node).is_some_and(|until| at < *until);
         match event {
-            Event::ClocksStand { node, until } => drop(unbounded.insert(*node, *until)),
-            Event::Rivals { log, owners } if fail_closed.contains(log) => {
+            Event::ClocksStopped { node, until } => drop(unbounded.insert(*node, *until)),
+            Event::ConcurrentOwners { log, owners } if fail_closed.contains(log) => {
                 let newest = owners.iter().map(|(_, epoch)| epoch).max();
                 let counts =
                     |(run, epoch): &&(NodeRun, Epoch)| Some(epoch) == newest || !is_excused(run);
@@ -310,7 +317,7 @@ fn one_authority_at_a_time(findings: &mut Findings<'_>) {
     }
 }
 
-fn fresh_reads_are_fresh(findings: &mut Findings<'_>) {
+fn linearizable_reads_are_not_stale(findings: &mut Findings<'_>) {
     // The highest acknowledged end offset over time. It never decreases.
     let mut ends: BTreeMap<Log, Vec<(Duration, u64)>> = BTreeMap::new();
     for (index, at, event) in findings.events() {
@@ -340,7 +347,7 @@ fn fresh_reads_are_fresh(findings: &mut Findings<'_>) {
 /// Checks I6: all replicas always return the same record for an offset, and a record that was read
 /// is in every later owner's log.
 fn committed_never_changes(findings: &mut Findings<'_>) {
-    let mut known: BTreeMap<Log, BTreeMap<u64, Placed>> = BTreeMap::new();
+    let mut known: BTreeMap<Log, BTreeMap<u64, PlacedBatch>> = BTreeMap::new();
     let mut newest: BTreeMap<Log, Epoch> = BTreeMap::new();
     let mut shown = Claims::new();
     for (index, at, event) in findings.events() {
@@ -364,7 +371,7 @@ fn committed_never_changes(findings: &mut Findings<'_>) {
                     shown.entry(found.log).or_default().push((at, newest, *placed));
                 }
             }
-            Event::Whole { found, log_start, epoch } => {
+            Event::WholeLog { found, log_start, epoch } => {
                 if let Some(lost) = broken_claim(&shown, *epoch, *log_start, found) {
                     let what = format!("{}: {lost} was read, but {} lacks it", found.log, found.by);
                     findings.report_at(Invariant::I6, index, (found.log, lost.start), what);
@@ -379,8 +386,8 @@ fn check_known(
     findings: &mut Findings<'_>,
     index: usize,
     log: Log,
-    known: &mut BTreeMap<u64, Placed>,
-    placed: &Placed,
+    known: &mut BTreeMap<u64, PlacedBatch>,
+    placed: &PlacedBatch,
 ) {
     if placed.batch.is_none() {
         let what = format!("{log}: {placed}");
@@ -397,11 +404,11 @@ fn check_known(
     }
 }
 
-fn admitted_stays(findings: &mut Findings<'_>) {
+fn created_partitions_stay(findings: &mut Findings<'_>) {
     let mut admitted: BTreeMap<Log, u64> = BTreeMap::new();
     for (index, _, event) in findings.events() {
         match event {
-            Event::Admitted { log, index, .. } => drop(admitted.insert(*log, *index)),
+            Event::Created { log, index, .. } => drop(admitted.insert(*log, *index)),
             Event::Owns { log, by, point, .. }
                 if admitted.get(log).is_none_or(|since| point.1 < *since) =>
             {
@@ -447,14 +454,14 @@ fn pushes_take_effect_in_order(findings: &mut Findings<'_>) {
     }
 }
 
-fn silent_after_the_end(findings: &mut Findings<'_>) {
+fn no_acknowledgement_after_stop(findings: &mut Findings<'_>) {
     let mut stopped: BTreeSet<(Log, NodeRun)> = BTreeSet::new();
     let mut asked_later: BTreeSet<(Log, NodeRun, BatchName)> = BTreeSet::new();
     let mut released: BTreeMap<(Log, NodeRun), (Epoch, Duration)> = BTreeMap::new();
     for (index, at, event) in findings.events() {
         match event {
             Event::Stopped { log, by } => drop(stopped.insert((*log, *by))),
-            Event::Asked { log, of, batch } if stopped.contains(&(*log, *of)) => {
+            Event::AppendRequested { log, of, batch } if stopped.contains(&(*log, *of)) => {
                 asked_later.insert((*log, *of, *batch));
             }
             Event::Released { log, by, epoch } => {
@@ -478,7 +485,7 @@ fn silent_after_the_end(findings: &mut Findings<'_>) {
     }
 }
 
-fn nothing_committed_is_cut(findings: &mut Findings<'_>) {
+fn committed_is_never_truncated(findings: &mut Findings<'_>) {
     for (index, _, event) in findings.events() {
         match event {
             Event::Halted { log, .. } => {

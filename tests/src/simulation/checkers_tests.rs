@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::simulation::history::BatchName;
-use crate::simulation::mutations::{Rule, leave_out, switch_off};
+use crate::simulation::mutations::{Rule, mutate_abstract, mutate_engine};
 use palisade_engine::replica::rules::Rule as EngineRule;
 
 const LOG: Log = Log(0);
@@ -12,9 +12,9 @@ fn epoch(term: u32) -> Epoch {
     Epoch::named(term, palisade_engine::id::NodeId::STANDALONE)
 }
 
-fn batch(number: u32) -> Placed {
+fn batch(number: u32) -> PlacedBatch {
     let batch = Some(BatchName { client: 1, number });
-    Placed { batch, start: u64::from(number), end: u64::from(number) + 1, epoch: epoch(1) }
+    PlacedBatch { batch, start: u64::from(number), end: u64::from(number) + 1, epoch: epoch(1) }
 }
 
 fn acknowledged(number: u32) -> Event {
@@ -25,16 +25,17 @@ fn owns(term: u32, index: u64) -> Event {
     Event::Owns { log: LOG, by: OWNER, epoch: epoch(term), point: (0, index) }
 }
 
-fn whole(batches: Vec<Placed>) -> Event {
+fn whole(batches: Vec<PlacedBatch>) -> Event {
     let committed = batches.last().map_or(0, |last| last.end);
-    let found = Found { log: LOG, by: OWNER, began: Duration::from_secs(9), committed, batches };
-    Event::Whole { epoch: epoch(1), log_start: 0, found }
+    let found =
+        ReadResult { log: LOG, by: OWNER, began: Duration::from_secs(9), committed, batches };
+    Event::WholeLog { epoch: epoch(1), log_start: 0, found }
 }
 
 /// Checks a history that creates the partition and then has one event per millisecond.
 fn found_in(events: impl IntoIterator<Item = Event>) -> Vec<Invariant> {
     let mut history = History::default();
-    let admitted = Event::Admitted { log: LOG, index: 3, policy: Policy::FailClosed };
+    let admitted = Event::Created { log: LOG, index: 3, policy: Policy::FailClosed };
     for (at, event) in (0..).zip([admitted].into_iter().chain(events)) {
         history.note(Duration::from_millis(at), event);
     }
@@ -50,7 +51,7 @@ fn valid_history_has_no_violation() {
 
 #[test]
 fn lost_and_duplicated_batches_are_detected() {
-    let again = Placed { start: 1, end: 2, ..batch(0) };
+    let again = PlacedBatch { start: 1, end: 2, ..batch(0) };
 
     assert_eq!(found_in([owns(1, 3), acknowledged(0), whole(vec![])]), [Invariant::I2]);
     assert_eq!(found_in([owns(1, 3), whole(vec![batch(0), again])]), [Invariant::I2]);
@@ -74,7 +75,8 @@ fn out_of_order_pushes_are_detected() {
 #[test]
 fn acknowledgement_after_a_device_error_or_a_release_is_detected() {
     let stopped = Event::Stopped { log: LOG, by: OWNER };
-    let asked = Event::Asked { log: LOG, of: OWNER, batch: BatchName { client: 1, number: 0 } };
+    let asked =
+        Event::AppendRequested { log: LOG, of: OWNER, batch: BatchName { client: 1, number: 0 } };
     let released = Event::Released { log: LOG, by: OWNER, epoch: epoch(1) };
 
     assert_eq!(found_in([owns(1, 3), stopped, asked, acknowledged(0)]), [Invariant::I9]);
@@ -91,19 +93,23 @@ fn partition_that_is_never_served_again_is_detected() {
 #[test]
 fn stopped_clocks_excuse_only_their_own_deposed_owner_and_only_temporarily() {
     let next = NodeRun { node: 2, ..OWNER };
-    let rivals = || Event::Rivals { log: LOG, owners: vec![(OWNER, epoch(1)), (next, epoch(2))] };
-    let stand = |of: NodeRun, until| Event::ClocksStand {
+    let concurrent_owners =
+        || Event::ConcurrentOwners { log: LOG, owners: vec![(OWNER, epoch(1)), (next, epoch(2))] };
+    let stop_clocks = |of: NodeRun, until| Event::ClocksStopped {
         node: of.node,
         until: Duration::from_millis(until),
     };
     let began = Duration::from_millis(4);
-    let found = Found { log: LOG, by: OWNER, began, committed: 0, batches: vec![] };
+    let found = ReadResult { log: LOG, by: OWNER, began, committed: 0, batches: vec![] };
     let stale = Event::Read { kind: ReadKind::Fresh, found };
 
-    assert_eq!(found_in([stand(OWNER, 9), rivals()]), []);
-    assert_eq!(found_in([stand(OWNER, 2), rivals()]), [Invariant::I5]);
-    assert_eq!(found_in([stand(next, 9), rivals()]), [Invariant::I5]);
-    assert_eq!(found_in([stand(OWNER, 9), owns(1, 3), acknowledged(0), stale]), [Invariant::I5]);
+    assert_eq!(found_in([stop_clocks(OWNER, 9), concurrent_owners()]), []);
+    assert_eq!(found_in([stop_clocks(OWNER, 2), concurrent_owners()]), [Invariant::I5]);
+    assert_eq!(found_in([stop_clocks(next, 9), concurrent_owners()]), [Invariant::I5]);
+    assert_eq!(
+        found_in([stop_clocks(OWNER, 9), owns(1, 3), acknowledged(0), stale]),
+        [Invariant::I5]
+    );
 }
 
 #[test]
@@ -115,9 +121,9 @@ fn every_invariant_is_violated_by_a_mutation_or_an_example() {
         vec![owns(1, 3), Event::Released { log: LOG, by: OWNER, epoch: epoch(1) }, acknowledged(0)],
     ];
 
-    let played = Rule::ALL.into_iter().flat_map(|rule| leave_out(rule).left_out);
+    let played = Rule::ALL.into_iter().flat_map(|rule| mutate_abstract(rule).disabled);
     let played =
-        played.chain(EngineRule::ALL.into_iter().flat_map(|rule| switch_off(rule, 1).left_out));
+        played.chain(EngineRule::ALL.into_iter().flat_map(|rule| mutate_engine(rule, 1).disabled));
     let mut broken: BTreeSet<_> = played.map(|violation| violation.invariant).collect();
     broken.extend(cases.into_iter().flat_map(found_in));
 

@@ -13,11 +13,11 @@ use palisade_engine::io::runtime::Runtime;
 use palisade_engine::partition::{AppendError, AppendOptions, Freshness, Read, ReadError, Wait};
 
 use super::content;
-use super::history::{BatchName, Event, Found, Log, Placed, ReadKind};
-use super::world::{Cluster, KnownLog, OpenCopy};
+use super::history::{BatchName, Event, Log, PlacedBatch, ReadKind, ReadResult};
+use super::world::{Cluster, KnownLog, OpenReplica};
 
 /// How long a client waits for a response before it tries another replica.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause before a retry.
 const RETRY_MS: std::ops::Range<u64> = 1..120;
@@ -30,7 +30,7 @@ const LOST_ONE_OF: u32 = 30;
 
 /// How a producer avoids duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Manner {
+pub(super) enum Deduplication {
     /// It numbers its batches and retries each one until it is acknowledged.
     Sequence,
     /// It passes an expected offset, and never retries a batch that may have been appended.
@@ -51,7 +51,7 @@ pub(super) struct ProducerTask {
     pub(super) cluster: Rc<Cluster>,
     pub(super) client: u32,
     pub(super) log: Log,
-    pub(super) manner: Manner,
+    pub(super) deduplication: Deduplication,
     pub(super) random: Rng,
 }
 
@@ -62,7 +62,7 @@ impl ProducerTask {
         let mut number = 0;
         let mut last_batches = LAST_BATCHES;
         while last_batches > 0 {
-            if self.cluster.is_mended.get() {
+            if self.cluster.is_healed.get() {
                 last_batches -= 1;
             }
             self.send(BatchName { client: self.client, number }).await;
@@ -74,8 +74,8 @@ impl ProducerTask {
 
     async fn send(&mut self, batch: BatchName) {
         loop {
-            let attempt = match self.cluster.choose_copy(self.log) {
-                Some(copy) => self.attempt(&copy, batch).await,
+            let attempt = match self.cluster.choose_replica(self.log) {
+                Some(replica) => self.attempt(&replica, batch).await,
                 None => {
                     self.pause(RETRY_MS).await;
                     continue;
@@ -83,7 +83,7 @@ impl ProducerTask {
             };
             match attempt {
                 Attempt::Done => return,
-                Attempt::Unknown(_) if self.manner == Manner::Expected => return,
+                Attempt::Unknown(_) if self.deduplication == Deduplication::Expected => return,
                 Attempt::Again(why) | Attempt::Unknown(why) => {
                     self.cluster.refused(self.log, why);
                     self.pause(RETRY_MS).await;
@@ -92,17 +92,17 @@ impl ProducerTask {
         }
     }
 
-    async fn attempt(&mut self, copy: &OpenCopy, batch: BatchName) -> Attempt {
+    async fn attempt(&mut self, replica: &OpenReplica, batch: BatchName) -> Attempt {
         let cluster = self.cluster.clone();
-        cluster.travel().await;
-        if copy.partition.stopped().is_some() {
-            cluster.note_stopped(self.log, copy.run);
+        cluster.network_delay().await;
+        if replica.partition.stopped().is_some() {
+            cluster.note_stopped(self.log, replica.run);
         }
-        cluster.note(Event::Asked { log: self.log, of: copy.run, batch });
+        cluster.note(Event::AppendRequested { log: self.log, of: replica.run, batch });
         cluster.operations.set(cluster.operations.get() + 1);
-        let options = self.options(copy, batch);
-        let append = pin!(copy.partition.append(content::batch_of(batch), options));
-        let answer = match select(append, cluster.outside.sleep(PATIENCE)).await {
+        let options = self.options(replica, batch);
+        let append = pin!(replica.partition.append(content::batch_of(batch), options));
+        let answer = match select(append, cluster.outside.sleep(TIMEOUT)).await {
             Either::Left((answer, _)) => answer,
             Either::Right(_) => return Attempt::Unknown("no answer".to_owned()),
         };
@@ -110,32 +110,37 @@ impl ProducerTask {
             Ok(appended) => {
                 let start = appended.base_offset.0;
                 let end = start + u64::from(appended.records);
-                let placed = Placed { batch: Some(batch), start, end, epoch: appended.epoch };
+                let placed = PlacedBatch { batch: Some(batch), start, end, epoch: appended.epoch };
                 let expected = options.expected_offset.map(|offset| offset.0);
-                cluster.note(Event::Acknowledged { log: self.log, by: copy.run, placed, expected });
+                cluster.note(Event::Acknowledged {
+                    log: self.log,
+                    by: replica.run,
+                    placed,
+                    expected,
+                });
                 Attempt::Done
             }
             Err(error @ AppendError::Unknown { .. }) => Attempt::Unknown(error.to_string()),
             Err(error) => Attempt::Again(error.to_string()),
         };
-        cluster.travel().await;
+        cluster.network_delay().await;
         if self.random.u32(..LOST_ONE_OF) == 0 {
             return Attempt::Unknown("the answer was lost".to_owned());
         }
         attempt
     }
 
-    fn options(&self, copy: &OpenCopy, batch: BatchName) -> AppendOptions {
-        match self.manner {
-            Manner::Sequence => {
+    fn options(&self, replica: &OpenReplica, batch: BatchName) -> AppendOptions {
+        match self.deduplication {
+            Deduplication::Sequence => {
                 let (id, sequence) = (u64::from(self.client), u64::from(batch.number));
                 AppendOptions {
                     producer: Producer { id, epoch: 1, sequence },
                     ..AppendOptions::default()
                 }
             }
-            Manner::Expected => AppendOptions {
-                expected_offset: Some(copy.partition.watermarks().log_end),
+            Deduplication::Expected => AppendOptions {
+                expected_offset: Some(replica.partition.watermarks().log_end),
                 ..AppendOptions::default()
             },
         }
@@ -151,17 +156,17 @@ impl ProducerTask {
 pub(super) async fn read(cluster: Rc<Cluster>, known: KnownLog, mut random: Rng) {
     let log = known.log;
     let mut next = Offset::ZERO;
-    while !cluster.is_mended.get() {
+    while !cluster.is_healed.get() {
         let pause = Duration::from_millis(random.u64(1..150));
         cluster.outside.sleep(pause).await;
-        let Some(copy) = cluster.choose_copy(log) else { continue };
-        cluster.travel().await;
-        let watermarks = copy.partition.watermarks();
-        let is_owner = copy.partition.epoch().is_some();
+        let Some(replica) = cluster.choose_replica(log) else { continue };
+        cluster.network_delay().await;
+        let watermarks = replica.partition.watermarks();
+        let is_owner = replica.partition.epoch().is_some();
         let (kind, read) = match random.u8(..3) {
-            0 => (ReadKind::Committed, Read { wait: Wait::UpTo(PATIENCE / 4), ..Read::from(next) }),
+            0 => (ReadKind::Committed, Read { wait: Wait::UpTo(TIMEOUT / 4), ..Read::from(next) }),
             // With several replicas, the owner cannot tell locally whether it is still the owner.
-            1 if known.is_copied => {
+            1 if known.is_replicated => {
                 let freshness = Freshness::Latest;
                 (ReadKind::Fresh, Read { freshness, ..Read::from(watermarks.committed) })
             }
@@ -171,7 +176,7 @@ pub(super) async fn read(cluster: Rc<Cluster>, known: KnownLog, mut random: Rng)
                 (ReadKind::Committed, Read::from(Offset(from)))
             }
         };
-        next = read_once(&cluster, log, &copy, kind, read).await.unwrap_or(next);
+        next = read_once(&cluster, log, &replica, kind, read).await.unwrap_or(next);
     }
 }
 
@@ -179,14 +184,14 @@ pub(super) async fn read(cluster: Rc<Cluster>, known: KnownLog, mut random: Rng)
 async fn read_once(
     cluster: &Cluster,
     log: Log,
-    copy: &OpenCopy,
+    replica: &OpenReplica,
     kind: ReadKind,
     read: Read,
 ) -> Option<Offset> {
     let began = cluster.now();
     cluster.operations.set(cluster.operations.get() + 1);
     let answer =
-        match select(pin!(copy.partition.read(read)), cluster.outside.sleep(PATIENCE)).await {
+        match select(pin!(replica.partition.read(read)), cluster.outside.sleep(TIMEOUT)).await {
             Either::Left((answer, _)) => answer,
             Either::Right(_) => return None,
         };
@@ -194,7 +199,7 @@ async fn read_once(
         Ok(answer) => {
             let batches = answer.batches.iter().map(content::placed).collect();
             let committed = answer.watermarks.committed.0;
-            let found = Found { log, by: copy.run, began, committed, batches };
+            let found = ReadResult { log, by: replica.run, began, committed, batches };
             cluster.note(Event::Read { kind, found });
             Some(answer.next_offset)
         }
@@ -205,14 +210,14 @@ async fn read_once(
 
 /// Trims one partition at random intervals.
 pub(super) async fn trim(cluster: Rc<Cluster>, log: Log, mut random: Rng) {
-    while !cluster.is_mended.get() {
+    while !cluster.is_healed.get() {
         cluster.outside.sleep(Duration::from_millis(random.u64(500..4_000))).await;
-        let Some(copy) = cluster.choose_copy(log) else { continue };
-        let watermarks = copy.partition.watermarks();
+        let Some(replica) = cluster.choose_replica(log) else { continue };
+        let watermarks = replica.partition.watermarks();
         let to = random.u64(watermarks.log_start.0..=watermarks.committed.0);
-        cluster.note(Event::TrimAsked { log, to });
+        cluster.note(Event::TrimRequested { log, to });
         // The result is irrelevant. The checkers only verify that nothing beyond `to` is dropped.
         let _ =
-            select(pin!(copy.partition.trim(Offset(to))), cluster.outside.sleep(PATIENCE)).await;
+            select(pin!(replica.partition.trim(Offset(to))), cluster.outside.sleep(TIMEOUT)).await;
     }
 }

@@ -4,7 +4,7 @@
 use fastrand::Rng;
 use palisade_engine::format::{RecordBatch, StoredBatch};
 
-use super::history::{BatchName, Placed};
+use super::history::{BatchName, PlacedBatch};
 
 /// The maximum number of records in a batch.
 const RECORDS_MAX: u32 = 4;
@@ -39,8 +39,8 @@ pub(super) fn batch_of(name: BatchName) -> RecordBatch {
 }
 
 /// Identifies a stored batch and its offsets.
-pub(super) fn placed(stored: &StoredBatch) -> Placed {
-    Placed {
+pub(super) fn placed(stored: &StoredBatch) -> PlacedBatch {
+    PlacedBatch {
         batch: name_of(stored),
         start: stored.base_offset().0,
         end: stored.next_offset().0,

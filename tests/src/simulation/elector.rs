@@ -20,19 +20,19 @@ use super::node::{Node, Running};
 use super::world::Cluster;
 
 /// How often the elector runs.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long to wait before the next attempt to reach the metadata.
 const RETRY: Duration = Duration::from_millis(300);
 
 /// A node's latest report on each partition. The node resends them in every new session.
-pub(super) type Standing = BTreeMap<PartitionId, (Epoch, News)>;
+pub(super) type Reports = BTreeMap<PartitionId, (Epoch, News)>;
 
 impl Cluster {
     /// Runs the leader's elector periodically until the simulation ends.
     pub(super) async fn hold_elections(self: Rc<Self>) {
         loop {
-            self.outside.sleep(LOOK).await;
+            self.outside.sleep(POLL_INTERVAL).await;
             let decisions = self.metadata().look();
             self.act(decisions);
         }
@@ -45,7 +45,7 @@ impl Cluster {
         }
         for won in &record {
             let log = self.log_of(&grants::id_of(won.partition));
-            self.happened(format!("{log:?} gets an owner in {}", won.epoch));
+            self.note_text(format!("{log:?} gets an owner in {}", won.epoch));
             if let (Some(log), Some(start)) = (log, won.start) {
                 let epoch = Epoch::promise_of(won.epoch.term());
                 let winner = (Epoch::from_packed(start.epoch.packed()), start.end);
@@ -78,15 +78,15 @@ impl Cluster {
         };
         let cluster = self.clone();
         self.outside.spawn(Box::pin(async move {
-            cluster.travel().await;
-            let is_reached = !node.is_cut.get() && node.id() == Some(id);
+            cluster.network_delay().await;
+            let is_reached = !node.is_partitioned.get() && node.id() == Some(id);
             if let Some(running) = node.running().filter(|_| is_reached) {
-                cluster.gather(&node, &running, terms).await;
+                cluster.collect_promises(&node, &running, terms).await;
             }
         }));
     }
 
-    async fn gather(&self, node: &Node, running: &Running, mut terms: Vec<GrantView>) {
+    async fn collect_promises(&self, node: &Node, running: &Running, mut terms: Vec<GrantView>) {
         let settings = running.engine.config().settings;
         while !terms.is_empty() {
             let requests = terms.iter().map(|term| grants::request_of(term, settings)).collect();
@@ -103,19 +103,19 @@ impl Cluster {
                     self.note(Event::Promised { log, by: running.run, epoch });
                 }
             }
-            self.travel().await;
+            self.network_delay().await;
             let mut again = Vec::new();
             for (term, answer) in std::mem::take(&mut terms).into_iter().zip(answers) {
                 match answer {
                     Err(PromiseError::Busy { .. }) => again.push(term),
-                    answer => self.take_answer(node, running.run, &term, answer),
+                    answer => self.deliver_promise(node, running.run, &term, answer),
                 }
             }
             terms = again;
         }
     }
 
-    fn take_answer(
+    fn deliver_promise(
         &self,
         node: &Node,
         by: NodeRun,
@@ -129,17 +129,17 @@ impl Cluster {
             }
             Err(_) => Promise::Unable,
         };
-        if !node.is_cut.get() {
+        if !node.is_partitioned.get() {
             self.metadata().answered(by, term.partition, term.descriptor.term, promise);
         }
     }
 
     /// Handles a gate event of a replicated partition.
-    pub(super) fn heard(self: &Rc<Self>, node: &Rc<Node>, by: NodeRun, event: &GateEvent) {
+    pub(super) fn handle_event(self: &Rc<Self>, node: &Rc<Node>, by: NodeRun, event: &GateEvent) {
         let id = event.partition();
-        let Some(log) = self.log_of(&id).filter(|log| self.is_copied(*log)) else { return };
+        let Some(log) = self.log_of(&id).filter(|log| self.is_replicated(*log)) else { return };
         if !matches!(event, GateEvent::Ready { .. }) {
-            self.happened(format!("{by} of {log}: {event:?}"));
+            self.note_text(format!("{by} of {log}: {event:?}"));
         }
         let (epoch, news) = match event {
             GateEvent::Ready { epoch, .. } => {
@@ -178,25 +178,25 @@ impl Cluster {
         epoch: Epoch,
         news: News,
     ) {
-        node.standing.borrow_mut().insert(id, (epoch, news));
+        node.reports.borrow_mut().insert(id, (epoch, news));
         let (cluster, node) = (self.clone(), node.clone());
         self.outside.spawn(Box::pin(async move {
-            cluster.travel().await;
-            while node.is_cut.get() {
+            cluster.network_delay().await;
+            while node.is_partitioned.get() {
                 cluster.outside.sleep(RETRY).await;
             }
             let is_there = node.running().is_some_and(|running| running.run == by);
-            let standing = node.standing.borrow().get(&id).copied();
-            if let Some((epoch, news)) = standing.filter(|_| is_there) {
-                cluster.metadata().told(by, id, epoch, news);
+            let reports = node.reports.borrow().get(&id).copied();
+            if let Some((epoch, news)) = reports.filter(|_| is_there) {
+                cluster.metadata().handle_report(by, id, epoch, news);
             }
         }));
     }
 
     /// Resends all current reports, because the previous leader may not have acted on them.
     pub(super) fn report_again(&self, node: &Node, by: NodeRun) {
-        for (id, (epoch, news)) in &*node.standing.borrow() {
-            self.metadata().told(by, *id, *epoch, *news);
+        for (id, (epoch, news)) in &*node.reports.borrow() {
+            self.metadata().handle_report(by, *id, *epoch, *news);
         }
     }
 }

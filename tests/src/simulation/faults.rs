@@ -49,7 +49,7 @@ pub(super) struct Faults<'a> {
 
 impl Faults<'_> {
     /// Injects or ends one fault.
-    pub(super) fn strike(&mut self) {
+    pub(super) fn inject(&mut self) {
         let chosen = self.random.usize(..self.cluster.nodes.len());
         let node = self.cluster.nodes[chosen].clone();
         if !node.is_up.get() {
@@ -61,31 +61,31 @@ impl Faults<'_> {
             22..34 => self.pause_or_resume(&node),
             34..42 => self.disk_error(&node),
             42..50 => self.slow_disk(&node),
-            50..60 => self.cut_or_heal(&node),
+            50..60 => self.toggle_metadata_link(&node),
             60..70 => self.change_leader(),
             70..78 => self.lose_or_regain_majority(),
-            78..86 => self.bend_clocks(&node),
+            78..86 => self.skew_clocks(&node),
             86..96 => self.elect(),
             96..100 => self.cluster.push_stale(),
-            100..113 => self.part(&node),
+            100..113 => self.partition_network(&node),
             113..120 => self.delay(&node),
             120..126 => self.stop_clocks(&node),
             126..132 => self.wipe(),
             132..136 => self.orphan(),
             136..168 => self.copy_directory(),
-            _ => self.disturb_copies(),
+            _ => self.change_owner_or_set(),
         }
     }
 
     /// Ends every fault and starts every node. Nodes that stopped after a device error are
     /// restarted.
-    pub(super) fn mend(&mut self) {
-        self.cluster.happened("all faults end".to_owned());
-        self.cluster.is_mended.set(true);
+    pub(super) fn heal_all(&mut self) {
+        self.cluster.note_text("all faults end".to_owned());
+        self.cluster.is_healed.set(true);
         self.cluster.metadata().set_majority(true);
         self.heal_network();
         for node in self.cluster.nodes.clone() {
-            node.is_cut.set(false);
+            node.is_partitioned.set(false);
             node.machine().storage().clear_faults();
             if node.is_paused.replace(false) {
                 node.machine().group().resume();
@@ -109,7 +109,7 @@ impl Faults<'_> {
 
     fn count(&mut self, fault: &'static str, what: String) {
         *self.counts.entry(fault).or_default() += 1;
-        self.cluster.happened(what);
+        self.cluster.note_text(what);
     }
 
     fn start(&mut self, node: &Rc<Node>) {
@@ -117,18 +117,18 @@ impl Faults<'_> {
         node.start(&self.cluster);
     }
 
-    /// Runs `fault` now or, half of the time, between two task polls within an instant.
-    fn soon(&mut self, strike: impl FnOnce() + 'static) {
+    /// Runs `inject` now or, half of the time, between two task polls within an instant.
+    fn soon(&mut self, inject: impl FnOnce() + 'static) {
         if self.random.bool() {
             let cluster = self.cluster.clone();
-            let strike = move || {
-                if !cluster.is_mended.get() {
-                    strike()
+            let inject = move || {
+                if !cluster.is_healed.get() {
+                    inject()
                 }
             };
-            self.runtime.call_after_polls(self.random.u64(1..POLLS_MAX), strike);
+            self.runtime.call_after_polls(self.random.u64(1..POLLS_MAX), inject);
         } else {
-            strike();
+            inject();
         }
     }
 
@@ -149,7 +149,7 @@ impl Faults<'_> {
 
     fn pause_or_resume(&mut self, node: &Rc<Node>) {
         if node.is_paused.replace(false) {
-            self.cluster.happened(format!("{} resumes", node.name));
+            self.cluster.note_text(format!("{} resumes", node.name));
             return node.machine().group().resume();
         }
         self.count("pauses", format!("{} is paused", node.name));
@@ -177,17 +177,17 @@ impl Faults<'_> {
         }
     }
 
-    fn cut_or_heal(&mut self, node: &Node) {
-        if node.is_cut.replace(false) {
-            return self.cluster.happened(format!("{} reaches the metadata again", node.name));
+    fn toggle_metadata_link(&mut self, node: &Node) {
+        if node.is_partitioned.replace(false) {
+            return self.cluster.note_text(format!("{} reaches the metadata again", node.name));
         }
         self.count("cuts", format!("{} is partitioned from the metadata", node.name));
-        node.is_cut.set(true);
+        node.is_partitioned.set(true);
     }
 
     /// Partitions two nodes in one or both directions, resets their connections, or heals the
     /// network.
-    fn part(&mut self, node: &Node) {
+    fn partition_network(&mut self, node: &Node) {
         let other = self.random.usize(..self.cluster.nodes.len());
         let other = self.cluster.nodes[other].clone();
         let (machine, to) = (node.machine(), other.machine().host());
@@ -195,7 +195,7 @@ impl Faults<'_> {
         let what = match self.random.u8(..4) {
             0 => {
                 self.heal_network();
-                return self.cluster.happened("the nodes reach each other again".to_owned());
+                return self.cluster.note_text("the nodes reach each other again".to_owned());
             }
             1 => {
                 network.cut(from, to);
@@ -238,7 +238,7 @@ impl Faults<'_> {
     /// Backs up, restores or clones the last node, which holds no partition's only replica.
     fn copy_directory(&mut self) {
         let node = self.cluster.nodes.last().expect("there are nodes").clone();
-        if let Some(fault) = self.backups.strike(self.runtime, &self.cluster, &node) {
+        if let Some(fault) = self.backups.inject(self.runtime, &self.cluster, &node) {
             self.count(fault, format!("the directory of {}: {fault}", node.name));
         }
     }
@@ -286,9 +286,9 @@ impl Faults<'_> {
     }
 
     /// Changes the owner or the replica set of a replicated partition.
-    fn disturb_copies(&mut self) {
+    fn change_owner_or_set(&mut self) {
         let copied: Vec<_> =
-            self.cluster.logs().into_iter().filter(|(_, known)| known.is_copied).collect();
+            self.cluster.logs().into_iter().filter(|(_, known)| known.is_replicated).collect();
         let Some((id, known)) = self.random.choice(&copied).copied() else { return };
         let (partition, expected_epoch) = (grants::listed(id), None);
         let mut nodes: Vec<_> = self.cluster.nodes.iter().filter_map(|node| node.id()).collect();
@@ -326,11 +326,11 @@ impl Faults<'_> {
         if had {
             self.count("majorities_lost", "the metadata has lost its majority".to_owned());
         } else {
-            self.cluster.happened("the majority is back".to_owned());
+            self.cluster.note_text("the majority is back".to_owned());
         }
     }
 
-    fn bend_clocks(&mut self, node: &Node) {
+    fn skew_clocks(&mut self, node: &Node) {
         let machine = node.machine();
         let clock = machine.clock();
         let time = Duration::from_millis(self.random.u64(1..8_000));
@@ -370,10 +370,10 @@ impl Faults<'_> {
         stopped.iter().for_each(|kind| clock.set_drift(*kind, STOPPED_PPM));
         if stopped == both {
             let until = self.cluster.now() + time + RULES.wait();
-            self.cluster.note(Event::ClocksStand { node: id.0, until });
+            self.cluster.note(Event::ClocksStopped { node: id.0, until });
         }
-        if self.random.bool() && !node.is_cut.get() {
-            self.cut_or_heal(node);
+        if self.random.bool() && !node.is_partitioned.get() {
+            self.toggle_metadata_link(node);
         }
         let (node, over) = (node.clone(), self.cluster.outside.sleep(time));
         self.cluster.outside.spawn(Box::pin(async move {
@@ -402,14 +402,14 @@ impl Faults<'_> {
 
 /// Whether every current or pending replica set can still seal and commit without this node.
 pub(super) fn is_spare(cluster: &Cluster, id: NodeId) -> bool {
-    let goes_on = |(set, ack_quorum): &ReplicaSet| {
+    let survives = |(set, ack_quorum): &ReplicaSet| {
         let left = set.iter().filter(|(node, storage)| *node != id && cluster.is_intact(*storage));
         let ack_quorum = usize::from(*ack_quorum);
         left.count() >= ack_quorum.max(set.len() + 1 - ack_quorum)
     };
     let metadata = cluster.metadata();
     let mut partitions = metadata.view().partitions();
-    partitions.all(|(_, _, it)| it.open_sets().iter().chain(&it.joining).all(goes_on))
+    partitions.all(|(_, _, it)| it.open_sets().iter().chain(&it.joining).all(survives))
 }
 
 pub(super) fn kill(cluster: &Cluster, node: &Node) {

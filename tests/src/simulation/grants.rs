@@ -87,7 +87,7 @@ pub(super) fn id_and_epoch(view: &GrantView) -> (PartitionId, Epoch) {
 }
 
 /// The joining replicas that are not members yet.
-pub(super) fn newcomers(view: &GrantView) -> Vec<Member> {
+pub(super) fn learners(view: &GrantView) -> Vec<Member> {
     let (mut joining, ack_quorum) = view.joining.clone().unwrap_or_default();
     joining.retain(|member| !view.descriptor.replica_set.contains(member));
     set_of(&joining, ack_quorum).members

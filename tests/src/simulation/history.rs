@@ -27,7 +27,7 @@ pub struct NodeRun {
 impl NodeRun {
     /// Identifies the replica. A replica outlives the incarnation and ends with the storage.
     #[must_use]
-    pub fn copy(self) -> (u32, u32) {
+    pub fn replica(self) -> (u32, u32) {
         (self.node, self.storage)
     }
 }
@@ -43,7 +43,7 @@ pub struct BatchName {
 
 /// A batch and the offsets at which it was read or acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Placed {
+pub struct PlacedBatch {
     /// The batch's name, or `None` for bytes that no client sent.
     pub batch: Option<BatchName>,
     /// The offset of its first record.
@@ -68,7 +68,7 @@ pub enum ReadKind {
 
 /// The result of one read from a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Found {
+pub struct ReadResult {
     /// The partition.
     pub log: Log,
     /// The node that answered.
@@ -78,16 +78,16 @@ pub struct Found {
     /// The committed offset in the response.
     pub committed: u64,
     /// The batches in the response.
-    pub batches: Vec<Placed>,
+    pub batches: Vec<PlacedBatch>,
 }
 
 /// One event of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
     /// A free-text note for traces, such as a fault or a node start. The checkers ignore it.
-    Happened(String),
+    Note(String),
     /// The metadata majority committed the partition's creation.
-    Admitted {
+    Created {
         /// The partition.
         log: Log,
         /// The metadata index of the commit.
@@ -138,7 +138,7 @@ pub enum Event {
         winner: Point,
     },
     /// A client sent a batch to a node.
-    Asked {
+    AppendRequested {
         /// The partition.
         log: Log,
         /// The receiving node.
@@ -153,7 +153,7 @@ pub enum Event {
         /// The node incarnation.
         by: NodeRun,
         /// The batch and its offsets.
-        placed: Placed,
+        placed: PlacedBatch,
         /// The offset the client asked for, if it did.
         expected: Option<u64>,
     },
@@ -162,19 +162,19 @@ pub enum Event {
         /// The read's guarantee.
         kind: ReadKind,
         /// The answer.
-        found: Found,
+        found: ReadResult,
     },
     /// The whole log of an owner, or of a replica at the end of the run.
-    Whole {
+    WholeLog {
         /// The owner's epoch, or the replica's last epoch.
         epoch: Epoch,
         /// Its log start.
         log_start: u64,
         /// The log's batches.
-        found: Found,
+        found: ReadResult,
     },
     /// A client requested a trim.
-    TrimAsked {
+    TrimRequested {
         /// The partition.
         log: Log,
         /// The requested log start.
@@ -197,14 +197,14 @@ pub enum Event {
         by: NodeRun,
     },
     /// Several nodes would serve a partition at this instant.
-    Rivals {
+    ConcurrentOwners {
         /// The partition.
         log: Log,
         /// Those nodes and their epochs.
         owners: Vec<(NodeRun, Epoch)>,
     },
     /// Both lease clocks of a node stop, so their drift exceeds the assumed bound.
-    ClocksStand {
+    ClocksStopped {
         /// The node's id.
         node: u32,
         /// When the clocks run again and the last lease that they measured has expired.
@@ -273,23 +273,23 @@ impl Event {
     #[must_use]
     pub fn log(&self) -> Option<Log> {
         match self {
-            Event::Happened(_)
+            Event::Note(_)
             | Event::Listed { .. }
             | Event::Applied { .. }
-            | Event::ClocksStand { .. } => None,
-            Event::Admitted { log, .. }
+            | Event::ClocksStopped { .. } => None,
+            Event::Created { log, .. }
             | Event::Owns { log, .. }
             | Event::Promised { log, .. }
             | Event::Sealed { log, .. }
-            | Event::Asked { log, .. }
+            | Event::AppendRequested { log, .. }
             | Event::Acknowledged { log, .. }
-            | Event::TrimAsked { log, .. }
+            | Event::TrimRequested { log, .. }
             | Event::Released { log, .. }
             | Event::Stopped { log, .. }
-            | Event::Rivals { log, .. }
+            | Event::ConcurrentOwners { log, .. }
             | Event::Halted { log, .. }
             | Event::Unserved { log, .. } => Some(*log),
-            Event::Read { found, .. } | Event::Whole { found, .. } => Some(found.log),
+            Event::Read { found, .. } | Event::WholeLog { found, .. } => Some(found.log),
         }
     }
 }
@@ -316,7 +316,7 @@ impl fmt::Display for BatchName {
     }
 }
 
-impl fmt::Display for Placed {
+impl fmt::Display for PlacedBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.batch {
             Some(batch) => write!(f, "{batch}")?,
@@ -326,7 +326,7 @@ impl fmt::Display for Placed {
     }
 }
 
-impl fmt::Display for Found {
+impl fmt::Display for ReadResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (start, end) = match &self.batches[..] {
             [] => return write!(f, "nothing of {}, committed {}", self.log, self.committed),
@@ -340,8 +340,8 @@ impl fmt::Display for Found {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Event::Happened(what) => f.write_str(what),
-            Event::Admitted { log, index, policy } => {
+            Event::Note(what) => f.write_str(what),
+            Event::Created { log, index, policy } => {
                 write!(f, "{log} is created at index {index}, {policy:?}")
             }
             Event::Listed { logs } => write!(f, "the metadata has {} partitions", logs.len()),
@@ -351,7 +351,7 @@ impl fmt::Display for Event {
             Event::Sealed { log, epoch, winner } => {
                 write!(f, "{log} is sealed for {epoch}; the highest log ends at {winner:?}")
             }
-            Event::Asked { log, of, batch } => {
+            Event::AppendRequested { log, of, batch } => {
                 write!(f, "{of} is asked to append {batch} to {log}")
             }
             Event::Acknowledged { log, by, placed, .. } => {
@@ -360,14 +360,16 @@ impl fmt::Display for Event {
             Event::Read { kind, found } => {
                 write!(f, "{} answers a {kind:?} read: {found}", found.by)
             }
-            Event::Whole { epoch, log_start, found } => {
+            Event::WholeLog { epoch, log_start, found } => {
                 write!(f, "the log of {} in {epoch}, from {log_start}: {found}", found.by)
             }
-            Event::TrimAsked { log, to } => write!(f, "a client asks to trim {log} to {to}"),
+            Event::TrimRequested { log, to } => write!(f, "a client asks to trim {log} to {to}"),
             Event::Released { log, by, epoch } => write!(f, "{by} releases {log} in {epoch}"),
             Event::Stopped { log, by } => write!(f, "{log} has stopped on {by}"),
-            Event::Rivals { log, owners } => write!(f, "{log} would be served by {owners:?}"),
-            Event::ClocksStand { node, until } => {
+            Event::ConcurrentOwners { log, owners } => {
+                write!(f, "{log} would be served by {owners:?}")
+            }
+            Event::ClocksStopped { node, until } => {
                 write!(f, "the leases of n{node} may overrun until {until:?}")
             }
             Event::Halted { log, by } => {

@@ -10,29 +10,29 @@ use super::grants;
 use super::node::Agent;
 
 /// How often an owner checks its learners' progress.
-const LOOK: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 impl Agent {
     /// Periodically updates the learners of every replicated partition granted to this node.
-    pub(super) async fn bring_up(self, engine: Engine) {
+    pub(super) async fn manage_learners(self, engine: Engine) {
         loop {
-            self.runtime.sleep(LOOK).await;
+            self.runtime.sleep(POLL_INTERVAL).await;
             let granted = self.granted.borrow().clone();
             for grant in granted.iter().filter(|grant| grant.descriptor.replica_set.len() > 1) {
-                self.name_learners(&engine, grant).await;
+                self.update_learners(&engine, grant).await;
             }
         }
     }
 
     /// Sets the learners even if there are none, because the change may have been withdrawn.
-    async fn name_learners(&self, engine: &Engine, grant: &GrantView) {
+    async fn update_learners(&self, engine: &Engine, grant: &GrantView) {
         let (id, epoch) = grants::id_and_epoch(grant);
-        let copies = engine.gate().set_learners(id, epoch, grants::newcomers(grant)).await;
-        let (Ok(copies), Some(_)) = (copies, &grant.joining) else { return };
-        let following = copies.iter().filter(|copy| copy.is_following);
-        let following = following.map(|copy| state::NodeId(copy.member.node.get())).collect();
-        self.cluster.travel().await;
-        if !self.node.is_cut.get() {
+        let replicas = engine.gate().set_learners(id, epoch, grants::learners(grant)).await;
+        let (Ok(replicas), Some(_)) = (replicas, &grant.joining) else { return };
+        let following = replicas.iter().filter(|replica| replica.is_following);
+        let following = following.map(|replica| state::NodeId(replica.member.node.get())).collect();
+        self.cluster.network_delay().await;
+        if !self.node.is_partitioned.get() {
             self.cluster.metadata().follow(grant, following);
         }
     }

@@ -213,7 +213,7 @@ impl Metadata {
 
     /// Passes a node's report on an epoch to the elector. An unregistered incarnation has no
     /// session, so its reports are dropped.
-    pub(super) fn told(&mut self, by: NodeRun, id: PartitionId, epoch: Epoch, news: News) {
+    pub(super) fn handle_report(&mut self, by: NodeRun, id: PartitionId, epoch: Epoch, news: News) {
         let known = self.view().node(NodeId(by.node));
         if known.is_none_or(|node| node.incarnation < u64::from(by.incarnation)) {
             return;

@@ -23,4 +23,4 @@ pub mod trace;
 mod world;
 
 pub use faults::FaultCounts;
-pub use run::{COPIED, Outcome, Reached, simulate};
+pub use run::{Coverage, Outcome, REPLICATED, simulate};

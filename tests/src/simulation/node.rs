@@ -19,7 +19,7 @@ use palisade_sidecar::state::{self, DirectoryCommand, GrantView, Refusal, Regist
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::directory::{DIRECTORY, Directory};
-use super::elector::Standing;
+use super::elector::Reports;
 use super::grants;
 use super::history::{Event, NodeRun};
 use super::metadata::{LEASE, Push};
@@ -60,9 +60,9 @@ pub(super) struct Node {
     incarnation: Cell<u32>,
     running: RefCell<Option<Running>>,
     /// This incarnation's latest report on each partition.
-    pub(super) standing: RefCell<Standing>,
+    pub(super) reports: RefCell<Reports>,
     /// Whether the node is partitioned from the metadata role.
-    pub(super) is_cut: Cell<bool>,
+    pub(super) is_partitioned: Cell<bool>,
     pub(super) is_paused: Cell<bool>,
     pub(super) has_stopped_clock: Cell<bool>,
     /// Whether a process is running, even if it is not ready.
@@ -93,8 +93,8 @@ impl Node {
             id: Cell::new(None),
             incarnation: Cell::new(0),
             running: RefCell::new(None),
-            standing: RefCell::default(),
-            is_cut: Cell::new(false),
+            reports: RefCell::default(),
+            is_partitioned: Cell::new(false),
             is_paused: Cell::new(false),
             has_stopped_clock: Cell::new(false),
             is_up: Cell::new(false),
@@ -158,7 +158,7 @@ impl Node {
             match Engine::open_on(environments, config).await {
                 Ok(engine) => agent.run(id, engine).await,
                 Err(error) => {
-                    cluster.happened(format!("{} fails to open: {error}", node.name));
+                    cluster.note_text(format!("{} fails to open: {error}", node.name));
                     node.is_up.set(false);
                 }
             }
@@ -170,7 +170,7 @@ impl Node {
     pub(super) fn ended(&self) -> Option<NodeRun> {
         self.is_up.set(false);
         self.is_paused.set(false);
-        self.standing.borrow_mut().clear();
+        self.reports.borrow_mut().clear();
         let running = self.running.take();
         running.map(|running| running.run)
     }
@@ -254,8 +254,8 @@ impl Agent {
     /// one, because a copy that reaches no witness cannot be detected.
     async fn check_old_copy(&self) {
         while self.node.directory().is_old_copy {
-            self.cluster.travel().await;
-            if self.node.is_cut.get() {
+            self.cluster.network_delay().await;
+            if self.node.is_partitioned.get() {
                 self.runtime.sleep(RETRY).await;
                 continue;
             }
@@ -266,7 +266,7 @@ impl Agent {
             );
             let storage = self.node.next_storage();
             self.node.directory.borrow_mut().renew(storage);
-            self.cluster.happened(format!(
+            self.cluster.note_text(format!(
                 "{} has a stale directory and takes storage {storage}",
                 self.node.name
             ));
@@ -279,8 +279,8 @@ impl Agent {
             self.runtime.sleep(GENERATION).await;
             self.node.directory.borrow_mut().advance();
             let (stamp, age) = (self.node.directory().history.stamp(), self.node.directory().age);
-            self.cluster.travel().await;
-            if !self.node.is_cut.get() && self.cluster.metadata().note_stamp(run, stamp) {
+            self.cluster.network_delay().await;
+            if !self.node.is_partitioned.get() && self.cluster.metadata().note_stamp(run, stamp) {
                 self.node.note_stamp(run.storage, age);
             }
         }
@@ -296,8 +296,8 @@ impl Agent {
 
     async fn register(&self) -> state::NodeId {
         loop {
-            self.cluster.travel().await;
-            if !self.node.is_cut.get() {
+            self.cluster.network_delay().await;
+            if !self.node.is_partitioned.get() {
                 let registered = self.cluster.metadata().register(&self.node.register_command());
                 if let Ok(id) = registered {
                     self.node.directory.borrow_mut().history.admit();
@@ -318,23 +318,23 @@ impl Agent {
         let (storage, incarnation) = (self.node.directory().storage, self.node.incarnation.get());
         let run = NodeRun { node: id.0, storage, incarnation };
         let (inbox, pushes) = unbounded_channel();
-        self.cluster.happened(format!("{} is up as {run}", self.node.name));
+        self.cluster.note_text(format!("{} is up as {run}", self.node.name));
         for set_aside in &engine.report().set_aside {
-            self.cluster.happened(format!("{run} has an offline partition: {set_aside:?}"));
+            self.cluster.note_text(format!("{run} has an offline partition: {set_aside:?}"));
         }
         for status in engine.partitions() {
             let Some(log) = self.cluster.log_of(&status.id) else { continue };
             self.cluster.note(Event::Promised { log, by: run, epoch: status.promised });
         }
-        self.meet_replicas(run, &engine).await;
+        self.connect_replicas(run, &engine).await;
         let running = Running { run, engine: engine.clone(), inbox };
         self.node.running.replace(Some(running));
         let renewals = self.clone();
         let renewed = engine.clone();
         self.runtime.spawn(Box::pin(async move { renewals.renew(run, &renewed).await }));
-        self.runtime.spawn(Box::pin(self.clone().succeed(run, engine.clone())));
+        self.runtime.spawn(Box::pin(self.clone().run_self_elections(run, engine.clone())));
         self.runtime.spawn(Box::pin(self.clone().advance(run)));
-        self.runtime.spawn(Box::pin(self.clone().bring_up(engine.clone())));
+        self.runtime.spawn(Box::pin(self.clone().manage_learners(engine.clone())));
         self.register().await;
         let (node, cluster) = (self.node.clone(), self.cluster.clone());
         let (runtime, granted) = (self.runtime.clone(), self.granted.clone());
@@ -342,17 +342,17 @@ impl Agent {
     }
 
     /// Listens for replica connections, sets the peers' addresses, and forwards gate events.
-    async fn meet_replicas(&self, run: NodeRun, engine: &Engine) {
+    async fn connect_replicas(&self, run: NodeRun, engine: &Engine) {
         let address = self.node.replica_address();
         if let Err(error) = engine.listen_for_replicas(address).await {
-            self.cluster.happened(format!("{run} cannot listen for replicas: {error}"));
+            self.cluster.note_text(format!("{run} cannot listen for replicas: {error}"));
         }
         engine.gate().set_peers(grants::peers_of(self.cluster.metadata().view()));
         let (node, cluster, events) =
             (self.node.clone(), self.cluster.clone(), engine.gate().events());
         self.runtime.spawn(Box::pin(async move {
             while let Some(event) = events.next().await {
-                cluster.heard(&node, run, &event);
+                cluster.handle_event(&node, run, &event);
             }
         }));
     }
@@ -370,8 +370,8 @@ impl Agent {
     async fn renew_once(&self, run: NodeRun, engine: &Engine) {
         // The lease counts from before the request is sent.
         let sent = engine.clock().now();
-        self.cluster.travel().await;
-        if self.node.is_cut.get() {
+        self.cluster.network_delay().await;
+        if self.node.is_partitioned.get() {
             return;
         }
         let incarnation = u64::from(run.incarnation);
@@ -384,7 +384,7 @@ impl Agent {
             }
             Err(NotRenewed::NotLeading | NotRenewed::Condemned) => return,
         };
-        self.cluster.travel().await;
+        self.cluster.network_delay().await;
         self.renewed.set(self.cluster.now());
         engine.gate().renew(Lease { sent, duration: LEASE, lineage, index });
     }
@@ -430,13 +430,13 @@ impl Applier {
                     false => held.get(&new.partition) != Some(&new.epoch),
                 })
                 .collect();
-            let taken_up = join_all(news.iter().map(|grant| self.take_up(&push, grant))).await;
+            let activated = join_all(news.iter().map(|grant| self.activate(&push, grant))).await;
             if is_late {
                 continue;
             }
             applied = push.point;
             held = push.grants.iter().map(grants::id_and_epoch).collect();
-            for (grant, _) in news.iter().zip(taken_up).filter(|(_, is_taken_up)| !is_taken_up) {
+            for (grant, _) in news.iter().zip(activated).filter(|(_, is_activated)| !is_activated) {
                 // The next push offers it again.
                 held.remove(&grant.partition);
             }
@@ -459,7 +459,7 @@ impl Applier {
     }
 
     /// Applies a grant. Returns false if the grant must be offered again.
-    async fn take_up(&self, push: &Push, grant: &palisade_engine::partition::Grant) -> bool {
+    async fn activate(&self, push: &Push, grant: &palisade_engine::partition::Grant) -> bool {
         let id = grant.partition;
         let log = self.cluster.log_of(&id).expect("granted partitions exist in the metadata");
         if self.engine.partition(&id).is_none() {
@@ -494,7 +494,7 @@ impl Applier {
                         _ => News::Failed,
                     };
                     self.cluster
-                        .happened(format!("{by} cannot own {log} in {}: {error}", grant.epoch));
+                        .note_text(format!("{by} cannot own {log} in {}: {error}", grant.epoch));
                     if !matches!(error, GrantError::Older { .. }) {
                         self.cluster.report(&self.node, by, id, grant.epoch, news);
                     }

@@ -13,7 +13,7 @@ use palisade_sidecar::state::{Policy, StorageId};
 
 use super::backups::Backups;
 use super::checkers::{self, Violation};
-use super::clients::{self, Manner, ProducerTask};
+use super::clients::{self, Deduplication, ProducerTask};
 use super::faults::{FaultCounts, Faults};
 use super::grants;
 use super::history::{Event, History, Log, ReadKind};
@@ -23,30 +23,30 @@ use super::world::{Cluster, KnownLog};
 const NODES: u8 = 3;
 
 /// The default number of partitions that are replicated on every node.
-pub const COPIED: u32 = 4;
+pub const REPLICATED: u32 = 4;
 
 /// The streams that get those partitions in turn.
-const COPIED_STREAMS: [(&str, Policy); 3] = [
+const REPLICATED_STREAMS: [(&str, Policy); 3] = [
     ("copied-electing", Policy::SelfElect),
     ("copied-closed", Policy::FailClosed),
     ("copied-settled", Policy::ServeSettled),
 ];
 
 /// The number of faults in a run.
-const STRIKES: std::ops::Range<u32> = 15..45;
+const FAULTS: std::ops::Range<u32> = 15..45;
 
 /// The time between two faults, in milliseconds.
-const BETWEEN_STRIKES_MS: std::ops::Range<u64> = 5..900;
+const FAULT_INTERVAL_MS: std::ops::Range<u64> = 5..900;
 
 /// After all faults end, clients must get their responses within this time.
-const SETTLING: Duration = Duration::from_secs(90);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How often the metadata checks leases. Every few ticks it also pushes to all nodes.
 const METADATA_TICK: Duration = Duration::from_millis(100);
 const PUSH_EVERY_TICKS: u32 = 8;
 
 /// How often the simulation checks for concurrent owners.
-const LOOK: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The result of one run.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +60,7 @@ pub struct Outcome {
     /// The injected faults.
     pub faults: FaultCounts,
     /// The rare paths that the run reached.
-    pub reached: Reached,
+    pub reached: Coverage,
     /// Each violation with its trace.
     pub failures: Vec<(String, Vec<String>)>,
     /// A hash that is equal for two runs of the same seed.
@@ -70,7 +70,7 @@ pub struct Outcome {
 /// How often runs reached the paths that faults only make likely. A count of zero means that the
 /// path was not tested.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Reached {
+pub struct Coverage {
     /// Epochs in which a self-elected successor served.
     pub self_elections: usize,
     /// Linearizable reads that replicated partitions answered.
@@ -79,15 +79,15 @@ pub struct Reached {
     pub replaced_copies: usize,
 }
 
-impl Reached {
+impl Coverage {
     /// Adds another run.
-    pub fn add(&mut self, other: Reached) {
+    pub fn add(&mut self, other: Coverage) {
         self.self_elections += other.self_elections;
         self.fresh_reads += other.fresh_reads;
         self.replaced_copies += other.replaced_copies;
     }
 
-    fn of(cluster: &Cluster, history: &History) -> Reached {
+    fn of(cluster: &Cluster, history: &History) -> Coverage {
         let (mut elected, mut fresh_reads) = (BTreeSet::new(), 0);
         for entry in history.entries() {
             match &entry.event {
@@ -95,7 +95,7 @@ impl Reached {
                     elected.insert((log, epoch));
                 }
                 Event::Read { kind: ReadKind::Fresh, found } => {
-                    fresh_reads += usize::from(cluster.is_copied(found.log));
+                    fresh_reads += usize::from(cluster.is_replicated(found.log));
                 }
                 _ => {}
             }
@@ -108,7 +108,7 @@ impl Reached {
             directories.any(|it| it.history.storage() == *storage && it.storage > 0)
         };
         let replaced_copies = members.filter(|(_, storage)| is_replaced(storage)).count();
-        Reached { self_elections: elected.len(), fresh_reads, replaced_copies }
+        Coverage { self_elections: elected.len(), fresh_reads, replaced_copies }
     }
 }
 
@@ -132,12 +132,12 @@ fn run(seed: u64, copied: u32) -> Outcome {
     let mut faults =
         Faults { runtime: &runtime, cluster: cluster.clone(), random, counts, backups };
     start(&runtime, &cluster, copied);
-    for _ in 0..faults.random.u32(STRIKES) {
-        runtime.run_for(Duration::from_millis(faults.random.u64(BETWEEN_STRIKES_MS)));
-        faults.strike();
+    for _ in 0..faults.random.u32(FAULTS) {
+        runtime.run_for(Duration::from_millis(faults.random.u64(FAULT_INTERVAL_MS)));
+        faults.inject();
     }
-    runtime.run_for(Duration::from_millis(faults.random.u64(BETWEEN_STRIKES_MS)));
-    faults.mend();
+    runtime.run_for(Duration::from_millis(faults.random.u64(FAULT_INTERVAL_MS)));
+    faults.heal_all();
     settle(&runtime, &cluster);
     let history = cluster.take_history();
     let violations = checkers::check(&history);
@@ -146,14 +146,14 @@ fn run(seed: u64, copied: u32) -> Outcome {
         virtual_time: runtime.now(),
         operations: cluster.operations.get(),
         faults: faults.counts,
-        reached: Reached::of(&cluster, &history),
+        reached: Coverage::of(&cluster, &history),
         failures: violations.iter().map(|violation| failure(&history, violation)).collect(),
         fingerprint: runtime.fingerprint() ^ history.fingerprint(),
     }
 }
 
 fn failure(history: &History, violation: &Violation) -> (String, Vec<String>) {
-    (violation.to_string(), trace::tell(history, violation))
+    (violation.to_string(), trace::trace_of(history, violation))
 }
 
 /// Starts the nodes, creates the streams, and spawns the clients.
@@ -173,17 +173,19 @@ fn start(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>, copied: u32) {
         }
         node.start(cluster);
         while node.running().is_none() {
-            runtime.run_for(LOOK);
+            runtime.run_for(POLL_INTERVAL);
         }
     }
-    for (turn, (name, policy)) in (0..copied).zip(COPIED_STREAMS) {
+    for (turn, (name, policy)) in (0..copied).zip(REPLICATED_STREAMS) {
         create(name, (copied - turn).div_ceil(3), policy, NODES);
     }
     let mut client = 0;
     for (_, known) in cluster.logs() {
-        for manner in [Manner::Sequence, Manner::Sequence, Manner::Expected] {
+        for deduplication in
+            [Deduplication::Sequence, Deduplication::Sequence, Deduplication::Expected]
+        {
             client += 1;
-            spawn_producer(cluster, known.log, client, manner);
+            spawn_producer(cluster, known.log, client, deduplication);
         }
         spawn_readers(cluster, known);
     }
@@ -196,7 +198,7 @@ fn spawn_metadata(cluster: &Rc<Cluster>) {
             ticking.outside.sleep(METADATA_TICK).await;
             let gone = ticking.metadata().tick();
             for run in &gone {
-                ticking.happened(format!("n{}#{} is declared gone", run.node, run.incarnation));
+                ticking.note_text(format!("n{}#{} is declared gone", run.node, run.incarnation));
             }
             if tick.is_multiple_of(PUSH_EVERY_TICKS) || !gone.is_empty() {
                 ticking.push_to_all();
@@ -207,15 +209,15 @@ fn spawn_metadata(cluster: &Rc<Cluster>) {
     let looking = cluster.clone();
     cluster.outside.spawn(Box::pin(async move {
         loop {
-            looking.outside.sleep(LOOK).await;
-            looking.note_rivals();
+            looking.outside.sleep(POLL_INTERVAL).await;
+            looking.note_concurrent_owners();
         }
     }));
 }
 
-fn spawn_producer(cluster: &Rc<Cluster>, log: Log, client: u32, manner: Manner) {
+fn spawn_producer(cluster: &Rc<Cluster>, log: Log, client: u32, deduplication: Deduplication) {
     let random = cluster.random().fork();
-    let task = ProducerTask { cluster: cluster.clone(), client, log, manner, random };
+    let task = ProducerTask { cluster: cluster.clone(), client, log, deduplication, random };
     cluster.outside.spawn(Box::pin(task.run()));
 }
 
@@ -229,17 +231,17 @@ fn spawn_readers(cluster: &Rc<Cluster>, known: KnownLog) {
 /// Waits until every client has its last response and every member has caught up, then reads every
 /// log once more.
 fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
-    let deadline = runtime.now() + SETTLING;
+    let deadline = runtime.now() + RECOVERY_TIMEOUT;
     let lacking = || {
         let logs = cluster.logs().into_iter();
-        logs.filter_map(|(_, known)| Some((known.log, cluster.lack_of(known.log)?)))
+        logs.filter_map(|(_, known)| Some((known.log, cluster.replication_gap(known.log)?)))
     };
     let is_settled = || cluster.waiting().is_empty() && lacking().next().is_none();
     while !is_settled() && runtime.now() < deadline {
         runtime.run_for(METADATA_TICK);
     }
     lacking().for_each(|(log, last)| cluster.note(Event::Unserved { log, last }));
-    for (_, KnownLog { log, is_copied, .. }) in cluster.logs() {
+    for (_, KnownLog { log, is_replicated, .. }) in cluster.logs() {
         // A serving owner's lease may have just expired. Retry until the new leader renews it.
         let read = pin!(async {
             while !read_owner(cluster, log).await {
@@ -247,12 +249,13 @@ fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
             }
             true
         });
-        let patience = cluster.outside.sleep(SETTLING);
-        let is_read = match runtime.block_on(select(read, patience)) {
+        let timeout = cluster.outside.sleep(RECOVERY_TIMEOUT);
+        let is_read = match runtime.block_on(select(read, timeout)) {
             Either::Left((is_read, _)) => is_read,
             Either::Right(_) => {
-                let copies = cluster.copies(log);
-                let ends = copies.iter().map(|copy| (copy.run, copy.partition.watermarks()));
+                let replicas = cluster.replicas(log);
+                let ends =
+                    replicas.iter().map(|replica| (replica.run, replica.partition.watermarks()));
                 let ends: Vec<_> = ends.collect();
                 cluster.refused(log, format!("reading the whole log timed out: {ends:?}"));
                 false
@@ -262,10 +265,10 @@ fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
             let last = cluster.last_refusal(log);
             cluster.note(Event::Unserved { log, last });
         }
-        if is_copied {
-            let patience = cluster.outside.sleep(SETTLING);
+        if is_replicated {
+            let timeout = cluster.outside.sleep(RECOVERY_TIMEOUT);
             // Ignore a replica that does not respond. Availability was checked above.
-            let _ = runtime.block_on(select(pin!(cluster.note_copies(log)), patience));
+            let _ = runtime.block_on(select(pin!(cluster.note_replicas(log)), timeout));
         }
     }
     let view = cluster.metadata().view().clone();
@@ -276,11 +279,13 @@ fn settle(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>) {
 
 async fn read_owner(cluster: &Cluster, log: Log) -> bool {
     // A deposed owner may not know that it was deposed, so take the highest epoch.
-    let owners =
-        cluster.copies(log).into_iter().filter_map(|copy| Some((copy.partition.epoch()?, copy)));
+    let owners = cluster
+        .replicas(log)
+        .into_iter()
+        .filter_map(|replica| Some((replica.partition.epoch()?, replica)));
     match owners.max_by_key(|(epoch, _)| *epoch) {
-        Some((epoch, copy)) if cluster.is_ready(log, epoch) => {
-            cluster.note_whole(log, &copy, epoch).await
+        Some((epoch, replica)) if cluster.is_ready(log, epoch) => {
+            cluster.note_whole(log, &replica, epoch).await
         }
         _ => false,
     }

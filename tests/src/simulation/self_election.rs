@@ -17,44 +17,44 @@ use super::node::Agent;
 const LOST_AFTER: Duration = Duration::from_secs(1);
 
 /// The time between two checks, in milliseconds.
-const BETWEEN_LOOKS_MS: Range<u64> = 50..700;
+const CHECK_INTERVAL_MS: Range<u64> = 50..700;
 
 /// One in this many checks mistakes a serving owner for gone.
 const MISTAKEN_ONE_OF: u32 = 12;
 
 impl Agent {
     /// Periodically looks for ownerless partitions and self-elects for them.
-    pub(super) async fn succeed(self, run: NodeRun, engine: Engine) {
+    pub(super) async fn run_self_elections(self, run: NodeRun, engine: Engine) {
         loop {
-            let pause = Duration::from_millis(self.cluster.random().u64(BETWEEN_LOOKS_MS));
+            let pause = Duration::from_millis(self.cluster.random().u64(CHECK_INTERVAL_MS));
             self.runtime.sleep(pause).await;
             if self.cluster.now() < self.renewed.get() + LOST_AFTER {
                 continue;
             }
             let mut vacant = engine.partitions();
-            vacant.retain(|copy| self.is_vacant(run, copy));
-            join_all(vacant.iter().map(|copy| self.stand(run, &engine, copy))).await;
+            vacant.retain(|replica| self.is_vacant(run, replica));
+            join_all(vacant.iter().map(|replica| self.self_elect(run, &engine, replica))).await;
         }
     }
 
-    fn is_vacant(&self, run: NodeRun, copy: &PartitionStatus) -> bool {
-        let is_successor = copy.successors.iter().any(|node| node.get() == run.node);
-        if !is_successor || copy.owned.is_some() || copy.stopped.is_some() {
+    fn is_vacant(&self, run: NodeRun, replica: &PartitionStatus) -> bool {
+        let is_successor = replica.successors.iter().any(|node| node.get() == run.node);
+        if !is_successor || replica.owned.is_some() || replica.stopped.is_some() {
             return false;
         }
         let awake = self.cluster.nodes.iter().filter(|node| !node.is_paused.get());
         let mut owned =
-            awake.filter_map(|node| node.running()?.engine.partition(&copy.id)?.epoch());
-        !owned.any(|epoch| epoch >= copy.promised)
+            awake.filter_map(|node| node.running()?.engine.partition(&replica.id)?.epoch());
+        !owned.any(|epoch| epoch >= replica.promised)
             || self.cluster.random().u32(..MISTAKEN_ONE_OF) == 0
     }
 
-    async fn stand(&self, run: NodeRun, engine: &Engine, copy: &PartitionStatus) {
+    async fn self_elect(&self, run: NodeRun, engine: &Engine, replica: &PartitionStatus) {
         let log = self
             .cluster
-            .log_of(&copy.id)
+            .log_of(&replica.id)
             .expect("a partition with successors exists in the metadata");
-        self.cluster.happened(match engine.gate().self_elect(copy.id).await {
+        self.cluster.note_text(match engine.gate().self_elect(replica.id).await {
             Ok(taken) => format!("{run} elects itself for {log} in {}", taken.epoch),
             Err(error) => format!("{run} fails to self-elect for {log}: {error}"),
         });

@@ -2,14 +2,14 @@
 //! appears.
 
 use super::checkers::Violation;
-use super::history::{Entry, Event, History, Log, Placed};
+use super::history::{Entry, Event, History, Log, PlacedBatch};
 
 /// The maximum number of lines in a trace. The middle of a longer trace is omitted.
 const LINES_MAX: usize = 40;
 
 /// Lists the events that led to a violation, one per line.
 #[must_use]
-pub fn tell(history: &History, violation: &Violation) -> Vec<String> {
+pub fn trace_of(history: &History, violation: &Violation) -> Vec<String> {
     let entries = &history.entries()[..=violation.entry];
     let (log, offset) = match violation.place {
         Some((log, offset)) => (Some(log), offset),
@@ -21,17 +21,20 @@ pub fn tell(history: &History, violation: &Violation) -> Vec<String> {
         |entry: &Entry| matches!(entry.event, Event::Owns { log: owned, .. } if Some(owned) == log);
     let first = first.unwrap_or(0);
     let start = entries[..=first].iter().rposition(owned).unwrap_or(first);
-    let told = entries[start..].iter().filter(|entry| is_told(&entry.event, log, offset));
-    let lines: Vec<String> =
-        told.map(|entry| format!("{:>11.6}s {}", entry.at.as_secs_f64(), entry.event)).collect();
+    let relevant = entries[start..].iter().filter(|entry| is_relevant(&entry.event, log, offset));
+    let lines: Vec<String> = relevant
+        .map(|entry| format!("{:>11.6}s {}", entry.at.as_secs_f64(), entry.event))
+        .collect();
     shorten(lines)
 }
 
-fn is_told(event: &Event, log: Option<Log>, offset: Option<u64>) -> bool {
+fn is_relevant(event: &Event, log: Option<Log>, offset: Option<u64>) -> bool {
     match event {
-        Event::Happened(_) | Event::ClocksStand { .. } => true,
-        Event::Applied { .. } | Event::Asked { .. } | Event::Listed { .. } => log.is_none(),
-        Event::Acknowledged { .. } | Event::Read { .. } | Event::Whole { .. } => {
+        Event::Note(_) | Event::ClocksStopped { .. } => true,
+        Event::Applied { .. } | Event::AppendRequested { .. } | Event::Listed { .. } => {
+            log.is_none()
+        }
+        Event::Acknowledged { .. } | Event::Read { .. } | Event::WholeLog { .. } => {
             offset.is_some() && touches(event, log, offset)
         }
         _ => event.log() == log,
@@ -44,10 +47,10 @@ fn touches(event: &Event, log: Option<Log>, offset: Option<u64>) -> bool {
         return false;
     }
     let Some(offset) = offset else { return true };
-    let covers = |placed: &Placed| (placed.start..placed.end).contains(&offset);
+    let covers = |placed: &PlacedBatch| (placed.start..placed.end).contains(&offset);
     match event {
         Event::Acknowledged { placed, .. } => covers(placed),
-        Event::Read { found, .. } | Event::Whole { found, .. } => {
+        Event::Read { found, .. } | Event::WholeLog { found, .. } => {
             found.batches.iter().any(covers) || found.committed <= offset
         }
         _ => false,
@@ -55,9 +58,9 @@ fn touches(event: &Event, log: Option<Log>, offset: Option<u64>) -> bool {
 }
 
 fn shorten(mut lines: Vec<String>) -> Vec<String> {
-    if let Some(left_out) = lines.len().checked_sub(LINES_MAX).filter(|left_out| *left_out > 0) {
+    if let Some(disabled) = lines.len().checked_sub(LINES_MAX).filter(|disabled| *disabled > 0) {
         let middle = LINES_MAX / 2;
-        lines.splice(middle..middle + left_out, [format!("... {left_out} more ...")]);
+        lines.splice(middle..middle + disabled, [format!("... {disabled} more ...")]);
     }
     lines
 }

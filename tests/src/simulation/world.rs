@@ -19,13 +19,13 @@ use palisade_sidecar::state::{self, Command, CreateStream, Done, StreamKind, Str
 
 use super::content;
 use super::grants;
-use super::history::{Event, Found, History, Log, NodeRun, ReadKind};
+use super::history::{Event, History, Log, NodeRun, ReadKind, ReadResult};
 use super::metadata::{Metadata, Push};
 use super::node::Node;
 
 /// Message latency in microseconds. One in `SLOW_ONE_OF` messages takes the longer time.
-const TRAVEL_US: std::ops::Range<u64> = 50..2_000;
-const SLOW_TRAVEL_US: std::ops::Range<u64> = 2_000..1_500_000;
+const DELAY_US: std::ops::Range<u64> = 50..2_000;
+const SLOW_DELAY_US: std::ops::Range<u64> = 2_000..1_500_000;
 const SLOW_ONE_OF: u32 = 25;
 
 /// One in this many pushes is duplicated.
@@ -40,12 +40,12 @@ pub(super) struct KnownLog {
     pub(super) log: Log,
     pub(super) policy: Policy,
     /// Whether it has several replicas.
-    pub(super) is_copied: bool,
+    pub(super) is_replicated: bool,
 }
 
 /// A replica that is open on a node.
 #[derive(Clone, Debug)]
-pub(super) struct OpenCopy {
+pub(super) struct OpenReplica {
     pub(super) run: NodeRun,
     pub(super) partition: Partition,
 }
@@ -72,7 +72,7 @@ pub(super) struct Cluster {
     /// The last error response, by partition.
     refusals: RefCell<BTreeMap<Log, String>>,
     /// Set when all faults have ended. Clients then finish their work and exit.
-    pub(super) is_mended: Cell<bool>,
+    pub(super) is_healed: Cell<bool>,
 }
 
 impl Cluster {
@@ -92,7 +92,7 @@ impl Cluster {
             operations: Cell::new(0),
             producers: RefCell::default(),
             refusals: RefCell::default(),
-            is_mended: Cell::new(false),
+            is_healed: Cell::new(false),
         })
     }
 
@@ -117,8 +117,8 @@ impl Cluster {
         self.history.borrow_mut().note(self.now(), event);
     }
 
-    pub(super) fn happened(&self, what: String) {
-        self.note(Event::Happened(what));
+    pub(super) fn note_text(&self, what: String) {
+        self.note(Event::Note(what));
     }
 
     pub(super) fn take_history(&self) -> History {
@@ -154,15 +154,15 @@ impl Cluster {
     }
 
     /// Sleeps for the latency of one message.
-    pub(super) async fn travel(&self) {
-        let delay = self.draw_travel();
+    pub(super) async fn network_delay(&self) {
+        let delay = self.draw_delay();
         self.outside.sleep(delay).await;
     }
 
-    fn draw_travel(&self) -> Duration {
+    fn draw_delay(&self) -> Duration {
         let mut random = self.random();
-        let is_slow = random.u32(..SLOW_ONE_OF) == 0 && !self.is_mended.get();
-        Duration::from_micros(random.u64(if is_slow { SLOW_TRAVEL_US } else { TRAVEL_US }))
+        let is_slow = random.u32(..SLOW_ONE_OF) == 0 && !self.is_healed.get();
+        Duration::from_micros(random.u64(if is_slow { SLOW_DELAY_US } else { DELAY_US }))
     }
 
     /// Commits a new stream and pushes it to all nodes.
@@ -190,9 +190,9 @@ impl Cluster {
             let number =
                 u32::try_from(self.logs.borrow().len()).expect("the partition count fits in a u32");
             let policy = grants::policy_of(policy);
-            let known = KnownLog { log: Log(number), policy, is_copied: replicas > 1 };
+            let known = KnownLog { log: Log(number), policy, is_replicated: replicas > 1 };
             self.logs.borrow_mut().insert(id, known);
-            self.note(Event::Admitted { log: known.log, index, policy });
+            self.note(Event::Created { log: known.log, index, policy });
         }
         self.push_to_all();
         true
@@ -204,7 +204,7 @@ impl Cluster {
     }
 
     /// Describes why a partition is not fully replicated and caught up. Returns `None` if it is.
-    pub(super) fn lack_of(&self, log: Log) -> Option<String> {
+    pub(super) fn replication_gap(&self, log: Log) -> Option<String> {
         let metadata = self.metadata();
         let partition = metadata.view().partition(grants::listed(self.id_of(log)))?;
         let (epoch, open, joining) = (partition.epoch, partition.open_sets(), &partition.joining);
@@ -213,9 +213,9 @@ impl Cluster {
                 "in {epoch} the replica set is still changing: {open:?}, target {joining:?}"
             ));
         }
-        let copies = self.copies(log);
-        let end_of = |copy: &OpenCopy| copy.partition.watermarks().committed;
-        let end = copies.iter().map(end_of).max();
+        let replicas = self.replicas(log);
+        let end_of = |replica: &OpenReplica| replica.partition.watermarks().committed;
+        let end = replicas.iter().map(end_of).max();
         partition.descriptor.replica_set.iter().find_map(|(node, storage)| {
             if !self.is_intact(*storage) {
                 return Some(format!(
@@ -223,7 +223,7 @@ impl Cluster {
                     node.0
                 ));
             }
-            let own = copies.iter().find(|copy| copy.run.node == node.0).map(end_of);
+            let own = replicas.iter().find(|replica| replica.run.node == node.0).map(end_of);
             (own < end).then(|| format!("in {epoch} n{} is at {own:?}, not at {end:?}", node.0))
         })
     }
@@ -231,7 +231,7 @@ impl Cluster {
     /// Whether the owner of an epoch serves. The owner of a replicated partition may still be
     /// waiting for its followers.
     pub(super) fn is_ready(&self, log: Log, epoch: Epoch) -> bool {
-        !self.is_copied(log) || self.ready.borrow().get(&log) == Some(&epoch)
+        !self.is_replicated(log) || self.ready.borrow().get(&log) == Some(&epoch)
     }
 
     pub(super) fn note_ready(&self, log: Log, epoch: Epoch) {
@@ -240,8 +240,8 @@ impl Cluster {
         *last = epoch.max(*last);
     }
 
-    pub(super) fn is_copied(&self, log: Log) -> bool {
-        self.logs.borrow().values().any(|known| known.log == log && known.is_copied)
+    pub(super) fn is_replicated(&self, log: Log) -> bool {
+        self.logs.borrow().values().any(|known| known.log == log && known.is_replicated)
     }
 
     pub(super) fn log_of(&self, id: &PartitionId) -> Option<Log> {
@@ -258,24 +258,24 @@ impl Cluster {
     }
 
     /// The open replicas of a partition.
-    pub(super) fn copies(&self, log: Log) -> Vec<OpenCopy> {
+    pub(super) fn replicas(&self, log: Log) -> Vec<OpenReplica> {
         let id = self.id_of(log);
         let running = self.nodes.iter().filter_map(|node| node.running());
         running
             .filter_map(|node| {
-                Some(OpenCopy { run: node.run, partition: node.engine.partition(&id)? })
+                Some(OpenReplica { run: node.run, partition: node.engine.partition(&id)? })
             })
             .collect()
     }
 
     /// Picks the replica that a client tries next: usually an owner, sometimes any replica.
-    pub(super) fn choose_copy(&self, log: Log) -> Option<OpenCopy> {
-        let mut copies = self.copies(log);
+    pub(super) fn choose_replica(&self, log: Log) -> Option<OpenReplica> {
+        let mut replicas = self.replicas(log);
         if self.random().u8(..10) > 0 {
-            copies.retain(|copy| copy.partition.epoch().is_some());
+            replicas.retain(|replica| replica.partition.epoch().is_some());
         }
-        let chosen = self.random().usize(..copies.len().max(1));
-        (chosen < copies.len()).then(|| copies.swap_remove(chosen))
+        let chosen = self.random().usize(..replicas.len().max(1));
+        (chosen < replicas.len()).then(|| replicas.swap_remove(chosen))
     }
 
     /// Sends a node its current grants, sometimes twice and sometimes late.
@@ -309,11 +309,11 @@ impl Cluster {
     }
 
     fn send(&self, node: &Rc<Node>, push: Push) {
-        let delay = self.draw_travel();
+        let delay = self.draw_delay();
         let (node, outside) = (node.clone(), self.outside.clone());
         self.outside.spawn(Box::pin(async move {
             outside.sleep(delay).await;
-            if !node.is_cut.get() && node.id() == Some(push.to) {
+            if !node.is_partitioned.get() && node.id() == Some(push.to) {
                 node.push(push);
             }
         }));
@@ -323,49 +323,49 @@ impl Cluster {
     pub(super) fn read_owners_log(self: &Rc<Self>, run: NodeRun, log: Log, epoch: Epoch) {
         let cluster = self.clone();
         self.outside.spawn(Box::pin(async move {
-            let copy = cluster.copies(log).into_iter().find(|copy| copy.run == run);
-            if let Some(copy) = copy {
-                cluster.note_whole(log, &copy, epoch).await;
+            let replica = cluster.replicas(log).into_iter().find(|replica| replica.run == run);
+            if let Some(replica) = replica {
+                cluster.note_whole(log, &replica, epoch).await;
             }
         }));
     }
 
     /// Records the whole log of an owner. Returns whether it was still the owner afterwards.
-    pub(super) async fn note_whole(&self, log: Log, copy: &OpenCopy, epoch: Epoch) -> bool {
+    pub(super) async fn note_whole(&self, log: Log, replica: &OpenReplica, epoch: Epoch) -> bool {
         let began = self.now();
-        let (log_start, committed, batches) = match read_whole(&copy.partition).await {
+        let (log_start, committed, batches) = match read_whole(&replica.partition).await {
             Ok(whole) => whole,
             Err(error) => {
                 self.refused(log, format!("the log cannot be read: {error}"));
                 return false;
             }
         };
-        if copy.partition.epoch() != Some(epoch) {
+        if replica.partition.epoch() != Some(epoch) {
             return false;
         }
-        let found = Found { log, by: copy.run, began, committed, batches };
-        self.note(Event::Whole { epoch, log_start, found });
+        let found = ReadResult { log, by: replica.run, began, committed, batches };
+        self.note(Event::WholeLog { epoch, log_start, found });
         true
     }
 
     /// Records the committed log of every replica of a partition.
-    pub(super) async fn note_copies(&self, log: Log) {
-        for copy in self.copies(log) {
+    pub(super) async fn note_replicas(&self, log: Log) {
+        for replica in self.replicas(log) {
             let began = self.now();
-            if let Ok((_, committed, batches)) = read_whole(&copy.partition).await {
-                let found = Found { log, by: copy.run, began, committed, batches };
+            if let Ok((_, committed, batches)) = read_whole(&replica.partition).await {
+                let found = ReadResult { log, by: replica.run, began, committed, batches };
                 self.note(Event::Read { kind: ReadKind::Committed, found });
             }
         }
     }
 
     /// Records the partitions that several nodes would serve right now.
-    pub(super) fn note_rivals(&self) {
+    pub(super) fn note_concurrent_owners(&self) {
         let fail_closed = self.logs();
         for (_, known) in fail_closed.iter().filter(|(_, l)| l.policy == Policy::FailClosed) {
             let owners = self.authorities(known.log);
             if owners.len() > 1 {
-                self.note(Event::Rivals { log: known.log, owners });
+                self.note(Event::ConcurrentOwners { log: known.log, owners });
             }
         }
     }
@@ -383,7 +383,7 @@ impl Cluster {
 /// Reads from the log start to the committed offset. Restarts if the log is trimmed meanwhile.
 pub(super) async fn read_whole(
     partition: &Partition,
-) -> Result<(u64, u64, Vec<super::history::Placed>), ReadError> {
+) -> Result<(u64, u64, Vec<super::history::PlacedBatch>), ReadError> {
     let committed = partition.watermarks().committed;
     let mut log_start = partition.watermarks().log_start;
     let mut from = log_start;

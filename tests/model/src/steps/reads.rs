@@ -10,7 +10,7 @@ pub(super) fn steps(next: &mut Successors) {
     match next.from.read {
         None if next.from.used.reads < next.scope.limits.reads => begin(next),
         None => {}
-        Some(read) => go_on(next, read),
+        Some(read) => continue_read(next, read),
     }
 }
 
@@ -27,7 +27,7 @@ fn begin(next: &mut Successors) {
     }
 }
 
-fn go_on(next: &mut Successors, read: Read) {
+fn continue_read(next: &mut Successors, read: Read) {
     let from = next.from;
     let ownership = from.ownerships.iter().find(|ownership| ownership.epoch == read.epoch);
     let ownership = ownership.expect("a read begins in an epoch that has an owner");

@@ -16,7 +16,7 @@ use palisade_engine::replica::seal::{self, Answer};
 
 use super::Rule;
 use crate::simulation::history::{
-    BatchName, Event, Found, History, Log, NodeRun, Placed, Point, ReadKind,
+    BatchName, Event, History, Log, NodeRun, PlacedBatch, Point, ReadKind, ReadResult,
 };
 
 const LOG: Log = Log(0);
@@ -89,9 +89,9 @@ struct Candidate {
 
 /// The state of the abstract partition.
 #[derive(Debug)]
-pub(super) struct Paper {
-    left_out: Option<Rule>,
-    copies: BTreeMap<u32, Replica>,
+pub(super) struct AbstractProtocol {
+    disabled: Option<Rule>,
+    replicas: BTreeMap<u32, Replica>,
     descriptors: BTreeMap<u32, Descriptor>,
     /// The sets that no marker has settled yet, followed by the current set.
     unsettled: Vec<Set>,
@@ -102,15 +102,15 @@ pub(super) struct Paper {
     history: History,
 }
 
-impl Paper {
+impl AbstractProtocol {
     /// Node 1 owns epoch 1.0.1, and all of `set` have its marker. The other nodes up to 4 are
     /// empty.
-    pub(super) fn new(left_out: Option<Rule>, set: &Set) -> Paper {
+    pub(super) fn new(disabled: Option<Rule>, set: &Set) -> AbstractProtocol {
         let first = epoch(1, 0, 1);
         let marker = Entry { epoch: first, batch: None };
-        let mut paper = Paper {
-            left_out,
-            copies: (1..=4).map(|node| (node, Replica::default())).collect(),
+        let mut protocol = AbstractProtocol {
+            disabled,
+            replicas: (1..=4).map(|node| (node, Replica::default())).collect(),
             descriptors: BTreeMap::new(),
             unsettled: vec![set.clone()],
             candidates: BTreeMap::new(),
@@ -120,8 +120,8 @@ impl Paper {
             history: History::default(),
         };
         for (node, _) in &set.members {
-            let copy = paper.copy(*node);
-            *copy = Replica {
+            let replica = protocol.replica(*node);
+            *replica = Replica {
                 entries: vec![marker],
                 durable: 1,
                 promise: first,
@@ -130,15 +130,20 @@ impl Paper {
             };
         }
         let descriptor = Descriptor { set: set.clone(), seal_sets: Vec::new(), named: Some(first) };
-        paper.descriptors.insert(1, descriptor);
+        protocol.descriptors.insert(1, descriptor);
         let reported = set.members.iter().map(|member| (*member, 1)).collect();
         let (entries, set) = (vec![marker], set.clone());
         let owner =
             Ownership { epoch: first, owner: 1, set, base: 0, entries, reported, committed: 1 };
-        paper.owners.insert(first, owner);
-        paper.note(Event::Admitted { log: LOG, index: 1, policy: Policy::SelfElect });
-        paper.note(Event::Owns { log: LOG, by: paper.run_of(1), epoch: first, point: (0, 1) });
-        paper
+        protocol.owners.insert(first, owner);
+        protocol.note(Event::Created { log: LOG, index: 1, policy: Policy::SelfElect });
+        protocol.note(Event::Owns {
+            log: LOG,
+            by: protocol.run_of(1),
+            epoch: first,
+            point: (0, 1),
+        });
+        protocol
     }
 
     pub(super) fn into_history(self) -> History {
@@ -153,24 +158,24 @@ impl Paper {
     /// The owner of an epoch appends a record in memory.
     pub(super) fn append(&mut self, epoch: Epoch) {
         let owner = self.owners.get_mut(&epoch).expect("the epoch was activated");
-        let copy = self.copies.get_mut(&owner.owner).expect("the node exists");
-        if copy.promise == epoch {
+        let replica = self.replicas.get_mut(&owner.owner).expect("the node exists");
+        if replica.promise == epoch {
             let batch = Some(BatchName { client: 1, number: self.appended });
             self.appended += 1;
             owner.entries.push(Entry { epoch, batch });
-            copy.entries.clone_from(&owner.entries);
+            replica.entries.clone_from(&owner.entries);
         }
     }
 
     /// The owner's own write becomes durable. It counts only while the owner's promise equals the
     /// epoch (PROTOCOL 6).
     pub(super) fn sync(&mut self, epoch: Epoch) {
-        let counts_late = self.is_out(Rule::LateOwnWrites);
+        let counts_late = self.is_disabled(Rule::LateOwnWrites);
         let owner = self.owners.get_mut(&epoch).expect("the epoch was activated");
-        let copy = self.copies.get_mut(&owner.owner).expect("the node exists");
-        copy.durable = copy.entries.len();
-        if copy.promise == epoch || counts_late {
-            owner.reported.insert((owner.owner, copy.storage), copy.durable);
+        let replica = self.replicas.get_mut(&owner.owner).expect("the node exists");
+        replica.durable = replica.entries.len();
+        if replica.promise == epoch || counts_late {
+            owner.reported.insert((owner.owner, replica.storage), replica.durable);
         }
     }
 
@@ -178,14 +183,14 @@ impl Paper {
     pub(super) fn send_up_to(&mut self, epoch: Epoch, to: u32, entries: usize) {
         let owner = self.owners.get(&epoch).expect("the epoch was activated");
         let sent: Vec<Entry> = owner.entries.iter().copied().take(entries).collect();
-        if let PromiseVerdict::Refuse { .. } = judge_promise(self.copies[&to].promise, epoch) {
+        if let PromiseVerdict::Refuse { .. } = judge_promise(self.replicas[&to].promise, epoch) {
             return;
         }
-        self.bring_to(to, &sent, !self.is_out(Rule::CutAtDifference));
-        let copy = self.copies.get_mut(&to).expect("the node exists");
-        copy.promise = epoch;
-        copy.term = copy.term.max(epoch.term());
-        let (member, durable) = ((to, copy.storage), copy.durable.min(sent.len()));
+        self.bring_to(to, &sent, !self.is_disabled(Rule::CutAtDifference));
+        let replica = self.replicas.get_mut(&to).expect("the node exists");
+        replica.promise = epoch;
+        replica.term = replica.term.max(epoch.term());
+        let (member, durable) = ((to, replica.storage), replica.durable.min(sent.len()));
         let owner = self.owners.get_mut(&epoch).expect("the epoch was activated");
         let reported = owner.reported.entry(member).or_default();
         *reported = (*reported).max(durable);
@@ -198,7 +203,7 @@ impl Paper {
     /// The owner acknowledges the entries that `w` members have, provided that they include its
     /// marker.
     pub(super) fn acknowledge(&mut self, epoch: Epoch) {
-        let learners_count = self.is_out(Rule::LearnersDoNotCount);
+        let learners_count = self.is_disabled(Rule::LearnersDoNotCount);
         let owner = self.owners.get(&epoch).expect("the epoch was activated").clone();
         let counts = |member: &Member| owner.set.members.contains(member) || learners_count;
         let mut ends: Vec<usize> = owner
@@ -209,7 +214,7 @@ impl Paper {
             .collect();
         ends.sort_unstable_by(|one, other| other.cmp(one));
         let Some(&committed) = ends.get(owner.set.ack_quorum - 1) else { return };
-        let is_ready = committed > owner.base || self.is_out(Rule::MarkerFirst);
+        let is_ready = committed > owner.base || self.is_disabled(Rule::MarkerFirst);
         if committed <= owner.committed || !is_ready {
             return;
         }
@@ -219,29 +224,29 @@ impl Paper {
             self.note(Event::Acknowledged { log: LOG, by, placed, expected: None });
         }
         self.owners.get_mut(&epoch).expect("the epoch was activated").committed = committed;
-        let copy = self.copy(owner.owner);
-        if copy.promise == epoch {
-            copy.committed = copy.committed.max(committed);
+        let replica = self.replica(owner.owner);
+        if replica.promise == epoch {
+            replica.committed = replica.committed.max(committed);
         }
     }
 
     /// A follower learns the owner's committed offset, and commits as far as its log is matched in
     /// this epoch.
     pub(super) fn tell_committed(&mut self, epoch: Epoch, to: u32) {
-        let is_unmatched_fine = self.is_out(Rule::CommittedIsMatched);
+        let is_unmatched_fine = self.is_disabled(Rule::CommittedIsMatched);
         let owner = &self.owners[&epoch];
-        let copy = self.copies.get_mut(&to).expect("the node exists");
-        let matched = owner.reported.get(&(to, copy.storage)).copied().unwrap_or(0);
-        let limit = if is_unmatched_fine { copy.entries.len() } else { matched };
-        if copy.promise == epoch {
-            copy.committed = copy.committed.max(owner.committed.min(limit));
+        let replica = self.replicas.get_mut(&to).expect("the node exists");
+        let matched = owner.reported.get(&(to, replica.storage)).copied().unwrap_or(0);
+        let limit = if is_unmatched_fine { replica.entries.len() } else { matched };
+        if replica.promise == epoch {
+            replica.committed = replica.committed.max(owner.committed.min(limit));
         }
     }
 
     /// A client reads a replica's committed log.
     pub(super) fn read(&mut self, node: u32) {
-        let copy = &self.copies[&node];
-        let batches = place(&copy.entries[..copy.committed]);
+        let replica = &self.replicas[&node];
+        let batches = place(&replica.entries[..replica.committed]);
         let found = self.found(node, batches);
         self.note(Event::Read { kind: ReadKind::Committed, found });
     }
@@ -251,16 +256,19 @@ impl Paper {
     pub(super) fn read_fresh(&mut self, epoch: Epoch, asked: &[u32]) {
         let owner = self.owners[&epoch].clone();
         let is_held = |node: &&u32| {
-            let copy = &self.copies[*node];
-            copy.promise == epoch && owner.set.members.contains(&(**node, copy.storage))
+            let replica = &self.replicas[*node];
+            replica.promise == epoch && owner.set.members.contains(&(**node, replica.storage))
         };
         let held = asked.iter().filter(is_held).count();
         let seal_quorum = owner.set.members.len() - owner.set.ack_quorum + 1;
-        let needed =
-            if self.is_out(Rule::FreshByAckQuorum) { seal_quorum } else { owner.set.ack_quorum };
-        let is_ready = owner.committed > owner.base || self.is_out(Rule::FreshWhenReady);
+        let needed = if self.is_disabled(Rule::FreshByAckQuorum) {
+            seal_quorum
+        } else {
+            owner.set.ack_quorum
+        };
+        let is_ready = owner.committed > owner.base || self.is_disabled(Rule::FreshWhenReady);
         if held >= needed && is_ready {
-            let committed = owner.committed.max(self.copies[&owner.owner].committed);
+            let committed = owner.committed.max(self.replicas[&owner.owner].committed);
             let found = self.found(owner.owner, place(&owner.entries[..committed]));
             self.note(Event::Read { kind: ReadKind::Fresh, found });
         }
@@ -270,11 +278,11 @@ impl Paper {
     pub(super) fn new_term(&mut self, change: Option<Set>) -> u32 {
         let term = self.descriptors.keys().next_back().expect("the first term exists") + 1;
         let current = self.unsettled.last().expect("there is a current set").clone();
-        let is_settled = self.unsettled.len() == 1 || self.is_out(Rule::OneChangeAtATime);
+        let is_settled = self.unsettled.len() == 1 || self.is_disabled(Rule::OneChangeAtATime);
         let (set, seal_sets) = match change.filter(|_| is_settled) {
-            Some(set) if self.is_out(Rule::OldSetSealed) => (set.clone(), vec![set]),
+            Some(set) if self.is_disabled(Rule::OldSetSealed) => (set.clone(), vec![set]),
             Some(set) => (set, vec![current.clone()]),
-            None if self.is_out(Rule::NewSetSealed) => {
+            None if self.is_disabled(Rule::NewSetSealed) => {
                 (current.clone(), vec![self.unsettled[0].clone()])
             }
             None => (current.clone(), self.unsettled.clone()),
@@ -282,7 +290,7 @@ impl Paper {
         if set != current {
             self.unsettled.push(set.clone());
         }
-        self.stand(term, set, seal_sets);
+        self.start_election(term, set, seal_sets);
         term
     }
 
@@ -291,11 +299,11 @@ impl Paper {
         let term = self.descriptors.keys().next_back().expect("the first term exists") + 1;
         self.unsettled.reverse();
         let set = self.unsettled.last().expect("there is an old set").clone();
-        self.stand(term, set, self.unsettled.clone());
+        self.start_election(term, set, self.unsettled.clone());
         term
     }
 
-    fn stand(&mut self, term: u32, set: Set, seal_sets: Vec<Set>) {
+    fn start_election(&mut self, term: u32, set: Set, seal_sets: Vec<Set>) {
         let candidate =
             Candidate { seal_sets: seal_sets.clone(), set: set.clone(), answers: BTreeMap::new() };
         self.candidates.insert(Epoch::promise_of(term), candidate);
@@ -307,23 +315,25 @@ impl Paper {
     pub(super) fn report_settled(&mut self, epoch: Epoch) {
         let owner = &self.owners[&epoch];
         let is_current = self.descriptors.keys().next_back() == Some(&epoch.term());
-        if owner.committed > owner.base && (is_current || self.is_out(Rule::SettledInItsTerm)) {
+        if owner.committed > owner.base && (is_current || self.is_disabled(Rule::SettledInItsTerm))
+        {
             self.unsettled = self.unsettled.last().cloned().into_iter().collect();
         }
     }
 
     /// A replica is asked to promise, and answers with the end of its durable log.
     pub(super) fn promise(&mut self, node: u32, epoch: Epoch) {
-        let keeps_descriptor = !self.is_out(Rule::DescriptorWithPromise);
-        let copy = self.copies.get_mut(&node).expect("the node exists");
-        if judge_promise(copy.promise, epoch) != PromiseVerdict::Raise {
+        let keeps_descriptor = !self.is_disabled(Rule::DescriptorWithPromise);
+        let replica = self.replicas.get_mut(&node).expect("the node exists");
+        if judge_promise(replica.promise, epoch) != PromiseVerdict::Raise {
             return;
         }
-        copy.promise = epoch;
+        replica.promise = epoch;
         if keeps_descriptor {
-            copy.term = copy.term.max(epoch.term());
+            replica.term = replica.term.max(epoch.term());
         }
-        let (member, answer) = ((node, copy.storage), point(&copy.entries[..copy.durable]));
+        let (member, answer) =
+            ((node, replica.storage), point(&replica.entries[..replica.durable]));
         if let Some(candidate) = self.candidates.get_mut(&epoch) {
             candidate.answers.insert(member, answer);
         }
@@ -332,11 +342,11 @@ impl Paper {
 
     /// A replica starts a self-election from its stored descriptor. It promises its own epoch, and
     /// asks no other replica yet.
-    pub(super) fn stand_itself(&mut self, node: u32) -> Epoch {
-        let copy = &self.copies[&node];
-        let stored = self.descriptors[&copy.term].clone();
-        let term = copy.promise.term().max(copy.term);
-        let ballot = if copy.promise.term() == term { copy.promise.ballot() } else { 0 };
+    pub(super) fn start_self_election(&mut self, node: u32) -> Epoch {
+        let replica = &self.replicas[&node];
+        let stored = self.descriptors[&replica.term].clone();
+        let term = replica.promise.term().max(replica.term);
+        let ballot = if replica.promise.term() == term { replica.promise.ballot() } else { 0 };
         let own = epoch(term, ballot + 1, node);
         let mut seal_sets = stored.seal_sets;
         if !seal_sets.contains(&stored.set) {
@@ -357,38 +367,38 @@ impl Paper {
         let Some(winner) = self.winner(&candidate) else { return taken };
         if let Some(descriptor) = self.descriptors.get_mut(&taken.term()).filter(|_| is_named) {
             let is_second = descriptor.named.is_some_and(|named| named != taken);
-            if is_second && self.left_out != Some(Rule::OneOwnerInATerm) {
+            if is_second && self.disabled != Some(Rule::OneOwnerInATerm) {
                 return taken;
             }
             descriptor.named = Some(taken);
         }
         self.note(Event::Sealed { log: LOG, epoch: asked, winner });
-        let copy = &self.copies[&node];
+        let replica = &self.replicas[&node];
         let is_free = match is_named {
-            true => judge_take_up(copy.promise, None, taken) == PromiseVerdict::Raise,
-            false => copy.promise == taken,
+            true => judge_take_up(replica.promise, None, taken) == PromiseVerdict::Raise,
+            false => replica.promise == taken,
         };
-        let source = if self.is_out(Rule::WinnersLog) {
-            Some(copy.entries.clone())
+        let source = if self.is_disabled(Rule::WinnersLog) {
+            Some(replica.entries.clone())
         } else {
             self.source(winner)
         };
         if let Some(entries) = source.filter(|_| is_free) {
-            self.take_up(node, taken, &candidate.set, entries);
+            self.activate(node, taken, &candidate.set, entries);
         }
         taken
     }
 
-    fn take_up(&mut self, node: u32, taken: Epoch, set: &Set, mut entries: Vec<Entry>) {
+    fn activate(&mut self, node: u32, taken: Epoch, set: &Set, mut entries: Vec<Entry>) {
         let base = entries.len();
         self.bring_to(node, &entries, false);
         let found = self.found(node, place(&entries));
         entries.push(Entry { epoch: taken, batch: None });
-        let copy = self.copy(node);
-        copy.entries.clone_from(&entries);
-        copy.durable = entries.len();
-        copy.promise = taken;
-        let reported = BTreeMap::from([((node, copy.storage), entries.len())]);
+        let replica = self.replica(node);
+        replica.entries.clone_from(&entries);
+        replica.durable = entries.len();
+        replica.promise = taken;
+        let reported = BTreeMap::from([((node, replica.storage), entries.len())]);
         let set = self.set_that_counts(taken, set);
         let owner =
             Ownership { epoch: taken, owner: node, set, base, entries, reported, committed: 0 };
@@ -399,19 +409,19 @@ impl Paper {
             epoch: owner.epoch,
             point: (0, u64::from(taken.term())),
         });
-        self.note(Event::Whole { epoch: taken, log_start: 0, found });
+        self.note(Event::WholeLog { epoch: taken, log_start: 0, found });
         self.owners.insert(taken, owner);
     }
 
     fn set_that_counts(&self, taken: Epoch, set: &Set) -> Set {
         let old = self.descriptors[&taken.term()].seal_sets.first();
-        old.filter(|_| self.is_out(Rule::MarkerOnNewSet)).unwrap_or(set).clone()
+        old.filter(|_| self.is_disabled(Rule::MarkerOnNewSet)).unwrap_or(set).clone()
     }
 
     /// Returns the highest answer once every set is sealed. Uses the engine's seal function unless
     /// a part of it is disabled.
     fn winner(&self, candidate: &Candidate) -> Option<Point> {
-        match self.left_out {
+        match self.disabled {
             Some(rule @ (Rule::SealQuorum | Rule::StorageInAnswers | Rule::EpochBeforeEnd)) => {
                 winner_without(rule, candidate)
             }
@@ -429,27 +439,27 @@ impl Paper {
 
     /// Finds a durable log that ends at `winner`, or can be truncated to end there.
     fn source(&self, winner: Point) -> Option<Vec<Entry>> {
-        self.copies.values().find_map(|copy| {
-            let ends = (0..=copy.durable).rev();
-            let end = ends.into_iter().find(|end| point(&copy.entries[..*end]) == winner)?;
-            Some(copy.entries[..end].to_vec())
+        self.replicas.values().find_map(|replica| {
+            let ends = (0..=replica.durable).rev();
+            let end = ends.into_iter().find(|end| point(&replica.entries[..*end]) == winner)?;
+            Some(replica.entries[..end].to_vec())
         })
     }
 
     /// Makes a replica's log match `entries`, truncating at the first entry that differs.
     /// `keeps_more` keeps the entries beyond them.
     fn bring_to(&mut self, node: u32, entries: &[Entry], keeps_more: bool) {
-        let copy = self.copies.get_mut(&node).expect("the node exists");
-        let pairs = copy.entries.iter().zip(entries);
+        let replica = self.replicas.get_mut(&node).expect("the node exists");
+        let pairs = replica.entries.iter().zip(entries);
         let common = pairs.take_while(|(one, other)| one == other).count();
         if common == entries.len() && keeps_more {
-            return copy.durable = copy.durable.max(common);
+            return replica.durable = replica.durable.max(common);
         }
-        let is_cut_too_far = copy.committed > common && copy.entries.len() > common;
-        copy.entries.truncate(common);
-        copy.entries.extend(&entries[common..]);
-        copy.durable = copy.entries.len();
-        copy.committed = copy.committed.min(common);
+        let is_cut_too_far = replica.committed > common && replica.entries.len() > common;
+        replica.entries.truncate(common);
+        replica.entries.extend(&entries[common..]);
+        replica.durable = replica.entries.len();
+        replica.committed = replica.committed.min(common);
         if is_cut_too_far {
             self.note(Event::Halted { log: LOG, by: self.run_of(node) });
         }
@@ -457,66 +467,66 @@ impl Paper {
 
     /// A node crashes and restarts. It owns nothing and keeps only its durable entries.
     pub(super) fn crash(&mut self, node: u32) {
-        let forgets = self.is_out(Rule::PromiseDurable);
-        let copy = self.copy(node);
-        copy.entries.truncate(copy.durable);
-        copy.committed = 0;
-        copy.incarnation += 1;
+        let forgets = self.is_disabled(Rule::PromiseDurable);
+        let replica = self.replica(node);
+        replica.entries.truncate(replica.durable);
+        replica.committed = 0;
+        replica.incarnation += 1;
         if forgets {
-            copy.promise = epoch(1, 0, 1);
+            replica.promise = epoch(1, 0, 1);
         }
     }
 
     /// A restarted node is granted the epoch that it had before.
     pub(super) fn resume(&mut self, epoch: Epoch) {
         let owner = self.owners[&epoch].clone();
-        let copy = &self.copies[&owner.owner];
-        let is_taken = judge_take_up(copy.promise, None, epoch) == PromiseVerdict::Raise;
-        if is_taken || self.is_out(Rule::NoResuming) {
-            let entries = copy.entries.clone();
-            self.take_up(owner.owner, epoch, &owner.set, entries);
+        let replica = &self.replicas[&owner.owner];
+        let is_taken = judge_take_up(replica.promise, None, epoch) == PromiseVerdict::Raise;
+        if is_taken || self.is_disabled(Rule::NoResuming) {
+            let entries = replica.entries.clone();
+            self.activate(owner.owner, epoch, &owner.set, entries);
         }
     }
 
     /// A node loses its disk, and comes back with a new one.
     pub(super) fn wipe(&mut self, node: u32) {
-        let copy = self.copy(node);
-        *copy = Replica {
-            storage: copy.storage + 1,
-            incarnation: copy.incarnation + 1,
+        let replica = self.replica(node);
+        *replica = Replica {
+            storage: replica.storage + 1,
+            incarnation: replica.incarnation + 1,
             ..Replica::default()
         };
     }
 
     /// A former member deletes its replica but keeps its promise.
-    pub(super) fn delete_copy(&mut self, node: u32) {
-        let forgets = self.is_out(Rule::PromiseOutlivesCopy);
-        let copy = self.copy(node);
-        let promise = if forgets { Epoch::NONE } else { copy.promise };
-        *copy = Replica {
-            storage: copy.storage,
-            incarnation: copy.incarnation,
+    pub(super) fn delete_replica(&mut self, node: u32) {
+        let forgets = self.is_disabled(Rule::PromiseOutlivesCopy);
+        let replica = self.replica(node);
+        let promise = if forgets { Epoch::NONE } else { replica.promise };
+        *replica = Replica {
+            storage: replica.storage,
+            incarnation: replica.incarnation,
             promise,
             ..Replica::default()
         };
     }
 
-    fn found(&self, node: u32, batches: Vec<Placed>) -> Found {
+    fn found(&self, node: u32, batches: Vec<PlacedBatch>) -> ReadResult {
         let committed = batches.last().map_or(0, |last| last.end);
-        Found { log: LOG, by: self.run_of(node), began: self.now, committed, batches }
+        ReadResult { log: LOG, by: self.run_of(node), began: self.now, committed, batches }
     }
 
     fn run_of(&self, node: u32) -> NodeRun {
-        let copy = &self.copies[&node];
-        NodeRun { node, storage: copy.storage, incarnation: copy.incarnation }
+        let replica = &self.replicas[&node];
+        NodeRun { node, storage: replica.storage, incarnation: replica.incarnation }
     }
 
-    fn copy(&mut self, node: u32) -> &mut Replica {
-        self.copies.get_mut(&node).expect("the node exists")
+    fn replica(&mut self, node: u32) -> &mut Replica {
+        self.replicas.get_mut(&node).expect("the node exists")
     }
 
-    fn is_out(&self, rule: Rule) -> bool {
-        self.left_out == Some(rule)
+    fn is_disabled(&self, rule: Rule) -> bool {
+        self.disabled == Some(rule)
     }
 
     fn note(&mut self, event: Event) {
@@ -562,9 +572,9 @@ pub(super) fn epoch(term: u32, ballot: u8, node: u32) -> Epoch {
 }
 
 /// Each batch is one record; markers take no offset.
-fn place(entries: &[Entry]) -> Vec<Placed> {
+fn place(entries: &[Entry]) -> Vec<PlacedBatch> {
     let batches = entries.iter().filter(|entry| entry.batch.is_some());
-    let place = |(start, entry): (u64, &Entry)| Placed {
+    let place = |(start, entry): (u64, &Entry)| PlacedBatch {
         batch: entry.batch,
         start,
         end: start + 1,

@@ -19,7 +19,7 @@ use palisade_engine::replica::rules::Rules;
 use crate::cluster::{Cluster, PARTITION};
 use crate::simulation::content;
 use crate::simulation::history::{
-    BatchName, Event, Found, History, Log, NodeRun, Placed, ReadKind,
+    BatchName, Event, History, Log, NodeRun, PlacedBatch, ReadKind, ReadResult,
 };
 use crate::simulation::world::read_whole;
 
@@ -32,7 +32,7 @@ const NODES: u8 = 4;
 pub(super) const STEP: Duration = Duration::from_secs(3);
 
 /// A cluster with one partition.
-pub(super) struct Stage {
+pub(super) struct Driver {
     pub(super) cluster: Cluster,
     /// The set of the next term.
     pub(super) set: ReplicaSet,
@@ -49,12 +49,12 @@ pub(super) struct Sent<F> {
     answer: F,
 }
 
-impl Stage {
+impl Driver {
     /// The first node owns a set of three with an ack quorum of two, and all three have one batch.
-    pub(super) fn new(seed: u64, rules: Rules) -> Stage {
+    pub(super) fn new(seed: u64, rules: Rules) -> Driver {
         let cluster = Cluster::with_rules(seed, NODES, rules);
         let run = |node: u8| NodeRun { node: node.into(), storage: 0, incarnation: 1 };
-        let mut stage = Stage {
+        let mut driver = Driver {
             set: cluster.set(&[0, 1, 2], 2),
             cluster,
             runs: (1..=NODES).map(run).collect(),
@@ -62,10 +62,10 @@ impl Stage {
             batches: 0,
             history: History::default(),
         };
-        stage.note(Event::Admitted { log: LOG, index: 0, policy: Policy::SelfElect });
-        stage.elect(0, &[0, 1, 2]);
-        stage.append(0);
-        stage
+        driver.note(Event::Created { log: LOG, index: 0, policy: Policy::SelfElect });
+        driver.elect(0, &[0, 1, 2]);
+        driver.append(0);
+        driver
     }
 
     pub(super) fn into_history(mut self) -> History {
@@ -113,11 +113,11 @@ impl Stage {
     ) -> Sent<impl Future<Output = Result<Appended, AppendError>> + use<>> {
         self.batches += 1;
         let batch = BatchName { client: 1, number: self.batches };
-        let copy = self.cluster.copy(node);
+        let replica = self.cluster.replica(node);
         Sent {
             node,
             batch,
-            answer: copy.append(content::batch_of(batch), AppendOptions::default()),
+            answer: replica.append(content::batch_of(batch), AppendOptions::default()),
         }
     }
 
@@ -128,7 +128,7 @@ impl Stage {
         let Some(appended) = self.answer_of(sent.answer) else { return };
         let start = appended.base_offset.0;
         let end = start + u64::from(appended.records);
-        let placed = Placed { batch: Some(sent.batch), start, end, epoch: appended.epoch };
+        let placed = PlacedBatch { batch: Some(sent.batch), start, end, epoch: appended.epoch };
         self.note(Event::Acknowledged {
             log: LOG,
             by: self.runs[sent.node],
@@ -139,12 +139,12 @@ impl Stage {
 
     pub(super) fn read(&mut self, node: usize, kind: ReadKind) {
         let freshness = if kind == ReadKind::Fresh { Freshness::Latest } else { Freshness::Known };
-        let (began, copy) = (self.cluster.now(), self.cluster.copy(node));
-        let read = copy.read(Read { freshness, ..Read::from(Offset::ZERO) });
+        let (began, replica) = (self.cluster.now(), self.cluster.replica(node));
+        let read = replica.read(Read { freshness, ..Read::from(Offset::ZERO) });
         let Some(answer) = self.answer_of(read) else { return };
         let batches = answer.batches.iter().map(content::placed).collect();
         let committed = answer.watermarks.committed.0;
-        let found = Found { log: LOG, by: self.runs[node], began, committed, batches };
+        let found = ReadResult { log: LOG, by: self.runs[node], began, committed, batches };
         self.note(Event::Read { kind, found });
     }
 
@@ -191,14 +191,14 @@ impl Stage {
 
     /// Waits for one step, and records new owners with their logs, and halted replicas.
     fn settle(&mut self) {
-        const LOOKS: u32 = 6;
-        for _ in 0..LOOKS {
-            self.pass(STEP / LOOKS);
-            (0..self.runs.len()).for_each(|node| self.hear(node));
+        const POLLS: u32 = 6;
+        for _ in 0..POLLS {
+            self.pass(STEP / POLLS);
+            (0..self.runs.len()).for_each(|node| self.poll_events(node));
         }
     }
 
-    fn hear(&mut self, node: usize) {
+    fn poll_events(&mut self, node: usize) {
         if !self.is_up[node] {
             return;
         }
@@ -215,10 +215,10 @@ impl Stage {
     fn note_owner(&mut self, node: usize, epoch: Epoch) {
         let (by, began) = (self.runs[node], self.cluster.now());
         self.note(Event::Owns { log: LOG, by, epoch, point: (0, 0) });
-        let whole = self.answer_of(read_whole(&self.cluster.copy(node)));
+        let whole = self.answer_of(read_whole(&self.cluster.replica(node)));
         let (log_start, committed, batches) = whole.expect("no script damages a log");
-        let found = Found { log: LOG, by, began, committed, batches };
-        self.note(Event::Whole { epoch, log_start, found });
+        let found = ReadResult { log: LOG, by, began, committed, batches };
+        self.note(Event::WholeLog { epoch, log_start, found });
     }
 
     fn note_promise(&mut self, node: usize) {

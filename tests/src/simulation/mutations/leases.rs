@@ -33,7 +33,7 @@ const OLD: Run = Run { node: 1, incarnation: 1 };
 
 /// Two nodes and a leader. Times are in true milliseconds.
 struct Handover {
-    left_out: Option<Rule>,
+    disabled: Option<Rule>,
     table: LeaseTable,
     held: Option<LeaseTerm>,
     /// When the old owner learned that it was deposed.
@@ -42,17 +42,17 @@ struct Handover {
 }
 
 /// Runs one handover from a node that falls silent, and records every instant with two owners.
-pub(super) fn play(left_out: Option<Rule>) -> History {
+pub(super) fn run_script(disabled: Option<Rule>) -> History {
     let mut handover = Handover {
-        left_out,
-        table: LeaseTable::new(rules(left_out)),
+        disabled,
+        table: LeaseTable::new(rules(disabled)),
         held: None,
         told_ms: None,
         taken_over_ms: None,
     };
     let mut history = History::default();
     let log = Log(0);
-    history.note(Duration::ZERO, Event::Admitted { log, index: 1, policy: Policy::FailClosed });
+    history.note(Duration::ZERO, Event::Created { log, index: 1, policy: Policy::FailClosed });
     handover.table.lead(1, waiter(0), [OLD].into_iter());
     handover.table.register(OLD, waiter(0));
     for now in (0..END_MS).step_by(usize::try_from(STEP_MS).expect("small")) {
@@ -60,16 +60,16 @@ pub(super) fn play(left_out: Option<Rule>) -> History {
         if handover.old_serves(now) && handover.taken_over_ms.is_some() {
             let run = |node| NodeRun { node, storage: 0, incarnation: 1 };
             let owners = vec![(run(1), epoch(1, 0, 1)), (run(2), epoch(2, 0, 2))];
-            history.note(Duration::from_millis(now), Event::Rivals { log, owners });
+            history.note(Duration::from_millis(now), Event::ConcurrentOwners { log, owners });
         }
     }
     history
 }
 
 /// Without the drift margin, the leader waits exactly as long as the lease lasts.
-fn rules(left_out: Option<Rule>) -> LeaseRules {
+fn rules(disabled: Option<Rule>) -> LeaseRules {
     let whole = Duration::from_millis(LEASE_MS);
-    let lease = match left_out {
+    let lease = match disabled {
         Some(Rule::LeaseDriftMargin) => whole * (1000 - DRIFT_PER_MILLE) / (1000 + DRIFT_PER_MILLE),
         _ => whole,
     };
@@ -101,7 +101,7 @@ impl Handover {
         }
         let decision = self.table.tick(waiter(now), waiter(now));
         let is_over = !decision.gone.is_empty()
-            || self.left_out == Some(Rule::LeaseWait) && !decision.suspected.is_empty();
+            || self.disabled == Some(Rule::LeaseWait) && !decision.suspected.is_empty();
         if is_over && self.taken_over_ms.is_none() {
             self.taken_over_ms = Some(now);
         }
@@ -109,14 +109,14 @@ impl Handover {
 
     /// A leader deposed by the network partition has no majority to confirm it, and must not renew.
     fn is_deposed_leader_believed(&self, now: u64) -> bool {
-        self.left_out == Some(Rule::LeaseConfirmed) && now < BACK_MS
+        self.disabled == Some(Rule::LeaseConfirmed) && now < BACK_MS
     }
 
     fn renew(&mut self, now: u64, answer_ms: u64) {
         if now <= CUT_MS {
             self.table.renew(OLD, waiter(now)).expect("the node is registered and live");
         }
-        let counted_from = match self.left_out {
+        let counted_from = match self.disabled {
             Some(Rule::LeaseFromSending) => now + answer_ms,
             _ => now,
         };
@@ -126,15 +126,15 @@ impl Handover {
 
     /// The lease carries the index of the handover, and is usable only after that index is applied.
     fn renew_with_push_under_way(&mut self, now: u64) {
-        if self.left_out == Some(Rule::LeaseIndexApplied) {
+        if self.disabled == Some(Rule::LeaseIndexApplied) {
             let duration = Duration::from_millis(LEASE_MS);
             self.held = Some(LeaseTerm { sent: holder(now), duration });
         }
     }
 
     fn old_serves(&self, now: u64) -> bool {
-        let is_told = self.told_ms.is_some_and(|told| told <= now);
+        let is_relevant = self.told_ms.is_some_and(|told| told <= now);
         let lease = self.held.map(|held| held.state_at(holder(now)));
-        !is_told && matches!(lease, Some(LeaseState::Usable { .. }))
+        !is_relevant && matches!(lease, Some(LeaseState::Usable { .. }))
     }
 }

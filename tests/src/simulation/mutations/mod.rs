@@ -89,38 +89,38 @@ pub struct Mutation<R = Rule> {
     /// The rule.
     pub rule: R,
     /// The violations with the rule disabled. There must be at least one.
-    pub left_out: Vec<Violation>,
+    pub disabled: Vec<Violation>,
     /// The violations with all rules enabled. Any violation here is a false positive.
-    pub kept: Vec<Violation>,
+    pub enabled: Vec<Violation>,
 }
 
 impl<R> Mutation<R> {
     /// Whether the mutation was caught without a false positive.
     #[must_use]
     pub fn is_caught(&self) -> bool {
-        !self.left_out.is_empty() && self.kept.is_empty()
+        !self.disabled.is_empty() && self.enabled.is_empty()
     }
 }
 
 /// Disables one rule in the abstract protocol.
 #[must_use]
-pub fn leave_out(rule: Rule) -> Mutation {
-    let left_out = checkers::check(&play(rule, Some(rule)));
-    let kept = checkers::check(&play(rule, None));
-    Mutation { rule, left_out, kept }
+pub fn mutate_abstract(rule: Rule) -> Mutation {
+    let disabled = checkers::check(&run_script(rule, Some(rule)));
+    let enabled = checkers::check(&run_script(rule, None));
+    Mutation { rule, disabled, enabled }
 }
 
 /// Disables one rule in real engines. The result does not depend on the seed.
 #[must_use]
-pub fn switch_off(rule: EngineRule, seed: u64) -> Mutation<EngineRule> {
-    let left_out = checkers::check(&engine_scripts::play(rule, Rules::without(rule), seed));
-    let kept = checkers::check(&engine_scripts::play(rule, Rules::default(), seed));
-    Mutation { rule, left_out, kept }
+pub fn mutate_engine(rule: EngineRule, seed: u64) -> Mutation<EngineRule> {
+    let disabled = checkers::check(&engine_scripts::run_script(rule, Rules::without(rule), seed));
+    let enabled = checkers::check(&engine_scripts::run_script(rule, Rules::default(), seed));
+    Mutation { rule, disabled, enabled }
 }
 
-fn play(rule: Rule, left_out: Option<Rule>) -> History {
-    match scripts::play(rule, left_out) {
-        Some(paper) => paper.into_history(),
-        None => leases::play(left_out),
+fn run_script(rule: Rule, disabled: Option<Rule>) -> History {
+    match scripts::run_script(rule, disabled) {
+        Some(protocol) => protocol.into_history(),
+        None => leases::run_script(disabled),
     }
 }
