@@ -9,10 +9,10 @@ use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use dhat::{HeapStats, Profiler};
-use palisade_engine::engine::{Append, Engine, IoChoice, Partition, ShardIndex};
-use palisade_engine::format::RecordBatch;
-use palisade_engine::id::PartitionName;
-use palisade_engine::partition::{AppendOptions, Durability, PartitionSettings};
+use palisade_engine::{
+    Append, AppendOptions, Durability, Engine, IoChoice, Partition, PartitionName,
+    PartitionSettings, RecordBatch, ShardIndex,
+};
 use palisade_tests::real::{RealWorld, run_real};
 use palisade_tests::{skipped, workload::batch};
 

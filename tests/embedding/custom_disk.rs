@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use palisade_engine::engine::{Engine, EngineConfig, ShardIndex, SpawnError};
+use palisade_engine::error::SpawnError;
 use palisade_engine::id::BootId;
 use palisade_engine::io::arena::Arena;
 use palisade_engine::io::disk::{DirectoryEntry, Disk, DiskError, DiskSpace, OpenMode};
@@ -12,6 +12,7 @@ use palisade_engine::io::simulated::{SimulatedDisk, SimulatedTransport};
 use palisade_engine::io::transport::Transport;
 use palisade_engine::io::{Environment, FailedSyncs, ShardMain};
 use palisade_engine::replica::rules::{Rule, Rules};
+use palisade_engine::{Engine, EngineConfig, ShardIndex};
 use palisade_tests::{RealWorld, SimulatedWorld, World};
 use tokio::sync::oneshot;
 use tracing::span;

@@ -6,8 +6,8 @@ use std::ops::ControlFlow;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use palisade_engine::engine::{CreateError, Engine};
-use palisade_engine::offline;
+use palisade_engine::error::CreateError;
+use palisade_engine::{Engine, offline};
 use palisade_tests::world::name;
 use palisade_tests::{Child, RealWorld, World};
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{join, join_all};
-use palisade_engine::engine::{CreateError, Engine, IoChoice, Partition};
-use palisade_engine::id::{PartitionId, PartitionIndex, StreamId};
+use palisade_engine::error::CreateError;
+use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::offline::{self, OfflineError};
-use palisade_engine::partition::{AppendOptions, PartitionSpec};
+use palisade_engine::{AppendOptions, Engine, IoChoice, Partition, PartitionId, PartitionSpec};
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
     RealWorld, SimulatedWorld, World, batch, crash_everywhere, crash_in, read_log,

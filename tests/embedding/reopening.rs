@@ -2,12 +2,16 @@
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
-use palisade_engine::engine::{Coordinator, CreateError, Engine, IoChoice, Partition};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
-use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
+use palisade_engine::cluster::{
+    Coordinator, Descriptor, Grant, GrantError, Member, Policy, ReplicaSet,
+};
+use palisade_engine::error::{AppendError, CreateError};
+use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions, Grant, GrantError, PartitionSpec};
+use palisade_engine::{
+    AppendOptions, Engine, Epoch, IoChoice, Partition, PartitionId, PartitionSpec,
+};
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
     Crash, FailureContext, RealWorld, SimulatedWorld, Workload, World, batch, crash_everywhere,

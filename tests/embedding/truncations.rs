@@ -1,11 +1,9 @@
 //! What readers and producers see when a standalone log is truncated, closed or deleted.
 
 use futures_util::future::join;
-use palisade_engine::engine::{IoChoice, Partition, Reader};
-use palisade_engine::format::Producer;
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{
-    AppendError, AppendOptions, Appended, Freshness, Read, ReadError,
+use palisade_engine::error::{AppendError, ReadError};
+use palisade_engine::{
+    AppendOptions, Appended, Freshness, IoChoice, Offset, Partition, Producer, Read, Reader,
 };
 use palisade_tests::{RealWorld, SimulatedWorld, World, batch};
 

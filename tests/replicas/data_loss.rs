@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use palisade_engine::Durability;
+use palisade_engine::cluster::{GateEvent, PromiseError, UnknownLog};
 use palisade_engine::format::believe_slots;
-use palisade_engine::partition::{CopyFault, Durability, GateEvent, PromiseError, UnknownLog};
+use palisade_engine::status::CopyFault;
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 
@@ -125,7 +127,7 @@ fn replicas_that_return_after_an_unclean_election_adopt_the_new_log() {
             cluster.committed_on(&[2], 80).await;
             cluster.isolate(2, true);
             append_all(&cluster.replica(0), 80..100).await;
-            cluster.replica(0).trim(palisade_engine::id::Offset(trimmed)).await.expect("committed");
+            cluster.replica(0).trim(palisade_engine::Offset(trimmed)).await.expect("committed");
             cluster.committed_on(&[0, 1], 100).await;
             cluster.until(|| cluster.replica(1).watermarks().log_start.0 == trimmed).await;
         });

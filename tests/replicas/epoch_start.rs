@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use palisade_engine::Durability;
+use palisade_engine::cluster::GateEvent;
+use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, Durability, GateEvent};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 

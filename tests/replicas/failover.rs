@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{
-    AppendError, ChangeError, Durability, GateEvent, Read, ReadError, UnknownReason, Wait,
-};
+use palisade_engine::cluster::GateEvent;
+use palisade_engine::error::{AppendError, ChangeError, ReadError, UnknownReason};
+use palisade_engine::{Durability, Offset, Read, Wait};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join;
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{
-    AppendOptions, CopyFault, Durability, GateEvent, PartitionSettings, Read, ReadError,
-    RetentionLimits,
-};
+use palisade_engine::cluster::GateEvent;
+use palisade_engine::error::ReadError;
 use palisade_engine::replica::rules::Rules;
+use palisade_engine::status::CopyFault;
+use palisade_engine::{
+    AppendOptions, Durability, Offset, PartitionSettings, Read, RetentionLimits,
+};
 use palisade_tests::cluster::PARTITION;
 use palisade_tests::world::small_segments;
 use palisade_tests::{Cluster, batch};

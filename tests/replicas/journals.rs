@@ -4,11 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use palisade_engine::format::believe_slots;
-use palisade_engine::id::Offset;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::PartitionSettings;
 use palisade_engine::replica::rules::Rules;
+use palisade_engine::{Offset, PartitionSettings};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 use palisade_tests::world::small_segments;

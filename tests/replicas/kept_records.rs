@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use palisade_engine::id::Offset;
 use palisade_engine::offline::{KeptError, KeptFile};
-use palisade_engine::partition::{CopyFault, Durability};
+use palisade_engine::status::CopyFault;
+use palisade_engine::{Durability, Offset};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 

@@ -4,11 +4,12 @@
 use std::path::Path;
 use std::time::Duration;
 
+use palisade_engine::cluster::{PromiseError, UnknownLog};
 use palisade_engine::id::{BLOCK_BYTES, Position};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendOptions, Durability, PromiseError, UnknownLog};
 use palisade_engine::replica::rules::Rules;
+use palisade_engine::{AppendOptions, Durability};
 use palisade_tests::{Cluster, Workload, batch};
 
 use crate::{append, append_all, check_log};

@@ -3,9 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use palisade_engine::format::ReplicaSet;
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{PromiseError, SelfElectError, UnknownLog};
+use palisade_engine::Offset;
+use palisade_engine::cluster::{PromiseError, ReplicaSet, SelfElectError, UnknownLog};
 use palisade_engine::replica::rules::Rules;
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;

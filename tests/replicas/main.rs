@@ -19,8 +19,8 @@ mod truncations;
 mod without_majority;
 
 use bytes::Bytes;
-use palisade_engine::engine::Partition;
-use palisade_engine::partition::{AppendError, AppendOptions, Durability};
+use palisade_engine::error::AppendError;
+use palisade_engine::{AppendOptions, Durability, Partition};
 use palisade_tests::{Cluster, batch, read_log};
 
 /// Appends one record for each name; all must be committed.

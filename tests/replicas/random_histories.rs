@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, join_all, select};
-use palisade_engine::format::ReplicaSet;
-use palisade_engine::partition::Durability;
+use palisade_engine::Durability;
+use palisade_engine::cluster::ReplicaSet;
 use palisade_engine::replica::rules::{Rule, Rules};
 use palisade_tests::{Cluster, FailureContext, read_log};
 

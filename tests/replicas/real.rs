@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use palisade_engine::engine::{Coordinator, Engine};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
-use palisade_engine::id::{Epoch, NodeId};
-use palisade_engine::partition::{GateEvent, Grant, PromiseRequest};
-use palisade_engine::replica::seal::{Answer, decide};
+use palisade_engine::cluster::seal::{Answer, decide};
+use palisade_engine::cluster::{
+    Coordinator, Descriptor, GateEvent, Grant, Member, Policy, PromiseRequest, ReplicaSet,
+};
+use palisade_engine::id::NodeId;
+use palisade_engine::{Engine, Epoch};
 use palisade_tests::cluster::PARTITION;
 use palisade_tests::real::run_real;
 use palisade_tests::world::{name, small_segments};

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use palisade_engine::partition::PromiseError;
+use palisade_engine::cluster::PromiseError;
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 

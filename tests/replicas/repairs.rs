@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
+use palisade_engine::cluster::GateEvent;
 use palisade_engine::id::Position;
-use palisade_engine::partition::GateEvent;
 use palisade_tests::{Cluster, read_log};
 
 use crate::{append_all, check_log};

@@ -4,10 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use palisade_engine::engine::Partition;
-use palisade_engine::format::Producer;
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{AppendOptions, Durability};
+use palisade_engine::{AppendOptions, Durability, Offset, Partition, Producer};
 use palisade_tests::{Cluster, batch, read_log};
 
 use crate::append_all;

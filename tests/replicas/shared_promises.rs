@@ -4,17 +4,15 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use palisade_engine::engine::{Coordinator, Engine};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
-use palisade_engine::id::{
-    Epoch, NodeId, PartitionId, PartitionIndex, PartitionName, StorageId, StreamId, StreamName,
+use palisade_engine::cluster::{
+    Coordinator, Descriptor, Grant, GrantError, GrantOutcome, Member, Policy, PromiseError,
+    PromiseRequest, Promised, ReplicaSet,
 };
+use palisade_engine::id::{NodeId, PartitionIndex, StorageId, StreamId, StreamName};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{
-    AppendOptions, Grant, GrantError, GrantOutcome, PromiseError, PromiseRequest, Promised,
-};
+use palisade_engine::{AppendOptions, Engine, Epoch, PartitionId, PartitionName};
 use palisade_tests::simulated::{Crash, crash_everywhere, crash_in};
 use palisade_tests::world::small_segments;
 use palisade_tests::{SimulatedWorld, Workload, World, batch};

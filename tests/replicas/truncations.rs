@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use palisade_engine::id::{Offset, PartitionId};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{Durability, PartitionSettings};
+use palisade_engine::{Durability, Offset, PartitionId, PartitionSettings};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 use palisade_tests::world::small_segments;

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use palisade_engine::id::Offset;
+use palisade_engine::cluster::{GateEvent, GrantOutcome, SelfElectError};
+use palisade_engine::error::ReadError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{
-    Durability, Freshness, GateEvent, GrantOutcome, Read, ReadError, SelfElectError,
-};
+use palisade_engine::{Durability, Freshness, Offset, Read};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 

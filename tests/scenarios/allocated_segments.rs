@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use palisade_engine::Engine;
-use palisade_engine::engine::{Partition, ShardMetrics};
+use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions};
+use palisade_engine::status::ShardMetrics;
+use palisade_engine::{AppendOptions, Engine, Partition};
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::world::name;
 use palisade_tests::{

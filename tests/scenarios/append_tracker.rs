@@ -1,8 +1,8 @@
 //! Tracks which appends a log must keep. All crash scenarios share this check.
 
 use bytes::Bytes;
-use palisade_engine::engine::Partition;
-use palisade_engine::partition::{AppendError, AppendOptions};
+use palisade_engine::error::AppendError;
+use palisade_engine::{AppendOptions, Partition};
 use palisade_tests::{ReadLog, Workload, batch};
 
 /// The appends of a partition in call order, and how many records are guaranteed.

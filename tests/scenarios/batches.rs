@@ -1,9 +1,9 @@
 //! L27 and bad input: oversized batches, empty batches and records, and offsets out of range.
 
 use bytes::Bytes;
-use palisade_engine::format::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, RecordBatch};
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{AppendError, AppendOptions, ChangeError, Read, ReadError};
+use palisade_engine::error::{AppendError, BatchError, ChangeError, ReadError};
+use palisade_engine::format::BATCH_HEADER_BYTES;
+use palisade_engine::{AppendOptions, BATCH_BYTES_MAX, Offset, Read, RecordBatch};
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;

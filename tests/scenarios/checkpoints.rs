@@ -1,7 +1,6 @@
 //! L19: power fails while the checkpoint file is replaced. Either the old or the new one loads.
 
-use palisade_engine::Engine;
-use palisade_engine::id::Offset;
+use palisade_engine::{Engine, Offset};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, RealWorld, SimulatedWorld, Workload, World, read_log, segment_files};
 

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use palisade_engine::engine::{Engine, Partition};
+use palisade_engine::error::AppendError;
 use palisade_engine::format::believe_slots;
-use palisade_engine::id::Offset;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions};
+use palisade_engine::{AppendOptions, Engine, Offset, Partition};
 use palisade_tests::{SimulatedWorld, World, batch, read_log};
 
 /// Appends ten records, two per segment.

@@ -2,10 +2,9 @@
 
 use std::path::PathBuf;
 
-use palisade_engine::engine::{CreateError, Engine};
-use palisade_engine::id::Offset;
-use palisade_engine::io::clock::WallTime;
-use palisade_engine::partition::{AppendOptions, SetAsideReason};
+use palisade_engine::error::CreateError;
+use palisade_engine::status::SetAsideReason;
+use palisade_engine::{AppendOptions, Engine, Offset, WallTime};
 use palisade_tests::world::name;
 use palisade_tests::{
     RealWorld, SegmentFile, SimulatedWorld, Workload, World, batch, read_log, segment_files,

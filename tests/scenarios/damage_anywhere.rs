@@ -5,8 +5,8 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use palisade_engine::engine::OpenError;
-use palisade_engine::partition::{AppendError, AppendOptions, ReadError};
+use palisade_engine::AppendOptions;
+use palisade_engine::error::{AppendError, OpenError, ReadError};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Workload, World, batch, read_log, segment_files};
 

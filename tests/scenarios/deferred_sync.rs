@@ -4,12 +4,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use palisade_engine::Engine;
-use palisade_engine::engine::{Append, EngineConfig, Partition, ShardMetrics};
-use palisade_engine::id::Offset;
+use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions, Durability, Read, Wait};
+use palisade_engine::status::ShardMetrics;
+use palisade_engine::{
+    Append, AppendOptions, Durability, Engine, EngineConfig, Offset, Partition, Read, Wait,
+};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, SimulatedWorld, Workload, World, batch, read_log};
 

@@ -5,11 +5,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use palisade_engine::engine::{Engine, Partition};
-use palisade_engine::id::Offset;
+use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions};
+use palisade_engine::{AppendOptions, Engine, Offset, Partition};
 use palisade_tests::world::name;
 use palisade_tests::{
     SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,

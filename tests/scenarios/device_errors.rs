@@ -2,11 +2,11 @@
 //! twice.
 
 use futures_util::future::join_all;
-use palisade_engine::Engine;
-use palisade_engine::engine::Partition;
+use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions, CopyFault};
+use palisade_engine::status::CopyFault;
+use palisade_engine::{AppendOptions, Engine, Partition};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, FailureContext, SimulatedWorld, Workload, World, batch, read_log};
 

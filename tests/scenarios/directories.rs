@@ -5,10 +5,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use palisade_engine::Engine;
-use palisade_engine::engine::{Coordinator, OpenError};
+use palisade_engine::cluster::Coordinator;
+use palisade_engine::error::OpenError;
 use palisade_engine::id::NodeId;
-use palisade_engine::partition::AppendOptions;
+use palisade_engine::{AppendOptions, Engine};
 use palisade_tests::world::name;
 use palisade_tests::{Child, RealWorld, SimulatedWorld, World, batch, read_log, skipped};
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};

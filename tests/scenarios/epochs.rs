@@ -1,10 +1,11 @@
 //! L12: truncation of a log that has epochs without data, or an epoch at offset 0.
 
-use palisade_engine::Engine;
-use palisade_engine::engine::{Coordinator, Lease, Partition};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet, believe_slots};
-use palisade_engine::id::{Epoch, NodeId, Offset, PartitionId, PartitionIndex, StreamId};
-use palisade_engine::partition::{AppendOptions, Grant, PartitionSpec};
+use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Lease, Member, Policy, ReplicaSet};
+use palisade_engine::format::believe_slots;
+use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
+use palisade_engine::{
+    AppendOptions, Engine, Epoch, Offset, Partition, PartitionId, PartitionSpec,
+};
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{RealWorld, SimulatedWorld, World, batch, read_log};
 

@@ -1,13 +1,15 @@
 //! On a full disk, appends are refused before they get an offset, while reads and trims still work.
 //! Appends resume once space is free.
 
-use palisade_engine::engine::{Coordinator, Engine, EngineConfig, Partition};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet, believe_slots};
-use palisade_engine::id::{Epoch, NodeId, Offset, PartitionId, PartitionIndex, StreamId};
+use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Member, Policy, ReplicaSet};
+use palisade_engine::error::{AppendError, ChangeError};
+use palisade_engine::format::believe_slots;
+use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{
-    AppendError, AppendOptions, ChangeError, Grant, PartitionSettings, PartitionSpec,
+use palisade_engine::{
+    AppendOptions, Engine, EngineConfig, Epoch, Offset, Partition, PartitionId, PartitionSettings,
+    PartitionSpec,
 };
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::real::run_real;

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use palisade_engine::Engine;
-use palisade_engine::engine::Partition;
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{AppendOptions, PartitionSettings, Read};
+use palisade_engine::{AppendOptions, Engine, Offset, Partition, PartitionSettings, Read};
 use palisade_tests::{SimulatedWorld, World, batch};
 
 const RECORD_BYTES: usize = 64 << 10;

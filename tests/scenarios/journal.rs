@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
-use palisade_engine::Engine;
-use palisade_engine::engine::{EngineConfig, OpenError, Partition};
-use palisade_engine::id::{Offset, PartitionId};
-use palisade_engine::io::clock::WallTime;
+use palisade_engine::error::{AppendError, OpenError};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::offline;
-use palisade_engine::partition::{AppendError, AppendOptions, CopyFault};
+use palisade_engine::status::CopyFault;
+use palisade_engine::{
+    AppendOptions, Engine, EngineConfig, Offset, Partition, PartitionId, WallTime, offline,
+};
 use palisade_tests::simulated::DIRECTORY;
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{

@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use palisade_engine::Engine;
-use palisade_engine::engine::{JournalFaultKind, OpenError, Partition};
+use palisade_engine::error::OpenError;
 use palisade_engine::format::{FRAME_HEADER_BYTES, FrameHeader};
 use palisade_engine::id::BLOCK_BYTES;
 use palisade_engine::offline::{self, FaultKind, OfflineError};
-use palisade_engine::partition::{AppendOptions, LostRecords};
+use palisade_engine::status::{JournalFaultKind, LostRecords};
+use palisade_engine::{AppendOptions, Engine, Partition};
 use palisade_tests::world::name;
 use palisade_tests::{
     Crash, FailureContext, ReadLog, RealWorld, SimulatedWorld, Workload, World, batch, read_log,

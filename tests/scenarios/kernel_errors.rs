@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bytes::Bytes;
-use palisade_engine::engine::{Engine, IoChoice};
 use palisade_engine::id::Position;
 use palisade_engine::io::blocking::BlockingRuntime;
 use palisade_engine::io::disk::{Disk, DiskFile, OpenMode, WriteMode};
@@ -15,7 +14,7 @@ use palisade_engine::io::probe::{Finding, StorageFinding, probe, probe_storage};
 use palisade_engine::io::ring::RingRuntime;
 use palisade_engine::io::transport::{Connection, Transport};
 use palisade_engine::io::{Environment, ShardMain, ThreadOptions};
-use palisade_engine::partition::AppendOptions;
+use palisade_engine::{AppendOptions, Engine, IoChoice};
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::real::run_real;
 use palisade_tests::world::name;

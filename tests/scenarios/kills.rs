@@ -3,9 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use palisade_engine::engine::Engine;
 use palisade_engine::format::believe_slots;
-use palisade_engine::partition::AppendOptions;
+use palisade_engine::{AppendOptions, Engine};
 use palisade_tests::real::run_real;
 use palisade_tests::world::name;
 use palisade_tests::{Child, RealWorld, Workload, World, batch, read_log};

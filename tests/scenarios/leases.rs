@@ -3,14 +3,13 @@
 
 use std::time::Duration;
 
-use palisade_engine::Engine;
-use palisade_engine::engine::{Coordinator, Lease, Partition};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
-use palisade_engine::id::{Epoch, NodeId, Offset, PartitionId, PartitionIndex, StreamId};
+use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Lease, Member, Policy, ReplicaSet};
+use palisade_engine::error::{AppendError, UnknownReason};
+use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::SimulatedClockKind;
-use palisade_engine::partition::{
-    AppendError, AppendOptions, Appended, Grant, PartitionSpec, UnknownReason,
+use palisade_engine::{
+    AppendOptions, Appended, Engine, Epoch, Offset, Partition, PartitionId, PartitionSpec,
 };
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{SimulatedWorld, World, batch};

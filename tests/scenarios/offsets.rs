@@ -1,10 +1,8 @@
 //! L32: offsets beyond 2^31 and 2^32 in one segment, and positions that could exceed 4 GiB.
 
 use bytes::Bytes;
-use palisade_engine::Partition;
 use palisade_engine::format::{SlotWrite, believe_slots, place_checkpoint};
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{AppendOptions, PartitionSettings, Read};
+use palisade_engine::{AppendOptions, Offset, Partition, PartitionSettings, Read};
 use palisade_tests::{Neighbours, RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;

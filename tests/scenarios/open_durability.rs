@@ -2,10 +2,7 @@
 //! of a killed process.
 
 use futures_util::future::join_all;
-use palisade_engine::Engine;
-use palisade_engine::engine::Partition;
-use palisade_engine::id::Offset;
-use palisade_engine::partition::AppendOptions;
+use palisade_engine::{AppendOptions, Engine, Offset, Partition};
 use palisade_tests::simulated::{Crash, FailureContext, crash_in};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, World, batch};

@@ -4,9 +4,9 @@
 //! Each test that disables a feature runs in its own child process. If the feature cannot be
 //! disabled on this machine, the test is reported as skipped.
 
-use palisade_engine::engine::{Engine, IoChoice, OpenError};
+use palisade_engine::error::OpenError;
 use palisade_engine::io::probe::{Finding, probe};
-use palisade_engine::partition::AppendOptions;
+use palisade_engine::{AppendOptions, Engine, IoChoice};
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::real::run_real;
 use palisade_tests::world::name;
@@ -19,7 +19,8 @@ use crate::TARGET;
 /// for x86-64.
 const WITHOUT_RING: &str = r"
     my ($errno, @command) = @ARGV;
-    my @filter = ([0x20, 0, 0, 0], [0x15, 0, 1, 425], [6, 0, 0, 0x50000 | $errno], [6, 0, 0, 0x7fff0000]);
+    my @filter = ([0x20, 0, 0, 0], [0x15, 0, 1, 425],
+                  [6, 0, 0, 0x50000 | $errno], [6, 0, 0, 0x7fff0000]);
     my $filter = join '', map { pack 'SCCL', @$_ } @filter;
     my $program = pack 'S x6 P', scalar(@filter), $filter;
     syscall(157, 38, 1, 0, 0, 0) == 0 or die qq(no_new_privs: $!);

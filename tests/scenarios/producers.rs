@@ -2,11 +2,10 @@
 //! whatever happened in between.
 
 use futures_util::future::join_all;
-use palisade_engine::engine::Partition;
-use palisade_engine::format::{Producer, RecordBatch};
-use palisade_engine::id::Offset;
-use palisade_engine::partition::producers::BATCHES_KEPT;
-use palisade_engine::partition::{AppendError, AppendOptions, Appended, Durability};
+use palisade_engine::error::AppendError;
+use palisade_engine::{
+    AppendOptions, Appended, BATCHES_KEPT, Durability, Offset, Partition, Producer, RecordBatch,
+};
 use palisade_tests::{Crash, RealWorld, SimulatedWorld, World, read_log};
 
 use crate::TARGET;

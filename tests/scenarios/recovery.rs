@@ -4,12 +4,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use palisade_engine::engine::{Engine, EngineConfig};
 use palisade_engine::format::{Checkpoint, believe_slots};
-use palisade_engine::id::Offset;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::AppendOptions;
+use palisade_engine::{AppendOptions, Engine, EngineConfig, Offset};
 use palisade_tests::simulated::DIRECTORY;
 use palisade_tests::{
     Crash, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,

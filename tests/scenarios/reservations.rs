@@ -1,10 +1,10 @@
 //! Reservations: arena memory that the caller fills and commits, with valid and invalid contents.
 
 use bytes::{BufMut, Bytes};
-use palisade_engine::engine::{Partition, Reservation};
-use palisade_engine::format::{BATCH_BYTES_MAX, BatchError, Producer};
-use palisade_engine::id::Offset;
-use palisade_engine::partition::{AppendError, AppendOptions, Durability, Read};
+use palisade_engine::error::{AppendError, BatchError};
+use palisade_engine::{
+    AppendOptions, BATCH_BYTES_MAX, Durability, Offset, Partition, Producer, Read, Reservation,
+};
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;

@@ -2,11 +2,8 @@
 
 use std::time::Duration;
 
-use palisade_engine::engine::Partition;
-use palisade_engine::id::Offset;
-use palisade_engine::io::clock::WallTime;
 use palisade_engine::io::simulated::{PowerLoss, SimulatedClockKind};
-use palisade_engine::partition::AppendOptions;
+use palisade_engine::{AppendOptions, Offset, Partition, WallTime};
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;

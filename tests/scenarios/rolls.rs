@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use palisade_engine::Engine;
-use palisade_engine::engine::OpenError;
-use palisade_engine::id::Offset;
+use palisade_engine::error::{AppendError, OpenError, ReadError};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions, Read, ReadError};
+use palisade_engine::{AppendOptions, Engine, Offset, Read};
 use palisade_tests::world::name;
 use palisade_tests::{
     ReadLog, RealWorld, SegmentFile, SimulatedWorld, Workload, World, batch, crash_everywhere,

@@ -2,7 +2,8 @@
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use palisade_engine::partition::{AppendError, AppendOptions};
+use palisade_engine::AppendOptions;
+use palisade_engine::error::AppendError;
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Workload, World, batch};
 

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use palisade_engine::Engine;
-use palisade_engine::engine::{IoChoice, OpenError};
-use palisade_engine::id::{Offset, PartitionId};
+use palisade_engine::error::{AppendError, OpenError, ReadError};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions, Durability, Read, ReadError, Wait};
+use palisade_engine::{
+    AppendOptions, Durability, Engine, IoChoice, Offset, PartitionId, Read, Wait,
+};
 use palisade_tests::simulated::DIRECTORY;
 use palisade_tests::world::name;
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
@@ -189,9 +189,7 @@ fn directory_stays_locked_until_shards_exit_even_if_a_shard_drops_the_last_handl
         }
         gone.await.expect("the other handle is dropped first");
     };
-    engine
-        .spawn_on(palisade_engine::engine::ShardIndex(0), task)
-        .expect("the shard accepts the task");
+    engine.spawn_on(palisade_engine::ShardIndex(0), task).expect("the shard accepts the task");
     drop(engine);
     go.send(()).expect("the task waits for it");
 

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use palisade_engine::engine::Partition;
-use palisade_engine::id::Offset;
+use palisade_engine::error::ReadError;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::partition::{AppendOptions, Read, ReadError, Wait};
+use palisade_engine::{AppendOptions, Offset, Partition, Read, Wait};
 use palisade_tests::{SimulatedWorld, World, batch};
 
 const MIB: u64 = 1 << 20;

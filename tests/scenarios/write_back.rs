@@ -3,11 +3,10 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use palisade_engine::Engine;
-use palisade_engine::engine::Partition;
+use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{AppendError, AppendOptions, PartitionSettings};
+use palisade_engine::{AppendOptions, Engine, Partition, PartitionSettings};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, SimulatedWorld, Workload, World, batch, read_log, segment_files};
 

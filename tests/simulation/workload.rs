@@ -6,14 +6,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use palisade_engine::format::RecordBatch;
-use palisade_engine::id::Offset;
+use palisade_engine::error::{AppendError, ChangeError, ReadError};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::FaultKind;
-use palisade_engine::partition::{
-    AppendError, AppendOptions, ChangeError, Durability, Read, ReadError, Wait,
+use palisade_engine::{
+    AppendOptions, Durability, Engine, Offset, Partition, Read, RecordBatch, Wait,
 };
-use palisade_engine::{Engine, Partition};
 
 use crate::model::Model;
 use crate::world::{NEIGHBOURS_RECORD, Opened, World, boundaries, read_all, seeds};

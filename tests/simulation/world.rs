@@ -9,11 +9,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use futures_util::future::{Either, select};
-use palisade_engine::engine::OpenError;
-use palisade_engine::id::{Offset, PartitionId, PartitionName};
+use palisade_engine::error::{OpenError, ReadError};
 use palisade_engine::io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
-use palisade_engine::partition::{Read, ReadError};
-use palisade_engine::{Engine, EngineConfig, Partition};
+use palisade_engine::{Engine, EngineConfig, Offset, Partition, PartitionId, PartitionName, Read};
 
 use crate::model::{Found, FoundBatch, Model};
 

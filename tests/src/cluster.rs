@@ -12,20 +12,21 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, join_all, select};
-use palisade_engine::engine::{Coordinator, Engine, EngineConfig, Partition, PartitionStatus};
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
-use palisade_engine::id::{Epoch, NodeId, PartitionId, PartitionIndex, StreamId};
+use palisade_engine::cluster::seal::{Answer, decide};
+use palisade_engine::cluster::{
+    Coordinator, Descriptor, GateEvent, Grant, GrantError, GrantOutcome, LogPoint, Member, Policy,
+    PromiseError, PromiseRequest, Promised, ReplicaSet,
+};
+use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{
     PowerLoss, SimulatedMachine, SimulatedNetwork, SimulatedRuntime, SimulatedStorage,
 };
-use palisade_engine::partition::{
-    AppendOptions, GateEvent, Grant, GrantError, GrantOutcome, PartitionSpec, PromiseError,
-    PromiseRequest, Promised,
-};
-use palisade_engine::replica::LogPoint;
 use palisade_engine::replica::rules::Rules;
-use palisade_engine::replica::seal::{Answer, decide};
+use palisade_engine::status::PartitionStatus;
+use palisade_engine::{
+    AppendOptions, Engine, EngineConfig, Epoch, Partition, PartitionId, PartitionSpec,
+};
 
 use crate::workload::batch;
 use crate::world::{name, small_segments};
@@ -323,7 +324,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// As [`palisade_engine::engine::Gate::grant`].
+    /// As [`palisade_engine::cluster::Gate::grant`].
     pub async fn elect(
         &self,
         owner: usize,
@@ -363,7 +364,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// As [`palisade_engine::engine::Gate::promise`].
+    /// As [`palisade_engine::cluster::Gate::promise`].
     pub async fn ask(&self, node: usize, set: &ReplicaSet) -> Result<Promised, PromiseError> {
         self.promise(node, &self.next_term(set)).await
     }
@@ -434,7 +435,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// As [`palisade_engine::engine::Gate::remove_copy`].
+    /// As [`palisade_engine::cluster::Gate::remove_copy`].
     pub async fn remove_copy(&self, node: usize, term: &Descriptor) -> Result<(), PromiseError> {
         self.engine(node).gate().remove_copy(request(term)).await
     }

@@ -5,10 +5,9 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use palisade_engine::engine::Partition;
-use palisade_engine::format::StoredBatch;
-use palisade_engine::id::{Offset, Position};
-use palisade_engine::partition::{Read, ReadError};
+use palisade_engine::error::ReadError;
+use palisade_engine::id::Position;
+use palisade_engine::{Offset, Partition, Read, StoredBatch};
 
 /// A damaged range, as a read reported it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@
 use std::cell::Cell;
 
 use futures_util::future::{join, join_all};
-use palisade_engine::engine::{Engine, Partition};
-use palisade_engine::partition::{AppendError, AppendOptions};
+use palisade_engine::error::AppendError;
+use palisade_engine::{AppendOptions, Engine, Partition};
 
 use crate::workload::batch;
 use crate::world::name;

@@ -7,7 +7,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use palisade_engine::engine::{Engine, EngineConfig, IoChoice, OpenError};
+use palisade_engine::error::OpenError;
+use palisade_engine::{Engine, EngineConfig, IoChoice};
 use tempfile::TempDir;
 
 use crate::world::{World, small_segments};

@@ -7,12 +7,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use palisade_engine::engine::{Engine, EngineConfig, OpenError};
+use palisade_engine::error::OpenError;
 use palisade_engine::id::Position;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{
     PowerLoss, SimulatedMachine, SimulatedRuntime, SimulatedStorage,
 };
+use palisade_engine::{Engine, EngineConfig};
 
 use crate::world::{World, small_segments};
 

@@ -1,7 +1,7 @@
 //! Seeded records that carry a serial number, so that a misplaced record is detected.
 
 use bytes::Bytes;
-use palisade_engine::format::RecordBatch;
+use palisade_engine::RecordBatch;
 
 /// A generator of unique records.
 #[derive(Clone, Debug)]

@@ -3,9 +3,8 @@
 use std::future::Future;
 use std::path::{Path, PathBuf};
 
-use palisade_engine::engine::{Engine, EngineConfig, OpenError, Partition};
-use palisade_engine::id::PartitionName;
-use palisade_engine::partition::PartitionSettings;
+use palisade_engine::error::OpenError;
+use palisade_engine::{Engine, EngineConfig, Partition, PartitionName, PartitionSettings};
 
 /// A machine with one data directory.
 pub trait World {

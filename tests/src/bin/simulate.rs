@@ -1,6 +1,5 @@
 //! Runs the cluster simulation for many seeds, and reports each violation with its seed and trace.
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -90,17 +89,20 @@ impl Total {
     }
 
     fn to_json(&self) -> Value {
-        let failure = |(seed, what, trace): &(u64, String, Vec<String>)| json!({ "seed": seed, "what": what, "story": trace });
+        let mut failures = Vec::new();
+        for (seed, what, trace) in &self.failures {
+            failures.push(json!({ "seed": seed, "what": what, "story": trace }));
+        }
         json!({
             "seeds": self.seeds,
             "virtual_s": self.virtual_time.as_secs(),
             "operations": self.operations,
-            "faults": self.faults.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect::<BTreeMap<_, _>>(),
+            "faults": self.faults,
             "self_elections": self.reached.self_elections,
             "fresh_reads": self.reached.fresh_reads,
             "replaced_copies": self.reached.replaced_copies,
             "violations": self.failures.len(),
-            "failures": self.failures.iter().map(failure).collect::<Vec<_>>(),
+            "failures": failures,
             "replayed": self.replayed,
             "replayed_equal": self.differed.is_empty(),
             "mutations": self.mutations().run,
@@ -141,7 +143,8 @@ fn main() -> ExitCode {
         println!("{}", total.to_json());
     } else {
         println!(
-            "{} seeds, {} s of virtual time, {} operations, {} self-elections, {} violations; mutations caught: {} of {} on engines, {} of {} on the abstract protocol",
+            "{} seeds, {} s of virtual time, {} operations, {} self-elections, {} violations; \
+             mutations caught: {} of {} on engines, {} of {} on the abstract protocol",
             total.seeds,
             total.virtual_time.as_secs(),
             total.operations,

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use palisade_engine::format::Policy;
-use palisade_engine::id::Epoch;
+use palisade_engine::Epoch;
+use palisade_engine::cluster::Policy;
 
 use super::history::{
     BatchName, Entry, Event, History, Log, NodeRun, PlacedBatch, ReadKind, ReadResult,
@@ -333,7 +333,7 @@ fn linearizable_reads_are_not_stale(findings: &mut Findings<'_>) {
                 let due = before.checked_sub(1).map_or(0, |last| ends[last].1);
                 if found.committed < due {
                     let what = format!(
-                        "{}: a linearizable read from {} ends at {}, but {due} had been acknowledged",
+                        "{}: a linearizable read from {} ends at {}, but {due} was acknowledged",
                         found.log, found.by, found.committed
                     );
                     findings.report_at(Invariant::I5, index, (found.log, found.committed), what);

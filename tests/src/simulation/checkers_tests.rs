@@ -1,4 +1,5 @@
-//! Histories that each violate one invariant, for the cases that no mutation of PROTOCOL 9 covers.
+//! Histories that each violate one invariant, for the cases that no mutation of PROTOCOL section 11
+//! covers.
 
 use super::*;
 use crate::simulation::history::BatchName;

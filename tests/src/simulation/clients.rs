@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::future::{Either, select};
-use palisade_engine::format::Producer;
-use palisade_engine::id::Offset;
+use palisade_engine::error::{AppendError, ReadError};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::partition::{AppendError, AppendOptions, Freshness, Read, ReadError, Wait};
+use palisade_engine::{AppendOptions, Freshness, Offset, Producer, Read, Wait};
 
 use super::content;
 use super::history::{BatchName, Event, Log, PlacedBatch, ReadKind, ReadResult};

@@ -2,7 +2,7 @@
 //! its contents.
 
 use fastrand::Rng;
-use palisade_engine::format::{RecordBatch, StoredBatch};
+use palisade_engine::{RecordBatch, StoredBatch};
 
 use super::history::{BatchName, PlacedBatch};
 

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use palisade_engine::id::{Epoch, PartitionId};
+use palisade_engine::cluster::{GateEvent, PromiseError, Promised};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::partition::{GateEvent, PromiseError, Promised};
+use palisade_engine::{Epoch, PartitionId};
 use palisade_sidecar::session::{Decisions, News, Promise};
 use palisade_sidecar::state::{self, Command, GrantView};
 

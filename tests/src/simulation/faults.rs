@@ -7,13 +7,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use palisade_engine::engine::PartitionStatus;
-use palisade_engine::format::Policy;
+use palisade_engine::cluster::Policy;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{
     Fault, FaultKind, PowerLoss, SimulatedClockKind, SimulatedRuntime,
 };
+use palisade_engine::status::PartitionStatus;
 use palisade_sidecar::state::{Command, Duty, ElectOwner, NodeId, Reason, ReplicaSet};
 
 use super::backups::Backups;

@@ -3,15 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
-use palisade_engine::id::{
-    Epoch, NodeId, Offset, PartitionId, PartitionIndex, PartitionName, StorageId, StreamId,
-    StreamName,
+use palisade_engine::cluster::{
+    Descriptor, Grant, LogPoint, Member, Policy, PromiseRequest, Promised, ReplicaSet,
 };
-use palisade_engine::partition::{
-    Grant, PartitionSettings, PartitionSpec, PromiseRequest, Promised,
+use palisade_engine::id::{NodeId, PartitionIndex, StorageId, StreamId, StreamName};
+use palisade_engine::{
+    Epoch, Offset, PartitionId, PartitionName, PartitionSettings, PartitionSpec,
 };
-use palisade_engine::replica::LogPoint;
 use palisade_sidecar::session::Promise;
 use palisade_sidecar::state::{self, GrantView};
 use uuid::Uuid;

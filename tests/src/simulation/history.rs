@@ -6,8 +6,8 @@ use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use palisade_engine::format::Policy;
-use palisade_engine::id::Epoch;
+use palisade_engine::Epoch;
+use palisade_engine::cluster::Policy;
 
 /// A partition, numbered in order of creation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,9 +1,9 @@
 //! Makes an owner catch up its learners and report the following replicas to the metadata role
-//! (`PROTOCOL.md` 21).
+//! (PROTOCOL rule 21).
 
 use std::time::Duration;
 
-use palisade_engine::engine::Engine;
+use palisade_engine::Engine;
 use palisade_sidecar::state::{self, GrantView};
 
 use super::grants;

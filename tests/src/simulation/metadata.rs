@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use palisade_engine::id::{self, Epoch, PartitionId};
+use palisade_engine::id::{self};
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::simulated::{SimulatedClock, SimulatedClockKind, SimulatedRuntime};
+use palisade_engine::{Epoch, PartitionId};
 use palisade_sidecar::session::{
     Decisions, Elector, ElectorRules, LeaseRules, LeaseTable, News, NotRenewed, Promise, Reading,
     Run,

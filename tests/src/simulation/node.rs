@@ -9,11 +9,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use palisade_engine::engine::{Coordinator, Engine, EngineConfig, Lease};
-use palisade_engine::id::{Epoch, NodeId, PartitionId, StorageId};
+use palisade_engine::cluster::{Coordinator, GrantError, Lease};
+use palisade_engine::id::{NodeId, StorageId};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
-use palisade_engine::partition::GrantError;
+use palisade_engine::{Engine, EngineConfig, Epoch, PartitionId};
 use palisade_sidecar::session::{News, NotRenewed, Run};
 use palisade_sidecar::state::{self, DirectoryCommand, GrantView, Refusal, RegisterNode};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -459,7 +459,7 @@ impl Applier {
     }
 
     /// Applies a grant. Returns false if the grant must be offered again.
-    async fn activate(&self, push: &Push, grant: &palisade_engine::partition::Grant) -> bool {
+    async fn activate(&self, push: &Push, grant: &palisade_engine::cluster::Grant) -> bool {
         let id = grant.partition;
         let log = self.cluster.log_of(&id).expect("granted partitions exist in the metadata");
         if self.engine.partition(&id).is_none() {

@@ -2,13 +2,14 @@
 //! gone.
 //!
 //! It acts sooner than the production agent, ignores the order of successors, and is sometimes
-//! wrong about the owner. Safety must not depend on any of these (`PROTOCOL.md` 23).
+//! wrong about the owner. Safety must not depend on any of these (PROTOCOL rule 23).
 
 use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use palisade_engine::engine::{Engine, PartitionStatus};
+use palisade_engine::Engine;
+use palisade_engine::status::PartitionStatus;
 
 use super::history::NodeRun;
 use super::node::Agent;

@@ -6,15 +6,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use palisade_engine::engine::Partition;
-use palisade_engine::format::Policy;
-use palisade_engine::id::{Epoch, PartitionId};
+use palisade_engine::cluster::{LeaseState, Policy};
+use palisade_engine::error::ReadError;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{
     SimulatedClock, SimulatedNetwork, SimulatedRuntime, TaskGroup,
 };
-use palisade_engine::partition::{LeaseState, Read, ReadError};
+use palisade_engine::{Epoch, Partition, PartitionId, Read};
 use palisade_sidecar::state::{self, Command, CreateStream, Done, StreamKind, StreamSettings};
 
 use super::content;

@@ -1,18 +1,18 @@
 //! An abstract replication protocol: one partition and a few replicas, with a script that delivers
 //! every message.
 //!
-//! It follows PROTOCOL 2 to 7 step by step, except for the disabled rule. A step that the rules
-//! forbid does nothing. It writes the same kind of history as the real cluster, so the same
+//! It follows PROTOCOL sections 2 to 7 step by step, except for the disabled rule. A step that the
+//! rules forbid does nothing. It writes the same kind of history as the real cluster, so the same
 //! checkers apply.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_engine::format::{Policy, ReplicaSet};
-use palisade_engine::id::{Epoch, NodeId, Offset, StorageId};
+use palisade_engine::cluster::seal::{self, Answer};
+use palisade_engine::cluster::{LogPoint, Policy, ReplicaSet};
+use palisade_engine::id::{NodeId, StorageId};
 use palisade_engine::partition::promise::{PromiseVerdict, judge_promise, judge_take_up};
-use palisade_engine::replica::LogPoint;
-use palisade_engine::replica::seal::{self, Answer};
+use palisade_engine::{Epoch, Offset};
 
 use super::Rule;
 use crate::simulation::history::{
@@ -168,7 +168,7 @@ impl AbstractProtocol {
     }
 
     /// The owner's own write becomes durable. It counts only while the owner's promise equals the
-    /// epoch (PROTOCOL 6).
+    /// epoch (PROTOCOL rule 6).
     pub(super) fn sync(&mut self, epoch: Epoch) {
         let counts_late = self.is_disabled(Rule::LateOwnWrites);
         let owner = self.owners.get_mut(&epoch).expect("the epoch was activated");
@@ -556,9 +556,9 @@ fn winner_without(rule: Rule, candidate: &Candidate) -> Option<Point> {
     highest.copied().filter(|_| candidate.seal_sets.iter().all(is_sealed))
 }
 
-fn engine_member((node, storage): &Member) -> palisade_engine::format::Member {
+fn engine_member((node, storage): &Member) -> palisade_engine::cluster::Member {
     let node = NodeId::new(*node).expect("nodes count from 1");
-    palisade_engine::format::Member { node, storage: StorageId(u128::from(*storage)) }
+    palisade_engine::cluster::Member { node, storage: StorageId(u128::from(*storage)) }
 }
 
 fn engine_set(set: &Set) -> ReplicaSet {

@@ -6,15 +6,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{Either, select};
-use palisade_engine::format::{Policy, ReplicaSet};
-use palisade_engine::id::{Epoch, Offset};
+use palisade_engine::cluster::{GateEvent, LogPoint, Policy, ReplicaSet};
+use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::partition::{
-    AppendError, AppendOptions, Appended, Freshness, GateEvent, Read,
-};
-use palisade_engine::replica::LogPoint;
 use palisade_engine::replica::rules::Rules;
+use palisade_engine::{AppendOptions, Appended, Epoch, Freshness, Offset, Read};
 
 use crate::cluster::{Cluster, PARTITION};
 use crate::simulation::content;

@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use palisade_engine::format::Policy;
+use palisade_engine::cluster::{LeaseState, Policy};
 use palisade_engine::io::clock::ClockReading;
-use palisade_engine::partition::{LeaseState, LeaseTerm};
+use palisade_engine::partition::LeaseTerm;
 use palisade_sidecar::session::{DRIFT_PER_MILLE, LeaseRules, LeaseTable, Reading, Run};
 
 use super::Rule;

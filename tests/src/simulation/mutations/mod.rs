@@ -1,5 +1,5 @@
-//! Mutation tests for the checkers: each rule of PROTOCOL 9 is disabled in turn, and the checkers
-//! must report a violation.
+//! Mutation tests for the checkers: each rule of PROTOCOL section 11 is disabled in turn, and the
+//! checkers must report a violation.
 //!
 //! Every rule has an abstract script, which uses the engine's pure decision functions where
 //! possible. The rules that the engine can disable also have a script for real engines. Each script
@@ -16,7 +16,7 @@ use palisade_engine::replica::rules::{Rule as EngineRule, Rules};
 use super::checkers::{self, Violation};
 use super::history::History;
 
-/// A rule that can be disabled, in the order of PROTOCOL 9.
+/// A rule that can be disabled, in the order of PROTOCOL section 11.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(
     missing_docs,

@@ -4,7 +4,7 @@
 //! The nodes are A to D, numbered 1 to 4. With all rules enabled, the critical step is refused and
 //! no invariant is violated.
 
-use palisade_engine::id::Epoch;
+use palisade_engine::Epoch;
 
 use super::Rule;
 use super::abstract_protocol::{AbstractProtocol, Set, epoch};
