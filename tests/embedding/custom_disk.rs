@@ -88,7 +88,7 @@ fn servers_run_on_a_custom_disk_or_are_refused_with_an_error() {
     started.expect("the types match");
     assert!(world.run(answer).expect("it ran").ends_with("OwnDisk"));
     assert_eq!(listening.expect("it listens").port(), 7000);
-    put(&world, &engine, "s/0", "the shard goes on");
+    put(&world, &engine, "s/0", "still serving");
 }
 
 /// Counts the errors that are logged about a rule.

@@ -67,7 +67,7 @@ fn killed_replica_is_suspect_wherever_its_last_group_is_damaged() {
     for byte in (0..200).step_by(2) {
         let cluster = Cluster::new(byte as u64, 3);
         // The log has just rolled. If the checkpoint of that roll came after the last record, it
-        // would vouch for that record, and recovery would rightly start behind the damage.
+        // would vouch for that record, and recovery would rightly start after the damage.
         last_record_on_two_after(&cluster, Some(Duration::from_millis(100)));
         cluster.kill(1);
         cluster.isolate(1, true);

@@ -179,8 +179,8 @@ fn partition_that_stops_during_a_journal_write_blocks_no_other() {
         let mut served = serve(&world, &engine);
         let mut workload = Workload::new(seed);
         append_until_journaled(&world, &engine, &mut served, &mut workload, 5);
-        let failed = served[0].partition.clone();
-        let PartitionId { stream, index } = failed.id();
+        let faulty = served[0].partition.clone();
+        let PartitionId { stream, index } = faulty.id();
         let checkpoint = format!("{DIRECTORY}/streams/{stream}/{index}/checkpoint");
         let fault = Fault::new(DiskOperation::Write, FaultKind::Io).under(checkpoint);
         world.storage().inject(fault);
@@ -189,7 +189,7 @@ fn partition_that_stops_during_a_journal_write_blocks_no_other() {
             served.partition.append(batch(&["small".into()]), AppendOptions::default())
         });
         let appends = join_all(appends.collect::<Vec<_>>());
-        let (trimmed, _answers) = world.run(join(failed.trim(Offset(1)), appends));
+        let (trimmed, _answers) = world.run(join(faulty.trim(Offset(1)), appends));
 
         assert!(trimmed.is_err(), "seed {seed}: its checkpoint was not written");
         let refused = append_everywhere(&world, &mut served, &mut workload);
@@ -424,7 +424,7 @@ fn keep_busy(world: &SimulatedWorld, served: &[Served]) {
 
 /// After the trim no segment holds records, and the log start is inside a journal-only batch.
 #[test]
-fn journaled_records_behind_a_trim_inside_their_batch_survive_a_kill() {
+fn journaled_records_after_a_trim_inside_their_batch_survive_a_kill() {
     let world = SimulatedWorld::new(49);
     let engine = world.open();
     let mut served = serve(&world, &engine);

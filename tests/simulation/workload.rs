@@ -280,7 +280,7 @@ impl<'a> Workload<'a> {
             // The truncation may or may not be durable. This run appends nothing more.
             Err(ChangeError::Stopped { .. }) if self.expects_faults => {}
             Err(error) => {
-                self.expect_refusal("cut", &error);
+                self.expect_refusal("truncation", &error);
                 self.model.borrow_mut().finish_truncation(false);
             }
         }

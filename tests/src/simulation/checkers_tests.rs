@@ -122,10 +122,10 @@ fn every_invariant_is_violated_by_a_mutation_or_an_example() {
         vec![owns(1, 3), Event::Released { log: LOG, by: OWNER, epoch: epoch(1) }, acknowledged(0)],
     ];
 
-    let played = Rule::ALL.into_iter().flat_map(|rule| mutate_abstract(rule).disabled);
-    let played =
-        played.chain(EngineRule::ALL.into_iter().flat_map(|rule| mutate_engine(rule, 1).disabled));
-    let mut broken: BTreeSet<_> = played.map(|violation| violation.invariant).collect();
+    let violations = Rule::ALL.into_iter().flat_map(|rule| mutate_abstract(rule).disabled);
+    let violations = violations
+        .chain(EngineRule::ALL.into_iter().flat_map(|rule| mutate_engine(rule, 1).disabled));
+    let mut broken: BTreeSet<_> = violations.map(|violation| violation.invariant).collect();
     broken.extend(cases.into_iter().flat_map(found_in));
 
     assert_eq!(broken, BTreeSet::from([I1, I2, I3, I4, I5, I6, I7, I8, I9, I10]));

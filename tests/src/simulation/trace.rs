@@ -58,9 +58,9 @@ fn touches(event: &Event, log: Option<Log>, offset: Option<u64>) -> bool {
 }
 
 fn shorten(mut lines: Vec<String>) -> Vec<String> {
-    if let Some(disabled) = lines.len().checked_sub(LINES_MAX).filter(|disabled| *disabled > 0) {
+    if let Some(omitted) = lines.len().checked_sub(LINES_MAX).filter(|omitted| *omitted > 0) {
         let middle = LINES_MAX / 2;
-        lines.splice(middle..middle + disabled, [format!("... {disabled} more ...")]);
+        lines.splice(middle..middle + omitted, [format!("... {omitted} more ...")]);
     }
     lines
 }
