@@ -11,7 +11,7 @@ use std::time::Duration;
 use palisade_engine::cluster::{GateEvent, PromiseError, Promised};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{Epoch, PartitionId};
-use palisade_sidecar::session::{Decisions, News, Promise};
+use palisade_sidecar::session::{Decisions, EpochEvent, Promise};
 use palisade_sidecar::state::{self, Command, GrantView};
 
 use super::grants;
@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RETRY: Duration = Duration::from_millis(300);
 
 /// A node's latest report on each partition. The node resends them in every new session.
-pub(super) type Reports = BTreeMap<PartitionId, (Epoch, News)>;
+pub(super) type Reports = BTreeMap<PartitionId, (Epoch, EpochEvent)>;
 
 impl Cluster {
     /// Runs the leader's elector periodically until the simulation ends.
@@ -147,22 +147,22 @@ impl Cluster {
                 self.note(Event::Owns { log, by, epoch: *epoch, point });
                 self.read_owners_log(by, log, *epoch);
                 self.note_ready(log, *epoch);
-                (epoch, News::Ready)
+                (epoch, EpochEvent::Ready)
             }
             GateEvent::Fenced { epoch, .. } | GateEvent::Refused { epoch, .. } => {
-                (epoch, News::Fenced)
+                (epoch, EpochEvent::Fenced)
             }
-            GateEvent::CutOff { epoch, .. } => (epoch, News::CutOff),
+            GateEvent::CutOff { epoch, .. } => (epoch, EpochEvent::CutOff),
             GateEvent::NoSource { epoch, .. } | GateEvent::NotBegun { epoch, .. } => {
-                (epoch, News::Failed)
+                (epoch, EpochEvent::Failed)
             }
             GateEvent::Stopped { epoch, .. } => {
                 self.note_stopped(log, by);
-                (epoch, News::Failed)
+                (epoch, EpochEvent::Failed)
             }
             GateEvent::Halted { committed, .. } => {
                 self.note(Event::Halted { log, by });
-                (&committed.epoch, News::Failed)
+                (&committed.epoch, EpochEvent::Failed)
             }
             _ => return,
         };
@@ -176,7 +176,7 @@ impl Cluster {
         by: NodeRun,
         id: PartitionId,
         epoch: Epoch,
-        news: News,
+        news: EpochEvent,
     ) {
         node.reports.borrow_mut().insert(id, (epoch, news));
         let (cluster, node) = (self.clone(), node.clone());

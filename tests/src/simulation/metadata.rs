@@ -12,8 +12,8 @@ use palisade_engine::io::clock::Clock;
 use palisade_engine::io::simulated::{SimulatedClock, SimulatedClockKind, SimulatedRuntime};
 use palisade_engine::{Epoch, PartitionId};
 use palisade_sidecar::session::{
-    Decisions, Elector, ElectorRules, LeaseRules, LeaseTable, News, NotRenewed, Promise, Reading,
-    Run,
+    Decisions, Elector, ElectorRules, EpochEvent, LeaseRules, LeaseTable, NotRenewed, Promise,
+    Reading, Run,
 };
 use palisade_sidecar::state::{
     self, Command, DirectoryCommand, Done, GrantView, NodeId, OperationId, Outcome, Proposal,
@@ -214,7 +214,13 @@ impl Metadata {
 
     /// Passes a node's report on an epoch to the elector. An unregistered incarnation has no
     /// session, so its reports are dropped.
-    pub(super) fn handle_report(&mut self, by: NodeRun, id: PartitionId, epoch: Epoch, news: News) {
+    pub(super) fn handle_report(
+        &mut self,
+        by: NodeRun,
+        id: PartitionId,
+        epoch: Epoch,
+        news: EpochEvent,
+    ) {
         let known = self.view().node(NodeId(by.node));
         if known.is_none_or(|node| node.incarnation < u64::from(by.incarnation)) {
             return;

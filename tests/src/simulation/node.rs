@@ -14,7 +14,7 @@ use palisade_engine::id::{NodeId, StorageId};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
 use palisade_engine::{Engine, EngineConfig, Epoch, PartitionId};
-use palisade_sidecar::session::{News, NotRenewed, Run};
+use palisade_sidecar::session::{EpochEvent, NotRenewed, Run};
 use palisade_sidecar::state::{self, DirectoryCommand, GrantView, Refusal, RegisterNode};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -454,7 +454,7 @@ impl Applier {
         }
         // A node that does not own the epoch cannot acknowledge in it, so it counts as released.
         if matches!(revoked, Ok(_) | Err(GrantError::NotOwner { .. })) {
-            self.cluster.report(&self.node, self.run, id, epoch, News::Released);
+            self.cluster.report(&self.node, self.run, id, epoch, EpochEvent::Released);
         }
     }
 
@@ -490,8 +490,8 @@ impl Applier {
                 Err(GrantError::DiskFull) => return false,
                 Err(error) => {
                     let news = match error {
-                        GrantError::Fenced { .. } => News::Fenced,
-                        _ => News::Failed,
+                        GrantError::Fenced { .. } => EpochEvent::Fenced,
+                        _ => EpochEvent::Failed,
                     };
                     self.cluster
                         .note_text(format!("{by} cannot own {log} in {}: {error}", grant.epoch));
