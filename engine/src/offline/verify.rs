@@ -17,13 +17,12 @@ use crate::id::{JournalId, Offset, PartitionName, Position, SegmentId};
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::io::runtime::Runtime;
 use crate::journal::{DamagedRange, Replay, ReplayError, ReplayItem, replay};
-use crate::partition::partition_directory;
+use crate::partition::{ReplicaListError, listed_replicas, partition_directory};
 use crate::segment::{
     CorruptRange, PayloadCheck, ScanRange, ScanReport, SegmentCursor, SegmentEnd, SegmentRead,
     SegmentReadError, SegmentReader, Sharing, Tail, is_recycled_name, load_footer, open_segment,
     scan_segment, segment_id_of_name, segment_path,
 };
-use crate::shard::{ReplicaListError, listed_replicas};
 
 /// The size of each read when a damaged range is checked batch by batch.
 const READ_BYTES: usize = 1 << 20;

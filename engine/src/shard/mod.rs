@@ -20,7 +20,6 @@ pub(crate) use counters::ShardCounters;
 pub(crate) use local::{ShardKey, find as find_local};
 pub(crate) use mailbox::{EndOnDrop, Mailbox, Sent};
 pub(crate) use record::PartitionRecord;
-pub(crate) use replica_list::{ReplicaListError, listed_replicas};
 pub(crate) use report::ShardReport;
 pub use report::{CloseError, CreateError, PartitionOpened};
 pub(crate) use request::{Change, OnOpened, PromiseAnswer, Request, Task};

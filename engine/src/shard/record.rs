@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use super::request::Slot;
 use crate::id::{PartitionId, PartitionName};
 use crate::partition::SharedStatus;
+
+/// A partition's index on its shard. It is never reused while the engine is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Slot(pub(crate) usize);
 
 /// A partition that has been opened on a shard.
 #[derive(Debug)]

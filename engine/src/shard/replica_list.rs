@@ -5,19 +5,15 @@
 //! Each shard has one file, which it rewrites on every change. A standalone engine has none.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::format::{
-    CopyList, FormatError, GENERATION_UNKNOWN, decode_copy_list, encode_copy_list,
-};
+use crate::format::{CopyList, GENERATION_UNKNOWN, encode_copy_list};
 use crate::id::PartitionId;
-use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
-use crate::partition::{LogContext, OpenLogError, replace_file};
-
-/// The subdirectory of the data directory that holds the replica lists.
-pub(crate) const REPLICA_LISTS_DIRECTORY: &str = "copies";
-const EXTENSION: &str = "list";
+use crate::io::disk::{Disk, DiskError};
+use crate::partition::{
+    LIST_EXTENSION, LogContext, REPLICA_LISTS_DIRECTORY, ReplicaListError, lists_in, read_list,
+    replace_file,
+};
 
 /// One shard's replica list.
 #[derive(Debug)]
@@ -27,28 +23,6 @@ pub(super) struct ReplicaList {
     known: RefCell<CopyList>,
     /// The list as it is on disk.
     written: RefCell<CopyList>,
-}
-
-/// Why a replica list could not be read.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ReplicaListError {
-    /// The file is damaged, or a newer release wrote it.
-    #[error("{}: {source}", path.display())]
-    Unreadable { path: PathBuf, source: FormatError },
-    /// An I/O error.
-    #[error(transparent)]
-    Disk(#[from] DiskError),
-}
-
-impl From<ReplicaListError> for OpenLogError {
-    fn from(error: ReplicaListError) -> OpenLogError {
-        match error {
-            ReplicaListError::Unreadable { path, source } => {
-                OpenLogError::ReplicaList { path, source }
-            }
-            ReplicaListError::Disk(error) => OpenLogError::Disk(error),
-        }
-    }
 }
 
 /// The replica lists that earlier incarnations left.
@@ -72,7 +46,7 @@ impl ReplicaList {
         is_ours: impl Fn(&PartitionId) -> bool,
     ) -> Result<FoundReplicas, ReplicaListError> {
         let directory = context.directory.join(REPLICA_LISTS_DIRECTORY);
-        let path = directory.join(format!("{index}-of-{shards}.{EXTENSION}"));
+        let path = directory.join(format!("{index}-of-{shards}.{LIST_EXTENSION}"));
         let is_kept = !context.is_standalone();
         let mut found = FoundReplicas {
             copies: ReplicaList {
@@ -85,7 +59,7 @@ impl ReplicaList {
         if !is_kept {
             return Ok(found);
         }
-        let suffix = format!("-of-{shards}.{EXTENSION}");
+        let suffix = format!("-of-{shards}.{LIST_EXTENSION}");
         let mut known = CopyList::new();
         for list in lists_in(&context.disk, &directory).await? {
             let is_stale = !list.to_string_lossy().ends_with(&suffix);
@@ -160,34 +134,4 @@ impl ReplicaList {
         self.written.replace(copies);
         Ok(())
     }
-}
-
-/// Returns every replica in a data directory's replica lists.
-pub(crate) async fn listed_replicas<D: Disk>(
-    disk: &D,
-    data_directory: &Path,
-) -> Result<CopyList, ReplicaListError> {
-    let mut copies = BTreeMap::new();
-    for list in lists_in(disk, &data_directory.join(REPLICA_LISTS_DIRECTORY)).await? {
-        copies.extend(read_list(disk, &list).await?);
-    }
-    Ok(copies)
-}
-
-async fn lists_in<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<PathBuf>, DiskError> {
-    let entries = match disk.list(directory).await {
-        Err(error) if error.is_missing() => return Ok(Vec::new()),
-        entries => entries?,
-    };
-    let paths = entries.iter().map(|entry| directory.join(&entry.name));
-    Ok(paths.filter(|path| path.extension().is_some_and(|found| found == EXTENSION)).collect())
-}
-
-async fn read_list<D: Disk>(disk: &D, path: &Path) -> Result<CopyList, ReplicaListError> {
-    // A killed process may not have fsynced the file, and an entry that has been acted on must
-    // never be lost.
-    disk.open(path, OpenMode::Read).await?.sync().await?;
-    let bytes = disk.read_file(path).await?;
-    decode_copy_list(&bytes)
-        .map_err(|source| ReplicaListError::Unreadable { path: path.to_owned(), source })
 }

@@ -20,15 +20,11 @@ use crate::replica::message::Message;
 use crate::replica::outbox::Outbox;
 use crate::segment::PayloadCheck;
 
-use super::record::PartitionRecord;
+use super::record::{PartitionRecord, Slot};
 use super::report::CreateError;
 
 /// The reply channel of one request.
 pub(crate) type Reply<T, E> = oneshot::Sender<Result<T, E>>;
-
-/// A partition's index on its shard. It is never reused while the engine is open.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Slot(pub(crate) usize);
 
 /// A change to a partition other than an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,9 +6,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::replica_lists::{ReplicaListError, listed_replicas};
 use crate::id::{PartitionId, PartitionIndex, StreamId};
 use crate::io::disk::{Disk, DiskError, DiskOperation};
-use crate::shard::{ReplicaListError, listed_replicas};
 
 /// The subdirectory of the data directory that holds all streams.
 pub(crate) const STREAMS: &str = "streams";

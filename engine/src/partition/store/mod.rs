@@ -25,6 +25,7 @@ pub(super) mod log_store;
 mod read;
 mod recovery;
 mod repair;
+mod replica_lists;
 mod segments;
 pub(super) mod shard_store;
 mod tail_cache;
@@ -37,6 +38,9 @@ pub(crate) use layout::{STREAMS, list_streams, partition_directory, remove_strea
 pub(crate) use read::disk_read::segment_read_error;
 pub(crate) use read::map::MapSource;
 pub(crate) use recovery::open::{FoundPartition, find_partitions};
+pub(crate) use replica_lists::{
+    LIST_EXTENSION, REPLICA_LISTS_DIRECTORY, ReplicaListError, listed_replicas, lists_in, read_list,
+};
 pub(crate) use segments::orphans::SET_ASIDE;
 pub(crate) use segments::set_aside::parse_kept_name;
 

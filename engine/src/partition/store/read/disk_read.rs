@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::open_segments::OpenSegment;
-use super::scan::ScanStep;
 use super::scan_table::Scan;
 use crate::format::{ClosedSegment, IndexEntry, StoredBatch};
 use crate::id::{Offset, SegmentId};
@@ -83,6 +82,16 @@ pub(crate) struct ReadStep {
     pub(crate) reach: ReadBound,
     /// The log's truncation count when the read began.
     pub(crate) cuts: u64,
+}
+
+/// The result of continuing a scan.
+pub(crate) enum ScanStep {
+    Answered(SegmentReadAnswer),
+    /// The next batch exceeds the read's remaining byte limit.
+    OverLimit,
+    /// No read-ahead is available, so the disk must be read. Holds the scan unless it was
+    /// abandoned.
+    NeedsDisk(Option<Scan>),
 }
 
 impl<D: Disk> PartitionLog<D> {

@@ -5,7 +5,8 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use super::disk_read::{
-    Blocking, ReadBound, ReadStep, SegmentLocation, SegmentSource, bytes_of, closed_source,
+    Blocking, ReadBound, ReadStep, ScanStep, SegmentLocation, SegmentSource, bytes_of,
+    closed_source,
 };
 use super::scan_table::Scan;
 use super::scan_window::{PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS, next_piece};
@@ -14,17 +15,7 @@ use crate::id::{Offset, Position};
 use crate::io::disk::Disk;
 use crate::partition::log::PartitionLog;
 use crate::resources::{ChunkSource, SegmentPin};
-use crate::segment::{SegmentRead, SegmentReadAnswer};
-
-/// The result of continuing a scan.
-pub(crate) enum ScanStep {
-    Answered(SegmentReadAnswer),
-    /// The next batch exceeds the read's remaining byte limit.
-    OverLimit,
-    /// No read-ahead is available, so the disk must be read. Holds the scan unless it was
-    /// abandoned.
-    NeedsDisk(Option<Scan>),
-}
+use crate::segment::SegmentRead;
 
 impl<D: Disk> PartitionLog<D> {
     /// Serves a read from the scan's read-ahead, and refills the window.

@@ -9,3 +9,4 @@ pub(crate) mod reopen;
 pub(crate) mod replay_journal;
 pub(crate) mod restore;
 pub(crate) mod rewrite_tail;
+pub(crate) mod spare_segment;

@@ -4,17 +4,18 @@
 //! A crash at any step leaves the unclean checkpoint in place, so the next open repeats the
 //! recovery (L7).
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::path::Path;
 
 use super::find_end::{ScannedSegment, is_same_boot, scan_and_read_journal};
 use super::rebuild_header::rebuild_header;
 use super::replay_journal::{Gap, StoredEnd, append_replayed};
 use super::rewrite_tail::rewrite_tail_groups;
+use super::spare_segment::SpareSegment;
 use crate::format::{
     Chain, Checkpoint, EpochStart, FIRST_GROUP_POSITION, Footer, QuarantinedRange,
 };
-use crate::id::{Epoch, Offset, PartitionId, SegmentId};
+use crate::id::{Epoch, Offset, PartitionId};
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{DamagedRange, has_failed};
 use crate::partition::api::open_report::{LostRecords, Recovery, SetAside};
@@ -139,52 +140,6 @@ async fn store_recovered<D: Disk>(
             Ok(false)
         }
         written => written.map(|()| true),
-    }
-}
-
-/// Files that recovery may delete if the disk is full: the crashed incarnation's unused next
-/// segment, and unreferenced segments.
-pub(crate) struct SpareSegment<'a, D: Disk> {
-    pub(crate) context: &'a LogContext<D>,
-    pub(crate) directory: &'a Path,
-    partition: PartitionId,
-    /// The old active segment, which must stay because a repeated recovery starts from it.
-    active: Option<SegmentId>,
-    segment: Cell<Option<SegmentId>>,
-}
-
-impl<'a, D: Disk> SpareSegment<'a, D> {
-    fn of(
-        context: &'a LogContext<D>,
-        directory: &'a Path,
-        checkpoint: &Checkpoint,
-        scanned: &[ScannedSegment<D>],
-    ) -> SpareSegment<'a, D> {
-        let is_used = |segment| scanned.iter().any(|scanned| scanned.closed.segment == segment);
-        let next = checkpoint.next.map(|next| next.segment).filter(|next| !is_used(*next));
-        let active = checkpoint.active.map(|active| active.segment);
-        let (partition, segment) = (checkpoint.partition, Cell::new(next));
-        SpareSegment { context, directory, partition, active, segment }
-    }
-
-    /// Deletes the unused next segment and any leftovers of earlier attempts that `checkpoint` does
-    /// not name. Returns whether it deleted anything. Recovery tolerates a checkpoint whose next
-    /// segment is missing.
-    pub(crate) async fn delete_unused(&self, checkpoint: &Checkpoint) -> bool {
-        let spare = self.segment.take();
-        let Ok(entries) = self.context.disk.list(self.directory).await else { return false };
-        let segments = entries.iter().filter_map(|entry| segment_id_of_name(&entry.name));
-        let is_needed = |segment: &SegmentId| {
-            Some(*segment) == self.active || Some(*segment) != spare && checkpoint.names(*segment)
-        };
-        let (context, partition) = (self.context, self.partition);
-        let mut is_any = false;
-        for segment in segments.filter(|segment| !is_needed(segment)) {
-            let removed =
-                remove_or_set_aside(context, self.directory, partition, segment, Removal::Now);
-            is_any |= matches!(removed.await, Ok(None));
-        }
-        is_any
     }
 }
 

@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::rc::Rc;
 
-use super::recover::SpareSegment;
+use super::spare_segment::SpareSegment;
 use crate::format::{
     Chain, Checkpoint, ClosedSegment, EpochStart, FIRST_GROUP_POSITION, GROUP_HEADER_BYTES,
     QuarantinedRange, SegmentHeader,

@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 
-use super::schedule::RepairError;
 use crate::format::{
     BATCH_BYTES_MAX, BatchHeader, BatchKind, Chain, ClosedSegment, GROUP_HEADER_BYTES,
     SegmentHeader, StoredBatch,
 };
 use crate::id::{BLOCK_BYTES, Epoch, NodeId, Offset, SegmentId};
-use crate::io::disk::{Disk, OpenMode};
+use crate::io::disk::{Disk, DiskError, OpenMode};
+use crate::partition::api::change::ChangeError;
 use crate::partition::log::PartitionLog;
 use crate::partition::store::journal::backlog::WRITE_BACK_BYTES;
 use crate::partition::store::segments::closed_writer::ClosedWriter;
@@ -33,6 +33,27 @@ use crate::segment::{
 
 /// The timeout for one replica's reply, including the time to connect.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Why a segment was not repaired.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RepairError {
+    /// The segment has left the log, or the log has closed.
+    #[error("the segment is no longer part of the log")]
+    Gone,
+    /// The segment turned out to be intact.
+    #[error("the segment is intact")]
+    Intact,
+    #[error("no other replica supplied records {} to {}", offsets.start, offsets.end)]
+    NoSource { offsets: Range<Offset> },
+    #[error("the batches read or fetched do not continue at offset {at}")]
+    NotContiguous { at: Offset },
+    #[error(transparent)]
+    Change(#[from] ChangeError),
+    #[error(transparent)]
+    Read(#[from] SegmentReadError),
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+}
 
 /// The records that a rebuild restored.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,41 +4,18 @@
 //! Repair needs no epoch, because it does not change the log's contents.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 
-use super::rebuild_segment::Restored;
+use super::rebuild_segment::{RepairError, Restored};
 use crate::format::{ClosedSegment, SegmentState};
-use crate::id::{NodeId, Offset, SegmentId};
-use crate::io::disk::{Disk, DiskError};
-use crate::partition::api::change::ChangeError;
+use crate::id::{NodeId, SegmentId};
+use crate::io::disk::Disk;
 use crate::partition::fencing::events::GateEvent;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
 use crate::partition::store::segments::drop_plan::Replacement;
-use crate::segment::{SegmentReadError, recycled_path, segment_path};
-
-/// Why a segment was not repaired.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum RepairError {
-    /// The segment has left the log, or the log has closed.
-    #[error("the segment is no longer part of the log")]
-    Gone,
-    /// The segment turned out to be intact.
-    #[error("the segment is intact")]
-    Intact,
-    #[error("no other replica supplied records {} to {}", offsets.start, offsets.end)]
-    NoSource { offsets: Range<Offset> },
-    #[error("the batches read or fetched do not continue at offset {at}")]
-    NotContiguous { at: Offset },
-    #[error(transparent)]
-    Change(#[from] ChangeError),
-    #[error(transparent)]
-    Read(#[from] SegmentReadError),
-    #[error(transparent)]
-    Disk(#[from] DiskError),
-}
+use crate::segment::{recycled_path, segment_path};
 
 impl<D: Disk> PartitionLog<D> {
     /// Records that a segment is damaged, and starts a repair if possible.

@@ -1,0 +1,73 @@
+//! Reads the files of the replica lists. Each shard maintains its own list, in
+//! `shard/replica_list.rs`.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::checkpoint::file::OpenLogError;
+use crate::format::{CopyList, FormatError, decode_copy_list};
+use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
+
+/// The subdirectory of the data directory that holds the replica lists.
+pub(crate) const REPLICA_LISTS_DIRECTORY: &str = "copies";
+pub(crate) const LIST_EXTENSION: &str = "list";
+
+/// Why a replica list could not be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReplicaListError {
+    /// The file is damaged, or a newer release wrote it.
+    #[error("{}: {source}", path.display())]
+    Unreadable { path: PathBuf, source: FormatError },
+    /// An I/O error.
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+}
+
+impl From<ReplicaListError> for OpenLogError {
+    fn from(error: ReplicaListError) -> OpenLogError {
+        match error {
+            ReplicaListError::Unreadable { path, source } => {
+                OpenLogError::ReplicaList { path, source }
+            }
+            ReplicaListError::Disk(error) => OpenLogError::Disk(error),
+        }
+    }
+}
+
+/// Returns every replica in a data directory's replica lists.
+pub(crate) async fn listed_replicas<D: Disk>(
+    disk: &D,
+    data_directory: &Path,
+) -> Result<CopyList, ReplicaListError> {
+    let mut copies = BTreeMap::new();
+    for list in lists_in(disk, &data_directory.join(REPLICA_LISTS_DIRECTORY)).await? {
+        copies.extend(read_list(disk, &list).await?);
+    }
+    Ok(copies)
+}
+
+/// Returns the paths of the replica lists in `directory`.
+pub(crate) async fn lists_in<D: Disk>(
+    disk: &D,
+    directory: &Path,
+) -> Result<Vec<PathBuf>, DiskError> {
+    let entries = match disk.list(directory).await {
+        Err(error) if error.is_missing() => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let paths = entries.iter().map(|entry| directory.join(&entry.name));
+    Ok(paths.filter(|path| path.extension().is_some_and(|found| found == LIST_EXTENSION)).collect())
+}
+
+/// Makes one replica list durable and decodes it.
+pub(crate) async fn read_list<D: Disk>(
+    disk: &D,
+    path: &Path,
+) -> Result<CopyList, ReplicaListError> {
+    // A killed process may not have fsynced the file, and an entry that has been acted on must
+    // never be lost.
+    disk.open(path, OpenMode::Read).await?.sync().await?;
+    let bytes = disk.read_file(path).await?;
+    decode_copy_list(&bytes)
+        .map_err(|source| ReplicaListError::Unreadable { path: path.to_owned(), source })
+}
