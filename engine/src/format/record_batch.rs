@@ -108,6 +108,7 @@ impl RecordBatch {
     ///
     /// If `target` is too short or the batch is empty. The engine checks both when it admits an
     /// append.
+    #[doc(hidden)]
     pub fn write_into(&self, target: &mut [u8], stamp: &BatchStamp) -> usize {
         write_batch(target, &self.payload, self.records, self.payload_crc, stamp)
     }

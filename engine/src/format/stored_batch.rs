@@ -75,6 +75,7 @@ impl StoredBatch {
 
     /// Returns the decoded header.
     #[must_use]
+    #[doc(hidden)]
     pub fn header(&self) -> &BatchHeader {
         &self.header
     }

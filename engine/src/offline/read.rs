@@ -48,6 +48,19 @@ pub fn read(
     from: Option<Offset>,
     visit: impl FnMut(&StoredBatch) -> ControlFlow<()> + Send + 'static,
 ) -> Result<ReadOutcome, OfflineError> {
+    read_boxed(directory, name, from, Box::new(visit))
+}
+
+type Visit = Box<dyn FnMut(&StoredBatch) -> ControlFlow<()> + Send>;
+
+/// Not generic, so that the read task and the disks are compiled once, in this crate.
+#[inline(never)]
+fn read_boxed(
+    directory: &Path,
+    name: &PartitionName,
+    from: Option<Offset>,
+    visit: Visit,
+) -> Result<ReadOutcome, OfflineError> {
     task::run(directory, ReadTask { name: name.clone(), from, visit })
 }
 
