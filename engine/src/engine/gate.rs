@@ -192,7 +192,7 @@ impl Gate {
             return Ok(());
         }
         let (reply, answer) = oneshot::channel();
-        let request = Request::RemoveCopy { request: Box::new(request), reply };
+        let request = Request::RemoveReplica { request: Box::new(request), reply };
         match self.engine.shard_of(&id).send(request) {
             Sent::Taken => {
                 let removed = answer.await.unwrap_or(Err(PromiseError::Closed))?;
@@ -291,7 +291,7 @@ impl Gate {
     /// a [`revoke`](Self::revoke).
     pub fn take_back(&self, partition: PartitionId, epoch: Epoch) {
         if let Some((record, _shard)) = self.engine.locate(&partition) {
-            record.status.take_back(epoch);
+            record.status.revoke(epoch);
         }
     }
 
@@ -302,7 +302,7 @@ impl Gate {
     #[must_use]
     pub fn stands_still(&self, partition: &PartitionId) -> bool {
         let ShardIndex(shard) = self.shard_of(partition);
-        self.engine.counters[shard].stands_still(self.engine.clock.now(), STALLED_AFTER)
+        self.engine.counters[shard].is_stalled(self.engine.clock.now(), STALLED_AFTER)
     }
 
     /// Returns the shard that a partition maps to, even if the partition is not on this node.

@@ -33,7 +33,7 @@ pub struct MappedSegment {
 /// Owns the map, and prevents its file from being recycled.
 struct MapOwner {
     map: FileMap,
-    _hold: SegmentPin,
+    _pin: SegmentPin,
 }
 
 impl AsRef<[u8]> for MapOwner {
@@ -48,10 +48,10 @@ impl MappedSegment {
         source: MapSource,
         checks_payloads: bool,
     ) -> Result<MappedSegment, DiskError> {
-        let MapSource { path, segment, base_offset, first_offset, end, index, hold } = source;
+        let MapSource { path, segment, base_offset, first_offset, end, index, pin } = source;
         let map = FileMap::open(&path, end.position.0)
             .map_err(|error| DiskError::new(DiskOperation::Open, &path, None, error))?;
-        let bytes = Bytes::from_owner(MapOwner { map, _hold: hold });
+        let bytes = Bytes::from_owner(MapOwner { map, _pin: pin });
         let map = SegmentMap::new(bytes, path, segment, base_offset, end, index);
         let payloads = if checks_payloads { PayloadCheck::Now } else { PayloadCheck::Later };
         Ok(MappedSegment { map, first_offset, payloads })

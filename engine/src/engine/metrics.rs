@@ -64,7 +64,7 @@ impl PartitionStatus {
             preallocated_bytes: status.preallocated_bytes(),
             damaged_segments: status.damaged_segments(),
             is_disk_full: status.is_disk_full(),
-            is_cut_off: status.is_cut_off(),
+            is_cut_off: status.has_lost_quorum(),
             is_closed: status.is_closed(),
             stopped: status.stopped().cloned(),
         }
@@ -212,7 +212,7 @@ fn metrics_of(counters: &ShardCounters) -> ShardMetrics {
         journal_groups: log.journal_groups.get(),
         journal_bytes: log.journal_bytes.get(),
         journal_memory_bytes: log.journal_memory_bytes.get(),
-        stored_groups: log.stored_groups.get(),
+        stored_groups: log.written_back_groups.get(),
         checkpoints: log.checkpoints.get(),
         tail_reads: log.tail_reads.get(),
         cold_reads: log.cold_reads.get(),

@@ -446,7 +446,7 @@ impl Plan {
             shard.missing.iter().for_each(|id| catalog.add_missing(*id));
             report.missing.extend(shard.missing);
             report.partitions.extend(shard.partitions);
-            for (id, set_aside) in shard.refused {
+            for (id, set_aside) in shard.offline {
                 catalog.add_offline(id, set_aside);
             }
             report.set_aside.extend(shard.set_aside);

@@ -70,7 +70,7 @@ pub struct Reader {
     ready: VecDeque<StoredBatch>,
     /// The prefetched read of the batches after `ready`.
     pending: Option<PendingRead>,
-    cuts: TruncationWatch,
+    truncation_watches: TruncationWatch,
     progress: Progress,
 }
 
@@ -79,7 +79,8 @@ impl Reader {
         let (wait, verification) = (Wait::No, Verification::AsConfigured);
         let ready = VecDeque::new();
         let maps = Maps::Off;
-        let (cuts, progress) = (partition.record.status.cuts.watch(), Progress::Reading);
+        let (truncation_watches, progress) =
+            (partition.record.status.truncation_watches.watch(), Progress::Reading);
         Reader {
             partition,
             next_offset: from,
@@ -88,7 +89,7 @@ impl Reader {
             maps,
             ready,
             pending: None,
-            cuts,
+            truncation_watches,
             progress,
         }
     }
@@ -145,7 +146,7 @@ impl Reader {
     /// Moves the reader to `offset`, for example past a damaged range. The reader no longer reports
     /// truncations that happened before this call.
     pub fn seek(&mut self, offset: Offset) {
-        self.cuts.take();
+        self.truncation_watches.take();
         self.progress = Progress::Reading;
         self.restart_at(offset);
     }
@@ -209,7 +210,7 @@ impl Reader {
 
     /// Applies the truncations since the last call. Returns whether there were any.
     fn apply_truncations(&mut self) -> bool {
-        let Some(to) = self.cuts.take() else { return false };
+        let Some(to) = self.truncation_watches.take() else { return false };
         let reached = self.next_offset();
         self.restart_at(reached);
         self.progress = match self.progress {

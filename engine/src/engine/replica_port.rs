@@ -23,7 +23,7 @@ use crate::io::runtime::Runtime;
 use crate::io::transport::{Connection, Listener, Transport, TransportError};
 use crate::io::{Environment, ShardMain};
 use crate::partition::{PartitionSettings, PromiseError, PromiseRequest, Promised};
-use crate::replica::link::{HANDSHAKE_TIMEOUT, HELLO_BYTES_MAX, LinkError, run_connection};
+use crate::replica::connection::{HANDSHAKE_TIMEOUT, HELLO_BYTES_MAX, LinkError, run_connection};
 use crate::replica::message::{Begin, Body, Hello, Message, Unable};
 use crate::replica::outbox::Outbox;
 use crate::shard::{Request, shard_of};
@@ -197,7 +197,7 @@ async fn begin(
             }
             Err(error) => {
                 tracing::warn!(%partition, %epoch, %error, "this replica cannot join the epoch");
-                Body::Unable(Unable::Out)
+                Body::Unable(Unable::Offline)
             }
         };
         outbox.send(Message { partition, epoch, body });

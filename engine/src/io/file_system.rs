@@ -189,7 +189,7 @@ impl fmt::Display for StorageFinding {
 /// logs these findings but still opens the directory.
 ///
 /// ```
-/// for finding in palisade_engine::io::probe::probe_storage(".".as_ref())? {
+/// for finding in palisade_engine::io::probe_storage(".".as_ref())? {
 ///     println!("the directory {finding}; {}", finding.advice());
 /// }
 /// # Ok::<(), std::io::Error>(())

@@ -58,6 +58,7 @@ pub(crate) mod zeros;
 #[doc(inline)]
 pub use environment::{Environment, ShardMain, StartError, ThreadOptions};
 pub use failed_syncs::FailedSyncs;
+pub use file_system::{StorageFinding, probe_storage};
 pub(crate) use map::FileMap;
 pub(crate) use regular::open_regular;
 pub use system_clock::SystemClock;

@@ -74,20 +74,20 @@ impl Replay {
     /// Returns a partition's records from frame `from` on that follow `end`, the end of its
     /// segments. `gap` is a range at the end of the last segment that held, or may have held, more
     /// records.
-    pub(crate) fn behind(
+    pub(crate) fn tail_of(
         &self,
         partition: PartitionId,
         from: FrameSequence,
         end: Offset,
         mut gap: Option<DamagedRange>,
     ) -> ReplayedTail<'_> {
-        let mut behind = ReplayedTail { following: Vec::new(), end, doubt: None };
+        let mut tail = ReplayedTail { following: Vec::new(), end, doubt: None };
         let Some(journal) = &self.classified else {
             // A mark above the first frame also proves that the file existed.
             let was_there = self.was_created || from > FrameSequence(1);
             let gone = was_there.then(|| self.place(&(Position::ZERO..Position::ZERO)));
-            behind.doubt = gap.or(gone);
-            return behind;
+            tail.doubt = gap.or(gone);
+            return tail;
         };
         let parts = journal.parts.get(&partition).map(Vec::as_slice).unwrap_or_default();
         let first = parts.partition_point(|part| part.sequence < from);
@@ -99,30 +99,30 @@ impl Replay {
             while let Some(frame) = lost.next_if(|lost| lost.sequence < part.sequence) {
                 doubt.get_or_insert_with(|| self.place(&frame.positions));
             }
-            if part.base_offset > behind.end {
+            if part.base_offset > tail.end {
                 // Unless corruption explains the gap, this part follows a group that never became
                 // durable, so it was never acknowledged.
-                let Some(place) = gap.take().or(doubt) else { return behind };
-                behind.lose(part.base_offset, place);
+                let Some(place) = gap.take().or(doubt) else { return tail };
+                tail.lose(part.base_offset, place);
             }
             doubt = None;
             match &part.content {
-                PartContent::Whole(batches) => take_batches(&mut behind, batches),
+                PartContent::Whole(batches) => take_batches(&mut tail, batches),
                 PartContent::Damaged { next_offset: Some(next), positions } => {
-                    behind.lose(*next, self.place(positions));
+                    tail.lose(*next, self.place(positions));
                 }
                 PartContent::Damaged { next_offset: None, positions } => {
                     doubt = Some(self.place(positions));
                 }
             }
-            if behind.end > end {
+            if tail.end > end {
                 // The journal continues the segments directly, so nothing is missing between them.
                 gap = None;
             }
         }
         let lost = || lost.next().map(|lost| self.place(&lost.positions));
-        behind.doubt = gap.or(doubt).or_else(lost);
-        behind
+        tail.doubt = gap.or(doubt).or_else(lost);
+        tail
     }
 
     /// Returns whether the journal ends in a torn frame.
@@ -157,14 +157,14 @@ impl Replay {
     }
 }
 
-fn take_batches<'a>(behind: &mut ReplayedTail<'a>, mut batches: &'a [u8]) {
+fn take_batches<'a>(tail: &mut ReplayedTail<'a>, mut batches: &'a [u8]) {
     while !batches.is_empty() {
         let header = BatchHeader::decode(batches).expect("the scan validated this batch");
         let (batch, rest) = batches.split_at(header.total_bytes());
         batches = rest;
-        if header.stamp.base_offset == behind.end {
-            behind.end = header.next_offset();
-            behind.following.push(ReplayItem::Batch(header, batch));
+        if header.stamp.base_offset == tail.end {
+            tail.end = header.next_offset();
+            tail.following.push(ReplayItem::Batch(header, batch));
         }
     }
 }

@@ -33,11 +33,11 @@ fn damaged(sequence: u64, offset: u64, next_offset: Option<u64>) -> Part {
 }
 
 /// Returns the batches and holes after offset 10 as ranges, and whether the log's end is uncertain.
-fn behind(parts: Vec<Part>, lost: &[u64], from: u64) -> (Vec<(u64, u64, bool)>, bool) {
-    behind_gap(parts, lost, from, None)
+fn replayed_tail(parts: Vec<Part>, lost: &[u64], from: u64) -> (Vec<(u64, u64, bool)>, bool) {
+    tail_after_gap(parts, lost, from, None)
 }
 
-fn behind_gap(
+fn tail_after_gap(
     parts: Vec<Part>,
     lost: &[u64],
     from: u64,
@@ -52,45 +52,55 @@ fn behind_gap(
     };
     let (journal, path) = (JournalId(7), "/d".into());
     let replay = Replay { journal, path, classified: Some(classified), was_created: true };
-    let behind = replay.behind(PARTITION, FrameSequence(from), Offset(10), gap);
+    let replayed_tail = replay.tail_of(PARTITION, FrameSequence(from), Offset(10), gap);
     let range = |following: &ReplayItem<'_>| match following {
         ReplayItem::Batch(header, _) => (header.stamp.base_offset.0, header.next_offset().0, true),
         ReplayItem::Lost { offsets, .. } => (offsets.start.0, offsets.end.0, false),
     };
-    (behind.following.iter().map(range).collect(), behind.doubt.is_some())
+    (replayed_tail.following.iter().map(range).collect(), replayed_tail.doubt.is_some())
 }
 
 #[test]
 fn batches_already_in_segments_are_not_replayed() {
-    let found = behind(vec![whole(1, 9), whole(2, 10), whole(3, 11)], &[], 1);
+    let found = replayed_tail(vec![whole(1, 9), whole(2, 10), whole(3, 11)], &[], 1);
     assert_eq!(found, (vec![(10, 11, true), (11, 12, true)], false));
 }
 
 #[test]
 fn group_after_one_that_never_became_durable_is_dropped() {
-    assert_eq!(behind(vec![whole(1, 10), whole(2, 12)], &[], 1), (vec![(10, 11, true)], false));
+    assert_eq!(
+        replayed_tail(vec![whole(1, 10), whole(2, 12)], &[], 1),
+        (vec![(10, 11, true)], false)
+    );
 }
 
 #[test]
 fn batches_after_lost_records_are_kept() {
     let expected = (vec![(10, 11, true), (11, 13, false), (13, 14, true)], false);
-    assert_eq!(behind(vec![whole(1, 10), whole(3, 13)], &[2], 1), expected);
-    assert_eq!(behind(vec![whole(1, 10), damaged(2, 11, None), whole(3, 13)], &[], 1), expected);
+    assert_eq!(replayed_tail(vec![whole(1, 10), whole(3, 13)], &[2], 1), expected);
+    assert_eq!(
+        replayed_tail(vec![whole(1, 10), damaged(2, 11, None), whole(3, 13)], &[], 1),
+        expected
+    );
     let known = vec![whole(1, 10), damaged(2, 11, Some(13)), whole(2, 13)];
-    assert_eq!(behind(known, &[], 1), expected);
+    assert_eq!(replayed_tail(known, &[], 1), expected);
 }
 
 #[test]
 fn lost_frame_between_contiguous_parts_loses_no_records() {
-    let found = behind(vec![whole(1, 10), whole(3, 11)], &[2], 1);
+    let found = replayed_tail(vec![whole(1, 10), whole(3, 11)], &[2], 1);
     assert_eq!(found, (vec![(10, 11, true), (11, 12, true)], false));
 }
 
 #[test]
 fn lost_frame_after_the_last_part_makes_the_end_uncertain() {
-    assert_eq!(behind(vec![whole(1, 10)], &[2], 1), (vec![(10, 11, true)], true));
-    assert_eq!(behind(vec![damaged(1, 10, None)], &[], 1), (vec![], true));
-    assert_eq!(behind(vec![], &[2], 3), (vec![], false), "frames below the mark are ignored");
+    assert_eq!(replayed_tail(vec![whole(1, 10)], &[2], 1), (vec![(10, 11, true)], true));
+    assert_eq!(replayed_tail(vec![damaged(1, 10, None)], &[], 1), (vec![], true));
+    assert_eq!(
+        replayed_tail(vec![], &[2], 3),
+        (vec![], false),
+        "frames below the mark are ignored"
+    );
 }
 
 #[test]
@@ -101,8 +111,8 @@ fn missing_journal_is_a_loss_only_if_it_is_known_to_have_existed() {
     {
         let replay =
             Replay { journal: JournalId(7), path: "/d".into(), classified: None, was_created };
-        let behind = replay.behind(PARTITION, FrameSequence(from), Offset(10), None);
-        assert_eq!(behind.doubt, doubt, "marker: {was_created}, from {from}");
+        let replayed_tail = replay.tail_of(PARTITION, FrameSequence(from), Offset(10), None);
+        assert_eq!(replayed_tail.doubt, doubt, "marker: {was_created}, from {from}");
     }
 }
 
@@ -111,12 +121,12 @@ fn truncated_segment_leaves_a_hole_before_the_journaled_records() {
     let gap = || Some(DamagedRange { path: "/s".into(), positions: HERE });
     let old = || whole(1, 9);
     let expected = (vec![(10, 13, false), (13, 14, true)], false);
-    assert_eq!(behind_gap(vec![old(), whole(2, 13)], &[], 1, gap()), expected);
+    assert_eq!(tail_after_gap(vec![old(), whole(2, 13)], &[], 1, gap()), expected);
     let expected = (vec![(10, 11, true)], false);
     assert_eq!(
-        behind_gap(vec![old(), whole(2, 10)], &[], 1, gap()),
+        tail_after_gap(vec![old(), whole(2, 10)], &[], 1, gap()),
         expected,
         "nothing is missing"
     );
-    assert_eq!(behind_gap(vec![old()], &[], 1, gap()), (vec![], true));
+    assert_eq!(tail_after_gap(vec![old()], &[], 1, gap()), (vec![], true));
 }

@@ -163,7 +163,7 @@ impl<D: Disk, O: Clone> Journal<D, O> {
     }
 
     /// Returns whether the journal accepts groups.
-    pub(crate) fn is_made(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         matches!(self.file, JournalFile::Ready { .. })
     }
 

@@ -94,11 +94,11 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
             Some(mark) => Some(replay_durably(&disk, runtime.as_ref(), directory, mark).await?),
             None => None,
         };
-        let behind = replayed.as_ref().zip(mark);
+        let tail = replayed.as_ref().zip(mark);
         let gap = segments.last().and_then(|segment| segment.gap.clone());
-        let behind = behind
-            .map(|(replayed, mark)| replayed.behind(checkpoint.partition, mark.from, stored, gap));
-        let end = behind.as_ref().map_or(stored, |behind| behind.end);
+        let tail = tail
+            .map(|(replayed, mark)| replayed.tail_of(checkpoint.partition, mark.from, stored, gap));
+        let end = tail.as_ref().map_or(stored, |tail| tail.end);
         let log_start = checkpoint.log_start;
         let from = self.from.unwrap_or(log_start);
         if from < log_start {
@@ -116,8 +116,8 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
                 return Ok(ReadOutcome { log_start, end });
             }
         }
-        let Some(behind) = behind else { return Ok(ReadOutcome { log_start, end }) };
-        for following in &behind.following {
+        let Some(tail) = tail else { return Ok(ReadOutcome { log_start, end }) };
+        for following in &tail.following {
             match following {
                 ReplayItem::Batch(header, batch) => {
                     let batch = StoredBatch::from_checked(Bytes::copy_from_slice(batch), *header);
@@ -133,7 +133,7 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
                 ReplayItem::Lost { .. } => {}
             }
         }
-        match behind.doubt {
+        match tail.doubt {
             None => Ok(ReadOutcome { log_start, end }),
             Some(DamagedRange { path, positions }) => {
                 let (name, end) = (self.name, end.0);

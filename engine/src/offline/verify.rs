@@ -316,8 +316,8 @@ impl<D: Disk> PartitionVerifier<'_, D> {
         };
         let stored = segments.last().map_or(checkpoint.next_offset, |segment| segment.end.offset);
         let gap = segments.last().and_then(|segment| segment.gap.clone());
-        let behind = journal.behind(checkpoint.partition, mark.from, stored, gap);
-        for following in behind.following {
+        let tail = journal.tail_of(checkpoint.partition, mark.from, stored, gap);
+        for following in tail.following {
             match following {
                 ReplayItem::Batch(header, batch) => {
                     self.report.records += u64::from(header.records);
@@ -333,8 +333,8 @@ impl<D: Disk> PartitionVerifier<'_, D> {
             let is_truncated = |fault: &Fault| matches!(fault.kind, FaultKind::CutShort { .. });
             self.report.faults.iter().any(|fault| fault.path == place.path && is_truncated(fault))
         };
-        if let Some(place) = behind.doubt.filter(|place| !is_reported(place)) {
-            let kind = FaultKind::EndInDoubt { end: behind.end };
+        if let Some(place) = tail.doubt.filter(|place| !is_reported(place)) {
+            let kind = FaultKind::EndInDoubt { end: tail.end };
             self.fault(place.path, Some(place.positions), kind);
         }
         Ok(())

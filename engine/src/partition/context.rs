@@ -1,7 +1,7 @@
 //! Wires the environment and the resources of one shard together for its partitions.
 //!
-//! Each resource owns its state. The context is generic over the type of a log, so it knows no
-//! partition code.
+//! Each resource owns its state. The context is generic over the type of a log, so it does not
+//! depend on `PartitionLog`.
 
 use std::cell::RefCell;
 use std::path::PathBuf;
@@ -26,7 +26,8 @@ use crate::resources::{
     MemoryBudget, ReadQueue, ReadQueueLimits, ResourceWaits, RunQueue, ShardLimits, ShardMember,
 };
 
-/// What the partitions of one shard share. `L` is the type of a partition's log.
+/// The environment and the resources that the partitions of one shard share. `L` is the type of a
+/// partition's log.
 pub(crate) struct ShardContext<D: Disk, L> {
     pub(crate) disk: D,
     pub(crate) runtime: Rc<dyn Runtime>,
@@ -133,7 +134,7 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
 
     /// Returns whether the shard should poll the ring once more instead of parking.
     pub(crate) fn keeps_polling(&self) -> bool {
-        self.run_queue.take_polling_turn() && self.store.has_short_write()
+        self.run_queue.take_polling_iteration() && self.store.has_short_write()
     }
 
     /// Records that all partitions are open. From now on they start within `file_budget`.
@@ -146,7 +147,7 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
         self.waits.is_closing()
     }
 
-    /// Tells whether background work may keep waiting for descriptors or disk space.
+    /// Returns whether background work may keep waiting for descriptors or disk space.
     pub(crate) fn may_wait(&self) -> bool {
         self.waits.may_wait(self.clock.now().boottime)
     }

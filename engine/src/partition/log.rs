@@ -1,9 +1,8 @@
 //! One partition on its shard: the components that hold its state, and the locks and signals around
 //! them.
 //!
-//! Each component keeps its fields private and never awaits. The workflows in the folders beside
-//! this file borrow the state for a stretch without awaits. A workflow that changes the log across
-//! awaits holds `changing`.
+//! A component never awaits. The workflows in the folders beside this file borrow the state only
+//! between awaits. A workflow that changes the log across awaits holds `changing`.
 
 use std::cell::RefCell;
 use std::path::PathBuf;
@@ -58,7 +57,7 @@ pub(crate) struct PartitionLog<D: Disk> {
     pub(super) tasks: TaskFlags,
     /// Held by a workflow that changes the log across awaits: a grant, truncation, trim or close.
     pub(super) changing: Mutex<()>,
-    /// Notified when a write completes, a peer answers, the store has space again, or the log
+    /// Notified when a write completes, a peer replies, the store has space again, or the log
     /// stops.
     pub(super) progress: Notify,
     /// Notified when the committed offset moves, and when the log or an epoch of this node ends.
@@ -89,7 +88,7 @@ impl<D: Disk> PartitionLog<D> {
         });
         log.context.members.add(&log);
         log.publish(&log.state.borrow());
-        log.status.set_halted(log.state.borrow().fence.doubt().is_halted);
+        log.status.set_halted(log.state.borrow().fence.suspect_flags().is_halted);
         log
     }
 
@@ -151,7 +150,7 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Schedules the partition to submit its writes at the end of this turn.
+    /// Schedules the partition to submit its writes at the end of this loop iteration.
     pub(crate) fn schedule_submit(self: &Rc<Self>) {
         if self.tasks.claim(Task::Submit) {
             self.context.run_queue.push(self.clone());
@@ -173,8 +172,8 @@ impl<D: Disk> ShardMember for PartitionLog<D> {
 }
 
 impl<D: Disk> LogState<D> {
-    /// Tells whether entries wait to be appended, from callers or from the owner that this replica
-    /// follows.
+    /// Returns whether entries wait to be appended, from callers or from the owner that this
+    /// replica follows.
     pub(super) fn has_waiting(&self) -> bool {
         self.pipeline.waiting() > 0 || self.role.follower().is_some_and(Follower::has_waiting)
     }

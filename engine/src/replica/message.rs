@@ -105,7 +105,7 @@ pub(crate) struct Append {
     pub(crate) committed: LogPoint,
     pub(crate) log_start: Offset,
     /// Whether the follower must reply immediately, and not only when the entries are durable.
-    pub(crate) asks: bool,
+    pub(crate) wants_report: bool,
 }
 
 /// The new start of a log whose earlier entries were trimmed (`PROTOCOL.md` 16). The default is an
@@ -126,7 +126,7 @@ pub(crate) enum Unable {
     /// The replica's log does not contain the requested point.
     NotThere,
     /// The replica is offline: it is stopped or closed, or the content of its log is unknown.
-    Out,
+    Offline,
     /// The replica is at a resource limit. Retry later.
     Busy,
 }
@@ -234,7 +234,7 @@ impl Message {
                 fields.u64(append.number);
                 encode_point(fields, &append.committed);
                 fields.u64(append.log_start.0);
-                fields.u8(u8::from(append.asks));
+                fields.u8(u8::from(append.wants_report));
                 encode_entries(fields, &append.entries);
             }
             Body::Report { number, durable: point } | Body::Missing { number, has: point } => {
@@ -281,9 +281,9 @@ impl Message {
                 let number = fields.u64()?;
                 let committed = decode_point(fields)?;
                 let log_start = Offset(fields.u64()?);
-                let asks = fields.u8()? != 0;
+                let wants_report = fields.u8()? != 0;
                 let entries = decode_entries(fields, bodies)?;
-                Body::Append(Append { number, entries, committed, log_start, asks })
+                Body::Append(Append { number, entries, committed, log_start, wants_report })
             }
             6 => Body::Report { number: fields.u64()?, durable: decode_point(fields)? },
             7 => Body::Missing { number: fields.u64()?, has: decode_point(fields)? },
@@ -434,7 +434,7 @@ fn decode_unable(fields: &mut FieldReader<'_>) -> Result<Unable, FormatError> {
     match fields.u8()? {
         0 => Ok(Unable::NotBegun),
         1 => Ok(Unable::NotThere),
-        2 => Ok(Unable::Out),
+        2 => Ok(Unable::Offline),
         3 => Ok(Unable::Busy),
         other => Err(fields.refuse("reason", u64::from(other))),
     }
@@ -483,7 +483,13 @@ mod tests {
         };
         let append = |number, terms: &[u32]| {
             let (committed, log_start) = (point(5, 11), Offset(2));
-            Append { number, entries: entries(terms), committed, log_start, asks: number == 2 }
+            Append {
+                number,
+                entries: entries(terms),
+                committed,
+                log_start,
+                wants_report: number == 2,
+            }
         };
         let (last, committed, log_start) = (point(6, 12), point(5, 11), Offset(3));
         let remembered = ProducerEntry {

@@ -4,9 +4,9 @@
 //! pure values and functions, without I/O, clocks or randomness. `partition/` applies them to a
 //! log.
 
+pub(crate) mod connection;
 #[cfg(test)]
 mod golden_tests;
-pub(crate) mod link;
 pub(crate) mod message;
 pub(crate) mod outbox;
 mod point;
@@ -14,7 +14,7 @@ pub(crate) mod progress;
 pub mod rules;
 pub mod seal;
 
-pub use link::LinkError;
+pub use connection::LinkError;
 pub use message::is_hello;
 pub use point::LogPoint;
 pub use progress::CopyStatus;

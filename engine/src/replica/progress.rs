@@ -23,7 +23,7 @@ const IN_FLIGHT_MAX: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// The replica is unreachable, or its node answers with another storage id.
-    Away,
+    Unreachable,
     /// The replica has been asked to begin the epoch.
     Beginning,
     /// The replica is sent new entries as they are appended.
@@ -35,7 +35,7 @@ pub(crate) enum Stage {
     /// The replica has promised a higher epoch.
     Refused(Epoch),
     /// The replica is offline until it is contacted again.
-    Out,
+    Offline,
 }
 
 /// The replication progress of one replica, as its owner knows it.
@@ -55,7 +55,7 @@ pub struct CopyStatus {
 
 /// The owner's state for one remote replica.
 #[derive(Clone, Debug)]
-pub(crate) struct Copy {
+pub(crate) struct ReplicaProgress {
     pub(crate) member: Member,
     /// Whether the replica is a member of the epoch's set. A learner receives every entry but does
     /// not count towards the quorum.
@@ -66,7 +66,7 @@ pub(crate) struct Copy {
     /// The point up to which the replica has matched and synced the log in this epoch.
     pub(crate) matched: LogPoint,
     /// The committed point and log start that were last sent to the replica.
-    pub(crate) told: (LogPoint, Offset),
+    pub(crate) announced: (LogPoint, Offset),
     /// Whether to request a report even if there is nothing to send, because the last reports may
     /// have been lost.
     pub(crate) needs_report: bool,
@@ -80,16 +80,16 @@ pub(crate) struct Copy {
     in_flight_bytes: usize,
 }
 
-impl Copy {
+impl ReplicaProgress {
     /// Creates the state for a replica whose next message is numbered `number + 1`.
-    fn new(member: Member, is_voter: bool, number: u64) -> Copy {
-        Copy {
+    fn new(member: Member, is_voter: bool, number: u64) -> ReplicaProgress {
+        ReplicaProgress {
             member,
             is_voter,
-            stage: Stage::Away,
+            stage: Stage::Unreachable,
             sent: LogPoint::START,
             matched: LogPoint::START,
-            told: (LogPoint::START, Offset::ZERO),
+            announced: (LogPoint::START, Offset::ZERO),
             needs_report: false,
             number,
             answered: 0,
@@ -114,7 +114,7 @@ impl Copy {
             member: self.member,
             is_voter: self.is_voter,
             matched: self.matched,
-            is_following: self.stage == Stage::Following && self.has_room(),
+            is_following: self.stage == Stage::Following && self.has_window(),
         }
     }
 
@@ -124,14 +124,14 @@ impl Copy {
     }
 
     /// Returns whether the flow-control window allows more entries to be sent.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_window(&self) -> bool {
         self.in_flight.len() < IN_FLIGHT_MAX && self.in_flight_bytes < IN_FLIGHT_BYTES_MAX
     }
 
     /// Returns whether the committed point or the log start has advanced since it was last sent to
     /// the replica.
     pub(crate) fn needs_update(&self, committed: LogPoint, log_start: Offset) -> bool {
-        self.told.0 < committed || self.told.1 < log_start
+        self.announced.0 < committed || self.announced.1 < log_start
     }
 
     /// Records a sent message with entries up to `after`, and returns its number.
@@ -147,7 +147,7 @@ impl Copy {
 
     /// Applies a report of what the replica has matched and synced in this epoch. A reply to a
     /// reset completes the reset, but a reply to an earlier message does not.
-    pub(crate) fn take_report(&mut self, number: u64, durable: LogPoint) {
+    pub(crate) fn apply_report(&mut self, number: u64, durable: LogPoint) {
         if self.stage == Stage::Resetting && self.is_current(number) {
             self.stage = Stage::Following;
         }
@@ -172,7 +172,7 @@ pub(crate) struct Progress {
     /// Whether the owner's own storage is in the set.
     is_member: bool,
     rules: Rules,
-    pub(crate) copies: Vec<Copy>,
+    pub(crate) replicas: Vec<ReplicaProgress>,
     /// The highest message number of any removed learner. A learner that is added again would
     /// ignore lower numbers as stale.
     dropped: u64,
@@ -187,7 +187,7 @@ impl Progress {
             ack_quorum: usize::from(set.ack_quorum),
             is_member: set.members.iter().any(|member| member.storage == own),
             rules,
-            copies: others.map(|member| Copy::new(*member, true, 0)).collect(),
+            replicas: others.map(|member| ReplicaProgress::new(*member, true, 0)).collect(),
             dropped: 0,
         }
     }
@@ -195,28 +195,34 @@ impl Progress {
     /// Replaces the set of learners. They receive entries, but do not count towards the quorum
     /// until a term makes them members.
     pub(crate) fn set_learners(&mut self, learners: &[Member]) {
-        let is_kept = |copy: &Copy| copy.is_voter || learners.contains(&copy.member);
-        let dropped = self.copies.iter().filter(|copy| !is_kept(copy)).map(|copy| copy.number);
+        let is_kept =
+            |replica: &ReplicaProgress| replica.is_voter || learners.contains(&replica.member);
+        let dropped =
+            self.replicas.iter().filter(|replica| !is_kept(replica)).map(|replica| replica.number);
         self.dropped = dropped.max().unwrap_or(0).max(self.dropped);
-        self.copies.retain(is_kept);
+        self.replicas.retain(is_kept);
         for learner in learners {
-            if self.copies.iter().all(|copy| copy.member != *learner) {
-                self.copies.push(Copy::new(*learner, false, self.dropped));
+            if self.replicas.iter().all(|replica| replica.member != *learner) {
+                self.replicas.push(ReplicaProgress::new(*learner, false, self.dropped));
             }
         }
     }
 
     /// Returns the replica on `node`, if `storage` matches its storage id.
-    pub(crate) fn replica_on(&mut self, node: NodeId, storage: StorageId) -> Option<&mut Copy> {
+    pub(crate) fn replica_on(
+        &mut self,
+        node: NodeId,
+        storage: StorageId,
+    ) -> Option<&mut ReplicaProgress> {
         let is_matched = self.rules.keeps(Rule::StorageMatched);
-        self.copies.iter_mut().find(|copy| {
-            copy.member.node == node && (copy.member.storage == storage || !is_matched)
+        self.replicas.iter_mut().find(|replica| {
+            replica.member.node == node && (replica.member.storage == storage || !is_matched)
         })
     }
 
     /// Returns the state of the given member.
-    pub(crate) fn copy(&mut self, member: Member) -> Option<&mut Copy> {
-        self.copies.iter_mut().find(|copy| copy.member == member)
+    pub(crate) fn replica(&mut self, member: Member) -> Option<&mut ReplicaProgress> {
+        self.replicas.iter_mut().find(|replica| replica.member == member)
     }
 
     /// Returns the highest point that `w` members have synced, given that the owner's log is
@@ -225,8 +231,10 @@ impl Progress {
     /// Returns `None` until the epoch's marker is on `w` members. Before that, this epoch commits
     /// nothing, not even entries of earlier epochs.
     pub(crate) fn committed(&self, own: LogPoint) -> Option<LogPoint> {
-        let counts = |copy: &&Copy| copy.is_voter || !self.rules.keeps(Rule::LearnersIgnored);
-        let others = self.copies.iter().filter(counts).map(|copy| copy.matched);
+        let counts = |replica: &&ReplicaProgress| {
+            replica.is_voter || !self.rules.keeps(Rule::LearnersIgnored)
+        };
+        let others = self.replicas.iter().filter(counts).map(|replica| replica.matched);
         let mut matched: Vec<LogPoint> = others.chain(self.is_member.then_some(own)).collect();
         matched.sort_unstable_by(|one, other| other.cmp(one));
         let point = matched.get(self.ack_quorum.checked_sub(1)?).copied()?;
@@ -236,17 +244,18 @@ impl Progress {
 
     /// Returns whether enough members are reachable to commit.
     pub(crate) fn reaches_quorum(&self) -> bool {
-        let is_there = |copy: &&Copy| {
-            copy.is_voter && !matches!(copy.stage, Stage::Away | Stage::Out | Stage::Refused(_))
+        let is_there = |replica: &&ReplicaProgress| {
+            replica.is_voter
+                && !matches!(replica.stage, Stage::Unreachable | Stage::Offline | Stage::Refused(_))
         };
-        let there = self.copies.iter().filter(is_there).count() + usize::from(self.is_member);
+        let there = self.replicas.iter().filter(is_there).count() + usize::from(self.is_member);
         there >= self.ack_quorum
     }
 
     /// Returns the higher epoch that a member has promised, if any member rejected this epoch.
     pub(crate) fn refused_by(&self) -> Option<Epoch> {
-        self.copies.iter().find_map(|copy| match copy.stage {
-            Stage::Refused(promised) if copy.is_voter => Some(promised),
+        self.replicas.iter().find_map(|replica| match replica.stage {
+            Stage::Refused(promised) if replica.is_voter => Some(promised),
             _ => None,
         })
     }
@@ -254,24 +263,24 @@ impl Progress {
     /// Starts a confirmation round: the next message to each replica asks whether it is still in
     /// this epoch.
     pub(crate) fn begin_confirmation(&mut self) -> ConfirmationRound {
-        let ask = |copy: &mut Copy| {
-            copy.needs_report = true;
-            (copy.member, copy.number + 1)
+        let ask = |replica: &mut ReplicaProgress| {
+            replica.needs_report = true;
+            (replica.member, replica.number + 1)
         };
-        ConfirmationRound(self.copies.iter_mut().map(ask).collect())
+        ConfirmationRound(self.replicas.iter_mut().map(ask).collect())
     }
 
     /// Returns whether `w` members have answered a round. A seal quorum is not enough, and is used
     /// only if a test clears `needs_quorum`: the other members may already be committing under a
     /// higher epoch.
     pub(crate) fn is_answered(&self, ask: &ConfirmationRound, needs_quorum: bool) -> bool {
-        let has_answered = |copy: &&Copy| {
-            let asked = ask.0.iter().find(|(member, _)| *member == copy.member);
-            copy.is_voter && asked.is_some_and(|(_, number)| copy.answered >= *number)
+        let has_answered = |replica: &&ReplicaProgress| {
+            let asked = ask.0.iter().find(|(member, _)| *member == replica.member);
+            replica.is_voter && asked.is_some_and(|(_, number)| replica.answered >= *number)
         };
         let answered =
-            self.copies.iter().filter(has_answered).count() + usize::from(self.is_member);
-        let voters = self.copies.iter().filter(|copy| copy.is_voter).count();
+            self.replicas.iter().filter(has_answered).count() + usize::from(self.is_member);
+        let voters = self.replicas.iter().filter(|replica| replica.is_voter).count();
         let seal_quorum = voters + usize::from(self.is_member) + 1 - self.ack_quorum;
         answered >= if needs_quorum { self.ack_quorum } else { seal_quorum }
     }
@@ -279,14 +288,14 @@ impl Progress {
     /// Returns the highest promised epoch, if so many members have rejected this epoch that it can
     /// no longer commit.
     pub(crate) fn ended_by(&self) -> Option<Epoch> {
-        let refused = |copy: &Copy| match copy.stage {
-            Stage::Refused(promised) if copy.is_voter => Some(promised),
+        let refused = |replica: &ReplicaProgress| match replica.stage {
+            Stage::Refused(promised) if replica.is_voter => Some(promised),
             _ => None,
         };
-        let voters = self.copies.iter().filter(|copy| copy.is_voter).count();
+        let voters = self.replicas.iter().filter(|replica| replica.is_voter).count();
         let left =
-            voters + usize::from(self.is_member) - self.copies.iter().filter_map(refused).count();
-        let highest = self.copies.iter().filter_map(refused).max();
+            voters + usize::from(self.is_member) - self.replicas.iter().filter_map(refused).count();
+        let highest = self.replicas.iter().filter_map(refused).max();
         highest.filter(|_| left < self.ack_quorum)
     }
 }
@@ -313,7 +322,7 @@ mod tests {
     }
 
     fn report(progress: &mut Progress, node: u32, number: u64, durable: LogPoint) {
-        progress.copy(member(node)).unwrap().take_report(number, durable);
+        progress.replica(member(node)).unwrap().apply_report(number, durable);
     }
 
     #[test]
@@ -344,7 +353,7 @@ mod tests {
     fn learner_does_not_count_towards_the_quorum() {
         let with = |rules| {
             let mut progress = progress(2, 2, rules);
-            progress.copies.push(Copy::new(member(9), false, 0));
+            progress.replicas.push(ReplicaProgress::new(member(9), false, 0));
             report(&mut progress, 9, 1, at(5, 7));
             progress.committed(at(5, 9))
         };
@@ -365,9 +374,9 @@ mod tests {
     fn epoch_ends_when_too_few_are_left_to_commit() {
         let mut progress = progress(3, 2, Rules::default());
 
-        progress.copy(member(2)).unwrap().stage = Stage::Refused(epoch(6));
+        progress.replica(member(2)).unwrap().stage = Stage::Refused(epoch(6));
         assert_eq!(progress.ended_by(), None);
-        progress.copy(member(3)).unwrap().stage = Stage::Refused(epoch(7));
+        progress.replica(member(3)).unwrap().stage = Stage::Refused(epoch(7));
 
         assert_eq!(progress.ended_by(), Some(epoch(7)));
     }
@@ -375,12 +384,12 @@ mod tests {
     #[test]
     fn round_counts_only_answers_to_what_was_sent_after_it_began() {
         let mut progress = progress(3, 2, Rules::default());
-        let before = progress.copy(member(2)).unwrap().note_sent(at(5, 7), 100);
+        let before = progress.replica(member(2)).unwrap().note_sent(at(5, 7), 100);
 
         let ask = progress.begin_confirmation();
         report(&mut progress, 2, before, at(5, 7));
         assert!(!progress.is_answered(&ask, true));
-        let after = progress.copy(member(2)).unwrap().note_sent(at(5, 7), 0);
+        let after = progress.replica(member(2)).unwrap().note_sent(at(5, 7), 0);
         report(&mut progress, 2, after, at(5, 7));
 
         assert!(progress.is_answered(&ask, true));
@@ -389,30 +398,30 @@ mod tests {
     #[test]
     fn late_report_does_not_end_a_reset() {
         let mut progress = progress(2, 2, Rules::default());
-        let copy = progress.copy(member(2)).unwrap();
-        let before = copy.note_sent(at(5, 7), 100);
-        copy.stage = Stage::Resetting;
-        copy.send_from(at(3, 2));
-        let reset = copy.note_sent(at(3, 2), 0);
+        let replica = progress.replica(member(2)).unwrap();
+        let before = replica.note_sent(at(5, 7), 100);
+        replica.stage = Stage::Resetting;
+        replica.send_from(at(3, 2));
+        let reset = replica.note_sent(at(3, 2), 0);
 
-        copy.take_report(before, at(5, 7));
-        assert_eq!(copy.stage, Stage::Resetting);
-        copy.take_report(reset, at(3, 2));
+        replica.apply_report(before, at(5, 7));
+        assert_eq!(replica.stage, Stage::Resetting);
+        replica.apply_report(reset, at(3, 2));
 
-        assert_eq!(copy.stage, Stage::Following);
+        assert_eq!(replica.stage, Stage::Following);
     }
 
     #[test]
     fn rejections_of_an_earlier_attempt_are_stale() {
         let mut progress = progress(2, 2, Rules::default());
-        let copy = progress.copy(member(2)).unwrap();
-        let first = copy.note_sent(at(5, 7), 100);
+        let replica = progress.replica(member(2)).unwrap();
+        let first = replica.note_sent(at(5, 7), 100);
 
-        copy.send_from(at(3, 2));
-        let second = copy.note_sent(at(5, 7), 100);
+        replica.send_from(at(3, 2));
+        let second = replica.note_sent(at(5, 7), 100);
 
-        assert!(!copy.is_current(first));
-        assert!(copy.is_current(second));
-        assert!(copy.has_room());
+        assert!(!replica.is_current(first));
+        assert!(replica.is_current(second));
+        assert!(replica.has_window());
     }
 }

@@ -1,7 +1,7 @@
 //! The safety rules that a test can disable, to prove that its checkers detect the resulting
-//! violation (`PROTOCOL.md` 9).
+//! violation (`PROTOCOL.md`, section 11).
 
-/// A safety rule of the protocol. The last table of `PROTOCOL.md` lists what breaks without each
+/// A safety rule of the protocol. Section 11 of `PROTOCOL.md` lists what breaks without each
 /// rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]

@@ -9,24 +9,24 @@ use crate::id::{NodeId, PartitionId};
 use crate::io::Environment;
 use crate::io::disk::Disk;
 use crate::io::transport::Transport;
-use crate::replica::link::{Link, LinkOwner, maintain_link};
+use crate::replica::connection::{ConnectionOwner, PeerConnection, maintain_connection};
 use crate::replica::message::Hello;
 
 /// The most entry bytes queued on one connection. The next constant caps that at a fraction (1/n)
 /// of the arena.
-const LINK_BYTES_MAX: usize = 8 << 20;
+const QUEUED_BYTES_MAX: usize = 8 << 20;
 
-const LINK_ARENA_SHARE: usize = 16;
+const QUEUED_ARENA_SHARE: usize = 16;
 
 /// Spawns the task that keeps a connection open.
-type Opener = Box<dyn Fn(Rc<Link>, Weak<dyn LinkOwner>)>;
+type Opener = Box<dyn Fn(Rc<PeerConnection>, Weak<dyn ConnectionOwner>)>;
 
 /// One shard's replication connections.
 pub(crate) struct Connections<L> {
     opener: Opener,
-    /// The bytes that may wait on one link.
-    link_bytes_max: usize,
-    by_node: RefCell<BTreeMap<NodeId, Rc<Link>>>,
+    /// The most bytes that may be queued on one connection.
+    queued_bytes_max: usize,
+    by_node: RefCell<BTreeMap<NodeId, Rc<PeerConnection>>>,
     /// The partitions that receive replies: those that own a replicated epoch, are about to, or are
     /// repairing.
     subscribers: RefCell<BTreeMap<PartitionId, Weak<L>>>,
@@ -49,13 +49,14 @@ impl<L> Connections<L> {
             DirectoryMode::Cluster { cluster } => cluster,
         };
         let hello = Hello { cluster, node: identity.node, storage: identity.storage };
-        let opener = move |link, owner| {
-            let task = maintain_link(transport.clone(), runtime.clone(), hello, link, owner);
+        let opener = move |connection, owner| {
+            let task =
+                maintain_connection(transport.clone(), runtime.clone(), hello, connection, owner);
             runtime.spawn(Box::pin(task));
         };
         let arena_bytes = environment.disk.arena().capacity_bytes();
         Connections {
-            link_bytes_max: LINK_BYTES_MAX.min(arena_bytes / LINK_ARENA_SHARE),
+            queued_bytes_max: QUEUED_BYTES_MAX.min(arena_bytes / QUEUED_ARENA_SHARE),
             opener: Box::new(opener),
             by_node: RefCell::default(),
             subscribers: RefCell::default(),
@@ -65,28 +66,29 @@ impl<L> Connections<L> {
         }
     }
 
-    /// The link to `node`. The first call opens it, and `owner` then receives its events.
-    pub(crate) fn link(
+    /// Returns the connection to `node`. The first call opens it, and `owner` then receives its
+    /// events.
+    pub(crate) fn connection(
         &self,
         node: NodeId,
-        owner: impl FnOnce() -> Weak<dyn LinkOwner>,
-    ) -> Rc<Link> {
-        if let Some(link) = self.by_node.borrow().get(&node) {
-            return link.clone();
+        owner: impl FnOnce() -> Weak<dyn ConnectionOwner>,
+    ) -> Rc<PeerConnection> {
+        if let Some(connection) = self.by_node.borrow().get(&node) {
+            return connection.clone();
         }
-        let link = Rc::new(Link::new(node));
-        self.by_node.borrow_mut().insert(node, link.clone());
-        (self.opener)(link.clone(), owner());
-        link
+        let connection = Rc::new(PeerConnection::new(node));
+        self.by_node.borrow_mut().insert(node, connection.clone());
+        (self.opener)(connection.clone(), owner());
+        connection
     }
 
     pub(crate) fn close(&self) {
-        self.by_node.borrow().values().for_each(|link| link.close());
+        self.by_node.borrow().values().for_each(|connection| connection.close());
     }
 
-    /// Tells whether a link applies backpressure: nothing more may be queued on it.
-    pub(crate) fn is_full(&self, link: &Link) -> bool {
-        link.waiting_bytes() >= self.link_bytes_max
+    /// Returns whether a connection applies backpressure: nothing more may be queued on it.
+    pub(crate) fn is_full(&self, connection: &PeerConnection) -> bool {
+        connection.waiting_bytes() >= self.queued_bytes_max
     }
 
     /// Routes the messages about partition `id` to `log`.
@@ -106,7 +108,7 @@ impl<L> Connections<L> {
         self.subscribers.borrow().values().filter_map(Weak::upgrade).collect()
     }
 
-    /// Queues a partition that has entries to send at the end of this turn.
+    /// Queues a partition that has entries to send at the end of this loop iteration.
     pub(crate) fn push_sender(&self, log: Rc<L>) {
         self.senders.borrow_mut().push(log);
     }
@@ -119,7 +121,7 @@ impl<L> Connections<L> {
         self.senders.take()
     }
 
-    /// Queues a partition that waits for a full link to drain.
+    /// Queues a partition that is waiting for a full connection to drain.
     pub(crate) fn push_blocked(&self, log: &Rc<L>) {
         self.blocked.borrow_mut().push(Rc::downgrade(log));
     }

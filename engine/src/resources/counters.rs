@@ -54,7 +54,7 @@ pub(crate) struct LogCounters {
     pub(crate) journal_bytes: Counter,
     pub(crate) journal_memory_bytes: Counter,
     /// Groups written back from the journal to segments.
-    pub(crate) stored_groups: Counter,
+    pub(crate) written_back_groups: Counter,
     pub(crate) rolls: Counter,
     /// Preallocated bytes without records in active segments. The next fields count next segments
     /// and the journal file.

@@ -36,10 +36,10 @@ impl FileBudget {
     /// an operator may change it.
     pub(crate) fn take_permit(self) -> Option<FilePermit> {
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-        let places = limit - self.reserved_files.min(limit / 2);
+        let permits_max = limit - self.reserved_files.min(limit / 2);
         let started = STARTED.fetch_add(1, Ordering::Relaxed);
-        let place = FilePermit(());
-        (started < places).then_some(place)
+        let permit = FilePermit(());
+        (started < permits_max).then_some(permit)
     }
 }
 

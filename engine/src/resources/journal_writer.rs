@@ -51,16 +51,16 @@ impl<D: Disk, L> JournalWriter<D, L> {
         self.journal.borrow_mut()
     }
 
-    /// Decides whether a frame below `target_bytes` waits one more turn for the partitions that
-    /// were in the last frame.
+    /// Decides whether a frame below `target_bytes` lingers for one more loop iteration, to wait
+    /// for the partitions that were in the last frame.
     pub(crate) fn lingers(&self, target_bytes: usize, now: impl FnOnce() -> Duration) -> bool {
         let journal = self.journal.borrow();
         let mut linger = self.linger.get();
         let lingers = journal.frames_in_flight() == 0
             && journal.waiting_bytes() < target_bytes
-            && linger.is_expecting(journal.waiting(), now);
+            && linger.should_linger(journal.waiting(), now);
         if lingers {
-            linger.note_turn();
+            linger.note_iteration();
             self.linger.set(linger);
         }
         lingers
@@ -74,7 +74,7 @@ impl<D: Disk, L> JournalWriter<D, L> {
         (FrameBuilder::new(extent, self.chunks.take()), self.visited.take())
     }
 
-    pub(crate) fn reuse_pieces(&self, chunks: Vec<FrameChunk<FrameContent<L>>>) {
+    pub(crate) fn reuse_chunks(&self, chunks: Vec<FrameChunk<FrameContent<L>>>) {
         assert!(chunks.is_empty(), "a reused list must be empty");
         self.chunks.set(chunks);
     }
@@ -84,7 +84,8 @@ impl<D: Disk, L> JournalWriter<D, L> {
         self.visited.set(visited);
     }
 
-    /// Records that a frame is durable, and calls `advance` for each partition that gains by it.
+    /// Records that a frame is durable, and calls `advance` for each partition whose durable end
+    /// may have moved.
     pub(crate) fn complete(&self, number: FrameNumber, now: Duration, advance: impl Fn(&Rc<L>)) {
         let submitted = self.journal.borrow().oldest_submitted().unwrap_or(now);
         let mut owners = self.owners.take();

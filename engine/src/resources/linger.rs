@@ -19,34 +19,39 @@ const LINGER_CALLERS_MIN: usize = 4;
 /// their callers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Linger {
-    answered: usize,
+    acknowledged: usize,
     until: Duration,
-    turns: u32,
+    iterations: u32,
 }
 
 impl Linger {
-    /// Records that a completion at `now` acknowledged `answered` appends, and that its write
+    /// Records that a completion at `now` acknowledged `acknowledged` appends, and that its write
     /// lasted `took`.
     ///
     /// The linger lasts at most `took`, which is what an extra small write would cost the other
     /// callers.
-    pub(crate) fn record_acknowledged(&mut self, answered: usize, now: Duration, took: Duration) {
-        if answered > 0 {
-            *self = Linger { answered, until: now + took, turns: 0 };
+    pub(crate) fn record_acknowledged(
+        &mut self,
+        acknowledged: usize,
+        now: Duration,
+        took: Duration,
+    ) {
+        if acknowledged > 0 {
+            *self = Linger { acknowledged, until: now + took, iterations: 0 };
         }
     }
 
     /// Records one loop iteration of lingering.
-    pub(crate) fn note_turn(&mut self) {
-        self.turns += 1;
+    pub(crate) fn note_iteration(&mut self) {
+        self.iterations += 1;
     }
 
     /// Returns whether to keep lingering: more than an eighth of the callers acknowledged last are
     /// not yet among the `waiting`, and the linger has not timed out.
-    pub(crate) fn is_expecting(self, waiting: usize, now: impl FnOnce() -> Duration) -> bool {
-        self.answered >= LINGER_CALLERS_MIN
-            && waiting < self.answered - self.answered / 8
-            && self.turns < LINGER_ITERATIONS_MAX
+    pub(crate) fn should_linger(self, waiting: usize, now: impl FnOnce() -> Duration) -> bool {
+        self.acknowledged >= LINGER_CALLERS_MIN
+            && waiting < self.acknowledged - self.acknowledged / 8
+            && self.iterations < LINGER_ITERATIONS_MAX
             && now() < self.until
     }
 }
@@ -58,7 +63,7 @@ mod tests {
     const NOW: Duration = Duration::from_micros(1_000);
     const TOOK: Duration = Duration::from_micros(100);
 
-    fn answered(count: usize) -> Linger {
+    fn acknowledged(count: usize) -> Linger {
         let mut callers = Linger::default();
         callers.record_acknowledged(count, NOW, TOOK);
         callers
@@ -66,39 +71,39 @@ mod tests {
 
     #[test]
     fn lingers_until_most_callers_are_back() {
-        assert!(answered(64).is_expecting(1, || NOW));
-        assert!(answered(64).is_expecting(55, || NOW));
-        assert!(!answered(64).is_expecting(56, || NOW));
+        assert!(acknowledged(64).should_linger(1, || NOW));
+        assert!(acknowledged(64).should_linger(55, || NOW));
+        assert!(!acknowledged(64).should_linger(56, || NOW));
     }
 
     #[test]
     fn few_callers_do_not_linger() {
-        assert!(!Linger::default().is_expecting(0, || NOW));
-        assert!(!answered(1).is_expecting(0, || NOW));
-        assert!(!answered(3).is_expecting(1, || NOW));
+        assert!(!Linger::default().should_linger(0, || NOW));
+        assert!(!acknowledged(1).should_linger(0, || NOW));
+        assert!(!acknowledged(3).should_linger(1, || NOW));
     }
 
     #[test]
     fn linger_lasts_at_most_one_write() {
         let later = |micros| move || NOW + Duration::from_micros(micros);
-        assert!(answered(64).is_expecting(1, later(99)));
-        assert!(!answered(64).is_expecting(1, later(100)));
+        assert!(acknowledged(64).should_linger(1, later(99)));
+        assert!(!acknowledged(64).should_linger(1, later(100)));
     }
 
     #[test]
     fn linger_ends_even_if_the_clock_stalls() {
-        let mut callers = answered(64);
+        let mut callers = acknowledged(64);
         for _ in 0..LINGER_ITERATIONS_MAX {
-            assert!(callers.is_expecting(1, || NOW));
-            callers.note_turn();
+            assert!(callers.should_linger(1, || NOW));
+            callers.note_iteration();
         }
-        assert!(!callers.is_expecting(1, || NOW));
+        assert!(!callers.should_linger(1, || NOW));
     }
 
     #[test]
     fn completion_without_acknowledgements_changes_nothing() {
-        let mut callers = answered(64);
+        let mut callers = acknowledged(64);
         callers.record_acknowledged(0, NOW + TOOK, TOOK);
-        assert!(callers.is_expecting(1, || NOW));
+        assert!(callers.should_linger(1, || NOW));
     }
 }

@@ -1,11 +1,12 @@
-//! The partitions of a shard as its resources see them. No resource knows the type of a log.
+//! The list of a shard's partitions, and the trait through which resources reach them without
+//! knowing the type of a log.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
 use crate::replica::LogPoint;
 
-/// What a shard asks of a partition when memory or file descriptors run short.
+/// The calls that a shard makes to a partition when memory or file descriptors run short.
 pub(crate) trait ShardMember: 'static {
     /// Evicts cached groups up to `point`. Returns `false`, having done nothing, if the partition's
     /// state is borrowed.

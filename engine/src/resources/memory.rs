@@ -1,7 +1,7 @@
-//! The memory budget of a shard: who gets the arena, and what is evicted when it is full.
+//! The memory budget of a shard: how the arena is divided, and what is evicted when it is full.
 //!
-//! Appends come first. They evict read-ahead, then the tail cache, and leave a share to background
-//! work.
+//! Appends have priority. They evict read-ahead and then the tail cache, but leave a share for
+//! background work.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -235,8 +235,8 @@ impl<L: ShardMember> MemoryBudget<L> {
         let is_gone = |cached: &CachedTail<L>| {
             cached.log.upgrade().is_none_or(|log| log.evict_tail(cached.after))
         };
-        let Some(place) = tail.iter().position(is_gone) else { return false };
-        let evicted = tail.remove(place).expect("the entry is in the queue");
+        let Some(index) = tail.iter().position(is_gone) else { return false };
+        let evicted = tail.remove(index).expect("the entry is in the queue");
         self.tail_bytes.set(self.tail_bytes.get() - evicted.bytes);
         true
     }

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::io_queue::{ReadPriority, ReadQueue};
-use super::segment_hold::SegmentPin;
+use super::read_queue::{ReadPriority, ReadQueue};
+use super::segment_pin::SegmentPin;
 use crate::id::{Position, SegmentId};
 use crate::io::arena::{Arena, SharedExtent};
 use crate::io::clock::Clock;
@@ -196,7 +196,7 @@ impl ReadAhead {
             }
             None => slot.finish(ChunkState::Gone),
         }
-        drop((slot, source.file, source.hold));
+        drop((slot, source.file, source.pin));
         let is_writing = source.read_queue.has_append_within(2 * GAP_DURING_APPENDS);
         if is_writing && source.runtime.rest_min() <= GAP_DURING_APPENDS {
             source.runtime.rest(GAP_DURING_APPENDS).await;
@@ -228,7 +228,7 @@ pub(crate) struct ChunkSource<D: Disk> {
     pub(crate) runtime: Rc<dyn Runtime>,
     pub(crate) read_queue: Rc<ReadQueue>,
     /// Prevents the file from being recycled during the read.
-    pub(crate) hold: SegmentPin,
+    pub(crate) pin: SegmentPin,
 }
 
 #[cfg(test)]

@@ -58,12 +58,13 @@ impl ResourceWaits {
         self.closing_since.get().is_some()
     }
 
-    /// Tells whether background work may keep waiting for descriptors or disk space.
+    /// Returns whether background work may keep waiting for descriptors or disk space.
     pub(crate) fn may_wait(&self, now: Duration) -> bool {
         self.closing_since.get().is_none_or(|since| now < since + CLOSING_WAIT_MAX)
     }
 
-    /// Records that a file was opened, or that a recovery advances and will close its files.
+    /// Records that a file was opened, or that a recovery is making progress and will close its
+    /// files.
     pub(crate) fn note_progress(&self) {
         self.shortage_since.set(None);
     }

@@ -1,6 +1,7 @@
-//! What the shard's loop has to do at the end of this turn and of the next one.
+//! The work that the shard has to do at the end of this loop iteration and of the next one.
 //!
-//! Partitions submit their writes once per turn, which is what makes a group commit.
+//! Partitions submit their writes once per iteration, so all appends of an iteration share a group
+//! commit.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -12,14 +13,14 @@ use atomic_waker::AtomicWaker;
 /// The partitions, and the journal, that wait for the shard's loop.
 pub(crate) struct RunQueue<L> {
     waker: Arc<AtomicWaker>,
-    /// These partitions submit at the end of this turn.
+    /// These partitions submit at the end of this loop iteration.
     ready: RefCell<VecDeque<Rc<L>>>,
-    /// These partitions wait one turn of the ring for more appends.
+    /// These partitions linger for one loop iteration, to collect more appends.
     lingering: RefCell<Vec<Rc<L>>>,
     is_journal_ready: Cell<bool>,
     is_journal_lingering: Cell<bool>,
-    /// The turns left in which the shard polls for a short write instead of sleeping.
-    polling_turns: Cell<u32>,
+    /// The remaining loop iterations in which the shard polls for a short write instead of parking.
+    polling_iterations: Cell<u32>,
 }
 
 impl<L> RunQueue<L> {
@@ -30,19 +31,19 @@ impl<L> RunQueue<L> {
             lingering: RefCell::default(),
             is_journal_ready: Cell::new(false),
             is_journal_lingering: Cell::new(false),
-            polling_turns: Cell::new(0),
+            polling_iterations: Cell::new(0),
         }
     }
 
-    /// Makes the shard's loop take a turn.
+    /// Wakes the shard's loop for another iteration.
     pub(crate) fn wake(&self) {
         self.waker.wake();
     }
 
-    /// Lets a partition submit at the end of this turn. The caller avoids duplicates.
+    /// Lets a partition submit at the end of this loop iteration. The caller avoids duplicates.
     pub(crate) fn push(&self, log: Rc<L>) {
         let mut ready = self.ready.borrow_mut();
-        // The loop does not sleep while the queue has entries.
+        // The loop does not park while the queue has entries.
         if ready.is_empty() {
             self.waker.wake();
         }
@@ -53,17 +54,17 @@ impl<L> RunQueue<L> {
         self.ready.borrow_mut().pop_front()
     }
 
-    /// Tells whether a partition or the journal has work at the end of this turn.
+    /// Returns whether a partition or the journal has work at the end of this loop iteration.
     pub(crate) fn has_work(&self) -> bool {
         !self.ready.borrow().is_empty() || self.is_journal_ready.get()
     }
 
-    /// Tells whether a partition other than `log` submits at the end of this turn.
+    /// Returns whether a partition other than `log` submits at the end of this loop iteration.
     pub(crate) fn has_other_than(&self, log: &L) -> bool {
         self.ready.borrow().iter().any(|ready| !std::ptr::eq(Rc::as_ptr(ready), log))
     }
 
-    /// Lets the journal submit at the end of this turn.
+    /// Lets the journal submit at the end of this loop iteration.
     pub(crate) fn push_journal(&self) {
         if !self.is_journal_ready.replace(true) {
             self.waker.wake();
@@ -74,12 +75,12 @@ impl<L> RunQueue<L> {
         self.is_journal_ready.replace(false)
     }
 
-    /// Lets a partition submit after one more turn of the ring.
+    /// Lets a partition submit at the end of the next loop iteration.
     pub(crate) fn linger(&self, log: Rc<L>) {
         self.lingering.borrow_mut().push(log);
     }
 
-    /// Lets the journal submit after one more turn of the ring.
+    /// Lets the journal submit at the end of the next loop iteration.
     pub(crate) fn linger_journal(&self) {
         self.is_journal_lingering.set(true);
     }
@@ -88,7 +89,8 @@ impl<L> RunQueue<L> {
         self.is_journal_lingering.get() || !self.lingering.borrow().is_empty()
     }
 
-    /// Ends all lingering at the start of a turn, and passes each partition to `schedule`.
+    /// Ends all lingering at the start of a loop iteration, and passes each partition to
+    /// `schedule`.
     pub(crate) fn end_linger(&self, schedule: impl Fn(&Rc<L>)) {
         if self.is_journal_lingering.take() {
             self.push_journal();
@@ -98,15 +100,15 @@ impl<L> RunQueue<L> {
         }
     }
 
-    /// Keeps the shard from sleeping for the next `turns` idle turns.
-    pub(crate) fn poll_for(&self, turns: u32) {
-        self.polling_turns.set(turns);
+    /// Keeps the shard from parking for the next `iterations` idle loop iterations.
+    pub(crate) fn poll_for(&self, iterations: u32) {
+        self.polling_iterations.set(iterations);
     }
 
-    /// Uses up one polling turn. Returns `false` if none was left.
-    pub(crate) fn take_polling_turn(&self) -> bool {
-        let left = self.polling_turns.get();
-        self.polling_turns.set(left.saturating_sub(1));
+    /// Uses up one polling iteration. Returns `false` if none was left.
+    pub(crate) fn take_polling_iteration(&self) -> bool {
+        let left = self.polling_iterations.get();
+        self.polling_iterations.set(left.saturating_sub(1));
         left > 0
     }
 
@@ -135,11 +137,11 @@ mod tests {
     }
 
     #[test]
-    fn polling_ends_after_its_turns() {
+    fn polling_ends_after_its_iterations() {
         let queue = RunQueue::<()>::new(Arc::default());
 
         queue.poll_for(2);
 
-        assert_eq!([(); 3].map(|()| queue.take_polling_turn()), [true, true, false]);
+        assert_eq!([(); 3].map(|()| queue.take_polling_iteration()), [true, true, false]);
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct SharedSyncs<D> {
     last: Cell<(u64, bool)>,
     /// Held during a shared sync. The lock is fair, so every covered file sees the result before
     /// the next sync starts.
-    turn: Mutex<()>,
+    running: Mutex<()>,
 }
 
 impl<D: Disk> SharedSyncs<D> {
@@ -41,7 +41,7 @@ impl<D: Disk> SharedSyncs<D> {
             waiting: RefCell::default(),
             joined: Cell::new(0),
             last: Cell::default(),
-            turn: Mutex::default(),
+            running: Mutex::default(),
         }
     }
 
@@ -75,7 +75,7 @@ impl<D: Disk> SharedSyncs<D> {
         let own = self.joined.get() + 1;
         self.joined.set(own);
         self.waiting.borrow_mut().push(file.to_owned());
-        let _turn = self.turn.lock().await;
+        let _running = self.running.lock().await;
         let (until, is_synced) = self.last.get();
         if own <= until {
             return is_synced;

@@ -7,7 +7,8 @@ use std::task::{Poll, Waker};
 
 use crate::io::runtime::Runtime;
 
-/// TaskPool kept for the next work: more are made when they are wanted, and end after it.
+/// The most idle tasks that the pool keeps. Further tasks are spawned on demand, and end after one
+/// operation.
 const IDLE_MAX: usize = 256;
 
 /// The slot through which one task receives its next operation.

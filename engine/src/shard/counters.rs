@@ -40,7 +40,7 @@ impl ShardCounters {
     }
 
     /// Returns whether the shard is stalled: its watchdog has not run for longer than `limit`.
-    pub(crate) fn stands_still(&self, now: ClockReading, limit: Duration) -> bool {
+    pub(crate) fn is_stalled(&self, now: ClockReading, limit: Duration) -> bool {
         let turned = Duration::from_micros(self.turned_us.get());
         !turned.is_zero() && now.boottime.saturating_sub(turned) > limit
     }

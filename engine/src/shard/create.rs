@@ -54,11 +54,11 @@ impl<D: Disk> Shard<D> {
         mut stale: Vec<PathBuf>,
     ) -> Result<(Vec<PartitionId>, Vec<PathBuf>), OpenLogError> {
         for log in self.logs() {
-            self.copies.note(log.id(), log.loss_generation());
+            self.replica_list.note(log.id(), log.loss_generation());
         }
-        self.refused.borrow().iter().for_each(|id| self.copies.note_unreadable(*id));
-        if !self.copies.is_written() || !stale.is_empty() {
-            match self.copies.write(&self.context).await {
+        self.offline.borrow().iter().for_each(|id| self.replica_list.note_unreadable(*id));
+        if !self.replica_list.is_written() || !stale.is_empty() {
+            match self.replica_list.write(&self.context).await {
                 // A full disk must not prevent reads. Operations that need the list retry the
                 // write, and the old lists stay for the next open.
                 Err(error) if error.is_full() => {
@@ -68,7 +68,7 @@ impl<D: Disk> Shard<D> {
                 written => written?,
             }
         }
-        let missing = self.copies.missing(|id| self.is_here(id));
+        let missing = self.replica_list.missing(|id| self.is_here(id));
         for id in &missing {
             let path = partition_directory(&self.context.directory, id);
             tracing::error!(partition = %id, path = %path.display(),
@@ -80,7 +80,7 @@ impl<D: Disk> Shard<D> {
 
     /// Returns whether a partition exists here, open or offline.
     fn is_here(&self, id: &PartitionId) -> bool {
-        self.slots.borrow().contains_key(id) || self.refused.borrow().contains(id)
+        self.slots.borrow().contains_key(id) || self.offline.borrow().contains(id)
     }
 
     /// Creates or reopens a partition on its own task, and passes the result to `done`.
@@ -128,7 +128,7 @@ impl<D: Disk> Shard<D> {
     pub(super) async fn create(
         &self,
         spec: PartitionSpec,
-        beginning: InitialState,
+        initial: InitialState,
     ) -> Result<Arc<PartitionRecord>, CreateError> {
         let id = spec.id;
         if let Some(record) = self.record(&id) {
@@ -139,17 +139,17 @@ impl<D: Disk> Shard<D> {
         if let Some(record) = self.record(&id) {
             return Ok(record);
         }
-        if self.refused.borrow().contains(&id) {
+        if self.offline.borrow().contains(&id) {
             return Err(CreateError::SetAside { id });
         }
-        if self.copies.generation(&id).is_some_and(|lost| !beginning.may_replace(lost)) {
+        if self.replica_list.generation(&id).is_some_and(|lost| !initial.may_replace(lost)) {
             return Err(CreateError::Missing { id });
         }
         if self.is_closing.get() {
             return Err(CreateError::Closed);
         }
         self.check_directory_syncs()?;
-        let created = PartitionLog::create(self.context.clone(), spec, beginning.promise()).await;
+        let created = PartitionLog::create(self.context.clone(), spec, initial.promise()).await;
         let created = created.map_err(Arc::new);
         if let Err(error) = &created
             && error.operation == DiskOperation::SyncDirectory
@@ -159,7 +159,7 @@ impl<D: Disk> Shard<D> {
         }
         self.check_directory_syncs()?;
         let log = created.map_err(CreateError::of_disk)?;
-        self.copies.note(id, log.loss_generation());
+        self.replica_list.note(id, log.loss_generation());
         Ok(self.add(log))
     }
 
@@ -175,16 +175,16 @@ impl<D: Disk> Shard<D> {
 
     /// Makes the replica list entries of these partitions durable.
     pub(super) async fn list(&self, partitions: &[PartitionId]) -> Result<(), DiskError> {
-        let is_done = || partitions.iter().all(|id| self.copies.is_listed(id));
+        let is_done = || partitions.iter().all(|id| self.replica_list.is_listed(id));
         if is_done() {
             return Ok(());
         }
         // Entries added during another write are batched into the next one.
-        let _turn = self.listing.lock().await;
+        let _listing = self.listing.lock().await;
         if is_done() {
             return Ok(());
         }
-        self.copies.write(&self.context).await
+        self.replica_list.write(&self.context).await
     }
 
     /// Durably records a replica's loss generation in the list, before the replica accepts it.
@@ -193,7 +193,7 @@ impl<D: Disk> Shard<D> {
         id: PartitionId,
         loss_generation: u64,
     ) -> Result<(), GrantError> {
-        self.copies.note(id, loss_generation);
+        self.replica_list.note(id, loss_generation);
         self.list(&[id]).await.map_err(|error| match error.is_full() {
             true => GrantError::DiskFull,
             false if error.is_out_of_files() => {
@@ -215,8 +215,8 @@ impl<D: Disk> Shard<D> {
             log.status().set_deleted();
             self.remove_partition(id);
         }
-        if !self.refused.borrow().contains(&id) {
-            self.copies.forget(&id);
+        if !self.offline.borrow().contains(&id) {
+            self.replica_list.forget(&id);
         }
         let is_stream_unused = forget();
         drop(claim);

@@ -31,7 +31,7 @@ impl Intake {
         self.is_full.get()
     }
 
-    pub(super) fn end_turn(&self) {
+    pub(super) fn end_iteration(&self) {
         self.taken_bytes.set(0);
         self.is_full.set(false);
     }

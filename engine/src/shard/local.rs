@@ -44,8 +44,8 @@ impl Drop for Registration {
         // Remove the entry first, because the shard's destructor may access the registry.
         let gone = SHARDS.try_with(|shards| {
             let mut shards = shards.borrow_mut();
-            let place = shards.iter().position(|(key, _)| *key == self.0)?;
-            Some(shards.swap_remove(place))
+            let index = shards.iter().position(|(key, _)| *key == self.0)?;
+            Some(shards.swap_remove(index))
         });
         drop(gone);
     }

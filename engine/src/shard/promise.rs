@@ -39,7 +39,7 @@ impl<D: Disk> Shard<D> {
         let is_shared = requests.len() >= BATCHED_PROMISES_MIN;
         let promises =
             stream::iter(requests.into_iter().zip(found)).map(async |(request, found)| {
-                let is_listed = self.copies.is_listed(&request.partition);
+                let is_listed = self.replica_list.is_listed(&request.partition);
                 let (log, record) = match found {
                     Ok(found) => found,
                     Err(error) => return PromiseAnswer::refused(create_error(error)),
@@ -59,7 +59,7 @@ impl<D: Disk> Shard<D> {
 
     /// Drops a replica's records for a term whose replica set excludes it. A missing replica is
     /// recreated empty, with that term's promise.
-    pub(super) async fn remove_copy(
+    pub(super) async fn remove_replica(
         &self,
         request: PromiseRequest,
     ) -> Result<Arc<PartitionRecord>, PromiseError> {
@@ -70,7 +70,7 @@ impl<D: Disk> Shard<D> {
         let listed = self.list(&[request.partition]).await;
         listed.map_err(|error| create_error(CreateError::of_disk(error.into())))?;
         let log = self.log(record.slot).ok_or(PromiseError::Closed)?;
-        log.remove_copy(request).await?;
+        log.remove_replica(request).await?;
         Ok(record)
     }
 
@@ -82,7 +82,7 @@ impl<D: Disk> Shard<D> {
                 return log.held_term();
             }
             let was_here =
-                self.refused.borrow().contains(id) || self.copies.generation(id).is_some();
+                self.offline.borrow().contains(id) || self.replica_list.generation(id).is_some();
             let is_certain = !self.claims.is_held(id) && !was_here;
             let storage = self.context.identity.storage;
             is_certain.then_some(HeldTerm { storage, promised: Epoch::NONE, descriptor: None })
@@ -96,7 +96,7 @@ impl<D: Disk> Shard<D> {
     ) -> Result<(Rc<PartitionLog<D>>, Arc<PartitionRecord>), CreateError> {
         let promise = Box::new(FirstPromise::of(request));
         let record = self.create(request.spec(), InitialState::Promise(promise)).await?;
-        self.copies.note(request.partition, request.descriptor.loss_generation);
+        self.replica_list.note(request.partition, request.descriptor.loss_generation);
         Ok((self.log(record.slot).ok_or(CreateError::Closed)?, record))
     }
 }

@@ -28,7 +28,7 @@ pub(super) struct ReplicaList {
 /// The replica lists that earlier incarnations left.
 #[derive(Debug)]
 pub(super) struct FoundReplicas {
-    pub(super) copies: ReplicaList,
+    pub(super) replica_list: ReplicaList,
     /// Lists written with a different shard count. They can be deleted once every shard has written
     /// its own.
     pub(super) stale: Vec<PathBuf>,
@@ -49,7 +49,7 @@ impl ReplicaList {
         let path = directory.join(format!("{index}-of-{shards}.{LIST_EXTENSION}"));
         let is_kept = !context.is_standalone();
         let mut found = FoundReplicas {
-            copies: ReplicaList {
+            replica_list: ReplicaList {
                 path: is_kept.then(|| path.clone()),
                 known: RefCell::default(),
                 written: RefCell::default(),
@@ -64,10 +64,10 @@ impl ReplicaList {
         for list in lists_in(&context.disk, &directory).await? {
             let is_stale = !list.to_string_lossy().ends_with(&suffix);
             if is_stale || list == path {
-                let copies = read_list(&context.disk, &list).await?;
-                let ours: CopyList = copies.into_iter().filter(|(id, _)| is_ours(id)).collect();
+                let replicas = read_list(&context.disk, &list).await?;
+                let ours: CopyList = replicas.into_iter().filter(|(id, _)| is_ours(id)).collect();
                 if !is_stale {
-                    found.copies.written.replace(ours.clone());
+                    found.replica_list.written.replace(ours.clone());
                 }
                 known.extend(ours);
             }
@@ -75,7 +75,7 @@ impl ReplicaList {
                 found.stale.push(list);
             }
         }
-        found.copies.known.replace(known);
+        found.replica_list.known.replace(known);
         Ok(found)
     }
 
@@ -127,11 +127,11 @@ impl ReplicaList {
     /// Durably writes the list. The caller ensures that writes do not overlap.
     pub(super) async fn write<D: Disk>(&self, context: &LogContext<D>) -> Result<(), DiskError> {
         let Some(path) = &self.path else { return Ok(()) };
-        let copies = self.known.borrow().clone();
+        let replicas = self.known.borrow().clone();
         context.disk.create_directory(&context.directory.join(REPLICA_LISTS_DIRECTORY)).await?;
         context.disk.sync_directory(&context.directory).await?;
-        replace_file(context, path, &encode_copy_list(&copies)).await?;
-        self.written.replace(copies);
+        replace_file(context, path, &encode_copy_list(&replicas)).await?;
+        self.written.replace(replicas);
         Ok(())
     }
 }

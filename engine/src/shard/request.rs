@@ -125,7 +125,7 @@ pub(crate) enum Request {
         reply: oneshot::Sender<Vec<PromiseAnswer>>,
     },
     /// Replies with the partition, which may have been created to hold the promise.
-    RemoveCopy {
+    RemoveReplica {
         request: Box<PromiseRequest>,
         reply: Reply<Arc<PartitionRecord>, PromiseError>,
     },
@@ -185,7 +185,7 @@ impl Request {
                 let closed = requests.iter().map(|_| PromiseAnswer::refused(PromiseError::Closed));
                 drop(reply.send(closed.collect()));
             }
-            Request::RemoveCopy { reply, .. } => drop(reply.send(Err(PromiseError::Closed))),
+            Request::RemoveReplica { reply, .. } => drop(reply.send(Err(PromiseError::Closed))),
             Request::Terms { partitions, reply } => {
                 drop(reply.send(vec![None; partitions.len()]));
             }
@@ -214,13 +214,13 @@ impl std::fmt::Debug for Request {
             Request::Grant { .. } => "Grant",
             Request::Revoke { .. } => "Revoke",
             Request::Promise { .. } => "Promise",
-            Request::RemoveCopy { .. } => "RemoveCopy",
+            Request::RemoveReplica { .. } => "RemoveReplica",
             Request::Terms { .. } => "Terms",
             Request::Replicate { .. } => "Replicate",
             Request::SelfElect { .. } => "SelfElect",
             Request::Learners { .. } => "Learners",
             Request::Spawn(_) => "Spawn",
-            Request::RemoveOldJournals { .. } => "RetireJournals",
+            Request::RemoveOldJournals { .. } => "RemoveOldJournals",
         })
     }
 }

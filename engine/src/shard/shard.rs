@@ -86,7 +86,7 @@ pub(crate) struct ShardOpened {
     pub(crate) partitions: Vec<PartitionOpened>,
     pub(crate) set_aside: Vec<SetAside>,
     /// The entries of `set_aside` that are whole partitions, which are offline.
-    pub(crate) refused: Vec<(PartitionId, SetAside)>,
+    pub(crate) offline: Vec<(PartitionId, SetAside)>,
     /// Deleted partitions whose stream id is still in use.
     pub(crate) deleted: Vec<PartitionId>,
     /// Whether a partition was ever created in the directory.
@@ -125,9 +125,9 @@ pub(crate) struct Shard<D: Disk> {
     partitions: RefCell<Vec<Option<OpenPartition<D>>>>,
     pub(super) slots: RefCell<BTreeMap<PartitionId, Slot>>,
     /// The offline partitions, which failed to open. No new partition may replace them.
-    pub(super) refused: RefCell<Vec<PartitionId>>,
+    pub(super) offline: RefCell<Vec<PartitionId>>,
     /// The replica list, which reveals missing replicas.
-    pub(super) copies: ReplicaList,
+    pub(super) replica_list: ReplicaList,
     /// Serializes writes of the replica list.
     pub(super) listing: tokio::sync::Mutex<()>,
     pub(super) claims: Claims,
@@ -160,7 +160,8 @@ impl<D: Disk> Shard<D> {
         let stale_promise_batches = context.read_promise_batches().await?;
         let is_ours = |id: &PartitionId| shard_of(id, setup.shards) == setup.index;
         let place = (setup.index, setup.shards);
-        let FoundReplicas { copies, stale } = ReplicaList::find(&context, place, is_ours).await?;
+        let FoundReplicas { replica_list, stale } =
+            ReplicaList::find(&context, place, is_ours).await?;
         let found = find_partitions(&context, is_ours).await?;
         let shard = Rc::new(Shard {
             setup,
@@ -169,8 +170,8 @@ impl<D: Disk> Shard<D> {
             intake: Intake::default(),
             partitions: RefCell::default(),
             slots: RefCell::default(),
-            refused: RefCell::default(),
-            copies,
+            offline: RefCell::default(),
+            replica_list,
             listing: tokio::sync::Mutex::new(()),
             claims: Claims::default(),
             creators: Semaphore::new(CREATED_AT_ONCE),
@@ -180,7 +181,7 @@ impl<D: Disk> Shard<D> {
         let mut opened = shard.open_all(found.partitions).await?;
         (opened.deleted, opened.had_streams) = (found.deleted, found.had_streams);
         opened.journal_faults = shard.context.forget_replays().await;
-        let needed = shard.context.needed_journals(&stale_journals, &opened.refused);
+        let needed = shard.context.needed_journals(&stale_journals, &opened.offline);
         opened.needed_journals = needed.await?;
         opened.stale_journals = stale_journals;
         opened.stale_promise_batches = stale_promise_batches;
@@ -216,9 +217,9 @@ impl<D: Disk> Shard<D> {
                 Err(OpenLogError::SetAside(set_aside)) => {
                     tracing::error!(partition = %id, path = %set_aside.path.display(),
                         reason = ?set_aside.reason, "the partition failed to open and is offline");
-                    opened.refused.push((id, set_aside.clone()));
+                    opened.offline.push((id, set_aside.clone()));
                     opened.set_aside.push(set_aside);
-                    self.refused.borrow_mut().push(id);
+                    self.offline.borrow_mut().push(id);
                 }
                 Err(error) => return Err(error),
             }
@@ -250,7 +251,7 @@ impl<D: Disk> Shard<D> {
         }));
         loop {
             let is_last = self.setup.mailbox.is_close_asked();
-            self.turn(is_last);
+            self.run_iteration(is_last);
             if is_last {
                 break;
             }
@@ -272,7 +273,7 @@ impl<D: Disk> Shard<D> {
     /// Runs one loop iteration: handles requests up to the intake limit, then submits group writes,
     /// journal frames and replication messages. The last iteration handles every request sent
     /// before the close.
-    fn turn(self: &Rc<Self>, is_last: bool) {
+    fn run_iteration(self: &Rc<Self>, is_last: bool) {
         self.setup.counters.turns.add(1);
         self.context.run_queue.end_linger(PartitionLog::schedule_submit);
         for _ in 0..self.setup.limits.mailbox_slots {
@@ -286,7 +287,7 @@ impl<D: Disk> Shard<D> {
         {
             self.clone().handle(request);
         }
-        self.intake.end_turn();
+        self.intake.end_iteration();
         while let Some(log) = self.context.run_queue.pop() {
             log.submit();
         }
@@ -493,9 +494,9 @@ impl<D: Disk> Shard<D> {
                 let shard = self.clone();
                 self.answer(reply, async move { shard.promise_all(requests).await });
             }
-            Request::RemoveCopy { request, reply } => {
+            Request::RemoveReplica { request, reply } => {
                 let shard = self.clone();
-                self.answer(reply, async move { shard.remove_copy(*request).await });
+                self.answer(reply, async move { shard.remove_replica(*request).await });
             }
             Request::Terms { partitions, reply } => drop(reply.send(self.terms(&partitions))),
             Request::Learners { slot, epoch, learners, reply } => {

@@ -51,9 +51,12 @@ pub struct AppendOptions {
     /// A timestamp of the caller's choice, stored with the batch. Retention and seeking by time
     /// ignore it: they use [`Appended::append_time`].
     pub client_time: WallTime,
-    /// Who sends it, for telling a repeated batch; stored with it. A run counts its batches from
-    /// sequence 0 and has at most [`BATCHES_KEPT`](crate::partition::producers::BATCHES_KEPT) of
-    /// them unanswered; a new run has a higher epoch.
+    /// The producer id, epoch and sequence number, by which the log detects a duplicate batch. They
+    /// are stored with the batch.
+    ///
+    /// In each producer epoch, sequence numbers start at 0, and at most
+    /// [`BATCHES_KEPT`](crate::partition::producers::BATCHES_KEPT) batches may be unacknowledged. A
+    /// restarted producer uses a higher epoch.
     pub producer: Producer,
     /// Set this when the batch has never been sent before.
     ///
@@ -172,10 +175,11 @@ pub enum AppendError {
         /// The number of records in the earlier batch.
         records: u32,
     },
-    /// More producers than [`producers_max`](crate::partition::ShardLimits::producers_max) have
-    /// appended, so the log has forgotten some, perhaps this one. An earlier try of the batch may
-    /// be in it, this one is not. Who has never sent it says so:
-    /// [`is_first_try`](AppendOptions::is_first_try).
+    /// The log has evicted producers, perhaps this one, because more than
+    /// [`producers_max`](crate::partition::ShardLimits::producers_max) have appended.
+    ///
+    /// This attempt was not appended, but an earlier one may have been. If the batch was never sent
+    /// before, set [`is_first_try`](AppendOptions::is_first_try).
     #[error(
         "the log has evicted producers that appended below offset {below}, so this batch may be a \
          duplicate"

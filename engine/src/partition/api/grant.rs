@@ -55,8 +55,8 @@ pub struct GrantOutcome {
     pub start: Offset,
     /// Whether this incarnation already owned the epoch, so that nothing changed.
     pub repeated: bool,
-    /// Whether its marker is durable on `w` members, so that it serves. If not yet, a
-    /// [`GateEvent`](crate::partition::GateEvent) says when.
+    /// Whether the epoch's marker is durable on an ack quorum, so that the node serves the
+    /// partition. If not, a [`GateEvent`](crate::partition::GateEvent) reports when it is.
     pub ready: bool,
 }
 

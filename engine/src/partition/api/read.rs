@@ -92,10 +92,11 @@ impl Read {
 /// The result of a read: committed batches in order, without gaps.
 #[derive(Clone, Debug)]
 pub struct ReadAnswer {
-    /// Whole batches; the first may start below the offset asked for. They share the memory of the
-    /// log until readers hold their share of it
-    /// ([`ShardLimits::lent_percent_max`](crate::partition::ShardLimits::lent_percent_max)), and
-    /// are copies then.
+    /// Whole batches. The first may start below the requested offset.
+    ///
+    /// They are zero-copy slices of the log's memory until readers pin
+    /// [`ShardLimits::lent_percent_max`](crate::partition::ShardLimits::lent_percent_max) of it.
+    /// Beyond that, they are copies.
     pub batches: Vec<StoredBatch>,
     /// The offset for the next read.
     pub next_offset: Offset,

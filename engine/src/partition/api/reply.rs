@@ -54,9 +54,9 @@ impl<T> ReplyPool<T> {
 
     /// Returns the sender and the receiver of one reply.
     pub(crate) fn pair(&self) -> (Reply<T>, Answer<T>) {
-        let place = self.idle.pop().unwrap_or_else(|| Arc::new(ReplySlot::new()));
-        let answer = End { place: place.clone(), idle: self.idle.clone() };
-        (Reply { end: End { place, idle: self.idle.clone() } }, Answer { end: answer })
+        let slot = self.idle.pop().unwrap_or_else(|| Arc::new(ReplySlot::new()));
+        let answer = End { slot: slot.clone(), idle: self.idle.clone() };
+        (Reply { end: End { slot, idle: self.idle.clone() } }, Answer { end: answer })
     }
 }
 
@@ -69,7 +69,7 @@ impl<T> Clone for ReplyPool<T> {
 /// A handle to one end of a slot.
 #[derive(Debug)]
 struct End<T> {
-    place: Arc<ReplySlot<T>>,
+    slot: Arc<ReplySlot<T>>,
     idle: Arc<ArrayQueue<Arc<ReplySlot<T>>>>,
 }
 
@@ -77,15 +77,15 @@ impl<T> Drop for End<T> {
     fn drop(&mut self) {
         // Release: this end's use of the slot happens before the other end recycles it. Acquire:
         // the same, when this end recycles it.
-        if self.place.ends.fetch_sub(1, Ordering::AcqRel) > 1 {
+        if self.slot.ends.fetch_sub(1, Ordering::AcqRel) > 1 {
             return;
         }
-        drop(self.place.answer.pop());
-        drop(self.place.waiter.take());
-        self.place.is_ended.store(false, Ordering::Relaxed);
-        self.place.ends.store(ENDS, Ordering::Relaxed);
+        drop(self.slot.answer.pop());
+        drop(self.slot.waiter.take());
+        self.slot.is_ended.store(false, Ordering::Relaxed);
+        self.slot.ends.store(ENDS, Ordering::Relaxed);
         // If the pool is full, the slot is freed.
-        drop(self.idle.push(self.place.clone()));
+        drop(self.idle.push(self.slot.clone()));
     }
 }
 
@@ -98,16 +98,16 @@ pub(crate) struct Reply<T> {
 impl<T> Reply<T> {
     /// Sends the reply. It is discarded if the receiver is gone.
     pub(crate) fn send(self, answer: T) {
-        let place = &self.end.place;
-        assert!(place.answer.push(answer).is_ok(), "a slot holds only one reply");
+        let slot = &self.end.slot;
+        assert!(slot.answer.push(answer).is_ok(), "a slot holds only one reply");
     }
 }
 
 impl<T> Drop for Reply<T> {
     fn drop(&mut self) {
         // Release: the value, if one was sent, is visible before this flag.
-        self.end.place.is_ended.store(true, Ordering::Release);
-        self.end.place.waiter.wake();
+        self.end.slot.is_ended.store(true, Ordering::Release);
+        self.end.slot.waiter.wake();
     }
 }
 
@@ -120,10 +120,10 @@ pub(crate) struct Answer<T> {
 
 impl<T> Answer<T> {
     fn try_take(&self) -> Poll<Option<T>> {
-        let place = &self.end.place;
+        let slot = &self.end.slot;
         // Load the flag first: a value is always pushed before its sender is dropped.
-        let is_ended = place.is_ended.load(Ordering::Acquire);
-        match place.answer.pop() {
+        let is_ended = slot.is_ended.load(Ordering::Acquire);
+        match slot.answer.pop() {
             Some(answer) => Poll::Ready(Some(answer)),
             None if is_ended => Poll::Ready(None),
             None => Poll::Pending,
@@ -137,14 +137,14 @@ impl<T> Future for Answer<T> {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
         // Cooperative yielding: a task whose replies are always ready must still let other tasks
         // run and the ring submit.
-        let turn = ready!(poll_proceed(context));
+        let budget = ready!(poll_proceed(context));
         let mut answer = self.try_take();
         if answer.is_pending() {
-            self.end.place.waiter.register(context.waker());
+            self.end.slot.waiter.register(context.waker());
             answer = self.try_take();
         }
         if answer.is_ready() {
-            turn.made_progress();
+            budget.made_progress();
         }
         answer
     }
@@ -213,7 +213,7 @@ mod tests {
 
         let (reply, mut answer) = answers.pair();
 
-        assert_eq!(Arc::strong_count(&reply.end.place), 2, "both ends share the only slot");
+        assert_eq!(Arc::strong_count(&reply.end.slot), 2, "both ends share the only slot");
         assert_eq!(answers.idle.len(), 0);
         assert_eq!(Pin::new(&mut answer).poll(context), Poll::Pending);
         reply.send(8);

@@ -34,7 +34,7 @@ pub enum CopyFault {
 #[derive(Debug, Default)]
 pub(crate) struct SharedStatus {
     pub(crate) watermarks: SharedWatermarks,
-    pub(crate) cuts: TruncationWatches,
+    pub(crate) truncation_watches: TruncationWatches,
     promised: AtomicU64,
     owned: AtomicU64,
     /// The highest revoked epoch, even if the shard has not processed the revocation yet.
@@ -69,7 +69,7 @@ impl SharedStatus {
 
     /// Revokes an epoch and all lower ones, with immediate effect on the gate. Any thread may call
     /// this.
-    pub(crate) fn take_back(&self, epoch: Epoch) {
+    pub(crate) fn revoke(&self, epoch: Epoch) {
         self.revoked.fetch_max(epoch.packed(), Ordering::AcqRel);
     }
 
@@ -83,11 +83,11 @@ impl SharedStatus {
     }
 
     /// Sets the epoch in which the ack quorum is unreachable. [`Epoch::NONE`] clears it.
-    pub(crate) fn set_cut_off(&self, epoch: Epoch) {
+    pub(crate) fn set_lost_quorum(&self, epoch: Epoch) {
         self.lost_quorum.store(epoch.packed(), Ordering::Release);
     }
 
-    pub(crate) fn is_cut_off(&self) -> bool {
+    pub(crate) fn has_lost_quorum(&self) -> bool {
         self.owned().is_some_and(|owned| owned.packed() == self.lost_quorum.load(Ordering::Acquire))
     }
 

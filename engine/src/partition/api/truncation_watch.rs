@@ -49,7 +49,7 @@ impl TruncationWatches {
 impl TruncationWatch {
     /// Returns the lowest truncation offset since the last call, if any.
     pub(crate) fn take(&self) -> Option<Offset> {
-        let is_cut = self.0.load(Ordering::Acquire) != NO_TRUNCATION;
-        is_cut.then(|| Offset(self.0.swap(NO_TRUNCATION, Ordering::AcqRel)))
+        let is_truncated = self.0.load(Ordering::Acquire) != NO_TRUNCATION;
+        is_truncated.then(|| Offset(self.0.swap(NO_TRUNCATION, Ordering::AcqRel)))
     }
 }

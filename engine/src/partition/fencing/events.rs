@@ -240,30 +240,30 @@ mod tests {
 
     #[test]
     fn newest_state_of_each_partition_is_kept_in_order() {
-        let board = EventQueue::default();
+        let queue = EventQueue::default();
 
         for term in 1..1_000 {
-            board.post(fenced(0, term));
-            board.post(fenced(1, term));
+            queue.post(fenced(0, term));
+            queue.post(fenced(1, term));
         }
-        board.close();
+        queue.close();
 
-        assert_eq!(block_on(board.next()), Some(fenced(0, 999)));
-        assert_eq!(block_on(board.next()), Some(fenced(1, 999)));
-        assert_eq!(block_on(board.next()), None);
+        assert_eq!(block_on(queue.next()), Some(fenced(0, 999)));
+        assert_eq!(block_on(queue.next()), Some(fenced(1, 999)));
+        assert_eq!(block_on(queue.next()), None);
     }
 
     #[test]
     fn alarm_is_not_replaced_by_later_events() {
-        let board = EventQueue::default();
+        let queue = EventQueue::default();
         let partition = fenced(0, 1).partition();
         let point = LogPoint::START;
         let alarm = GateEvent::Halted { partition, committed: point, asked: point };
 
-        board.post(alarm.clone());
-        board.post(fenced(0, 2));
+        queue.post(alarm.clone());
+        queue.post(fenced(0, 2));
 
-        assert_eq!(block_on(board.next()), Some(alarm));
-        assert_eq!(block_on(board.next()), Some(fenced(0, 2)));
+        assert_eq!(block_on(queue.next()), Some(alarm));
+        assert_eq!(block_on(queue.next()), Some(fenced(0, 2)));
     }
 }

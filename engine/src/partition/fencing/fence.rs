@@ -16,12 +16,12 @@ pub(crate) struct Fence {
     promised: Epoch,
     /// The replica set and policy of the promised term.
     descriptor: Option<Descriptor>,
-    /// How often an operator has accepted a loss (an unclean election).
+    /// The number of unclean elections.
     loss_generation: u64,
     /// The loss generation in which the committed offset was learned.
     committed_generation: u64,
-    /// Why other replicas must not rely on this log.
-    doubt: Doubt,
+    /// The flags that tell other replicas not to rely on this log.
+    suspect_flags: Doubt,
     pushes: PushOrder,
 }
 
@@ -31,14 +31,14 @@ impl Fence {
         descriptor: Option<Descriptor>,
         loss_generation: u64,
         committed_generation: u64,
-        doubt: Doubt,
+        suspect_flags: Doubt,
     ) -> Fence {
         Fence {
             promised,
             descriptor,
             loss_generation,
             committed_generation,
-            doubt,
+            suspect_flags,
             pushes: PushOrder::default(),
         }
     }
@@ -59,33 +59,34 @@ impl Fence {
         self.committed_generation
     }
 
-    pub(crate) fn doubt(&self) -> Doubt {
-        self.doubt
+    pub(crate) fn suspect_flags(&self) -> Doubt {
+        self.suspect_flags
     }
 
     /// The suspect flags that remain after a promise in `loss_generation`. A higher generation
     /// clears them, because an operator has chosen the log that continues.
     pub(crate) fn suspect_flags_in(&self, loss_generation: u64) -> Doubt {
-        if loss_generation > self.loss_generation { Doubt::default() } else { self.doubt }
+        if loss_generation > self.loss_generation { Doubt::default() } else { self.suspect_flags }
     }
 
-    /// Tells whether the committed prefix is the same on every replica. After an accepted loss that
-    /// is unknown until this log has matched the new owner's.
+    /// Returns whether the committed prefix is the same on every replica. After an unclean election
+    /// that is unknown until this log has matched the new owner's.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.committed_generation == self.loss_generation
     }
 
-    /// Tells whether the promise on disk already rejects every epoch that `epoch` rejects. No owner
-    /// can hold an epoch between `(t, 0, 0)` and the one that the coordinator names for term `t`.
+    /// Returns whether the promise on disk already rejects every epoch that `epoch` rejects. No
+    /// owner can hold an epoch between `(t, 0, 0)` and the one that the coordinator names for term
+    /// `t`.
     pub(crate) fn is_durable_already(&self, epoch: Epoch) -> bool {
         epoch.ballot() == 0 && self.promised == Epoch::promise_of(epoch.term())
     }
 
-    /// Rejects a replication message unless it is of the promised epoch. This is where a follower
+    /// Rejects a replication message unless it carries the promised epoch. This is where a follower
     /// fences a stale owner.
     pub(crate) fn check_message(&self, epoch: Epoch) -> Result<(), Body> {
-        if self.doubt.is_halted {
-            return Err(Body::Unable(Unable::Out));
+        if self.suspect_flags.is_halted {
+            return Err(Body::Unable(Unable::Offline));
         }
         match epoch.cmp(&self.promised) {
             std::cmp::Ordering::Less => Err(self.refusal()),
@@ -111,7 +112,7 @@ impl Fence {
     pub(crate) fn record_promise(&mut self, epoch: Epoch, descriptor: Descriptor) {
         assert!(epoch >= self.promised, "a promise never decreases");
         self.promised = epoch;
-        self.doubt = self.suspect_flags_in(descriptor.loss_generation);
+        self.suspect_flags = self.suspect_flags_in(descriptor.loss_generation);
         self.loss_generation = self.loss_generation.max(descriptor.loss_generation);
         self.descriptor = Some(descriptor);
     }
@@ -129,12 +130,12 @@ impl Fence {
 
     /// Takes the replica offline: it was asked to truncate committed records.
     pub(crate) fn halt(&mut self) {
-        self.doubt.is_halted = true;
+        self.suspect_flags.is_halted = true;
     }
 
     /// Records that the replica has caught up on the tail that it had lost.
     pub(crate) fn clear_lost_tail(&mut self) {
-        self.doubt.lost_end = None;
+        self.suspect_flags.lost_end = None;
     }
 }
 
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn halt_lasts_until_an_operator_accepts_the_loss() {
+    fn halt_lasts_until_an_unclean_election() {
         let mut fence = promised(1);
         fence.halt();
 

@@ -168,11 +168,11 @@ impl<D: Disk> PartitionLog<D> {
         // Keep the pause until ownership has ended, so that queued appends are not admitted in
         // between.
         let mut paused = None;
-        let settled = {
-            let settling = pin!(self.drain_for_revocation(epoch, &mut paused));
+        let drained = {
+            let draining = pin!(self.drain_for_revocation(epoch, &mut paused));
             let over = self.context.runtime.sleep(HANDOVER_WAIT);
-            match select(settling, over).await {
-                Either::Left((settled, _)) => settled,
+            match select(draining, over).await {
+                Either::Left((drained, _)) => drained,
                 Either::Right(_) => {
                     tracing::warn!(partition = %self.id, %epoch,
                         "revoking an epoch with appends still in flight");
@@ -194,7 +194,7 @@ impl<D: Disk> PartitionLog<D> {
         self.fail_acks(&[AckAt::Durable, AckAt::Accepted], &UnknownReason::EpochEnded { promised });
         self.reject_queued(&AppendError::NotOwner);
         drop(paused);
-        settled.map_err(grant_error)?;
+        drained.map_err(grant_error)?;
         self.checkpoint_revocation().await;
         Ok(log_end)
     }

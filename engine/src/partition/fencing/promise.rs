@@ -106,7 +106,7 @@ impl<D: Disk> PartitionLog<D> {
             last: state.sequencer.durable_point(),
             committed: state.sequencer.committed_point(),
             log_start: state.sequencer.watermarks().log_start,
-            has_lost_end: state.fence.doubt().lost_end.is_some(),
+            has_lost_end: state.fence.suspect_flags().lost_end.is_some(),
         }
     }
 
@@ -121,7 +121,7 @@ impl<D: Disk> PartitionLog<D> {
             self.context.gate.events.post(GateEvent::Fenced { partition, epoch, promised });
         }
         state.fence.record_promise(epoch, descriptor);
-        self.status.set_halted(state.fence.doubt().is_halted);
+        self.status.set_halted(state.fence.suspect_flags().is_halted);
         drop(state);
         let keeps_leader = !self.context.gate.rules.keeps(Rule::LateWritesIgnored);
         self.step_down(&StepDown::Promised { epoch, keeps_leader });

@@ -1,9 +1,9 @@
 //! The role of a replica: candidate, reconciling, owner, leader or follower. [`Role::step_down`] is
 //! the only way a role ends.
 //!
-//! The roles overlap, so they are not one enum. A sole replica owns its epoch without leading
-//! anybody, a reconciling replica appends as a follower, and a fenced owner keeps its epoch so that
-//! its errors can name the fence.
+//! The roles overlap, so they are not one enum. A sole replica owns its epoch without followers, a
+//! reconciling replica appends as a follower, and a fenced owner keeps its epoch so that its errors
+//! can name the higher promise.
 
 use std::sync::Arc;
 
@@ -37,16 +37,16 @@ pub(crate) enum StepDown {
     /// This replica has promised a higher epoch. Only a simulation that disables a rule sets
     /// `keeps_leader`.
     Promised { epoch: Epoch, keeps_leader: bool },
-    /// The replica cannot follow any more.
+    /// The replica has halted, or lacks the memory for the owner's batches.
     CannotFollow,
-    /// The reconciliation for `epoch` is over. If it failed, so is the fetching that it did as a
-    /// follower.
+    /// The reconciliation for `epoch` has ended. If it failed, the follower role in which it
+    /// appended fetched entries ends too.
     Reconciled { epoch: Epoch, has_failed: bool },
     /// The self-election for `epoch` is decided.
     ElectionOver { epoch: Epoch },
 }
 
-/// The roles that ended and whose peers must be told.
+/// The roles that ended, whose callers and peers must be notified.
 #[derive(Debug, Default)]
 #[must_use]
 pub(crate) struct SteppedDown {
@@ -114,13 +114,13 @@ impl Role {
         self.election.as_mut().filter(|election| election.epoch() == epoch)
     }
 
-    /// Tells whether the replica leads an epoch whose marker is not on the ack quorum yet.
+    /// Returns whether the replica leads an epoch whose marker is not on the ack quorum yet.
     pub(crate) fn awaits_quorum(&self) -> bool {
         self.leader().is_some_and(|leader| !leader.is_ready())
     }
 
-    /// Tells whether the replica must receive messages on the shard's links.
-    pub(crate) fn needs_links(&self) -> bool {
+    /// Returns whether the replica must receive messages from the shard's connections.
+    pub(crate) fn needs_connections(&self) -> bool {
         self.leader.is_some() || self.reconciliation.is_some() || self.election.is_some()
     }
 
@@ -139,8 +139,7 @@ impl Role {
         self.owned = Some(ownership);
     }
 
-    /// Starts leading the owned epoch. The replica stops following: it has fetched all that it
-    /// needs.
+    /// Starts leading the owned epoch. The replica stops following, because its log is complete.
     pub(crate) fn lead(&mut self, leader: Leader) {
         assert!(self.owns(leader.epoch()), "a leader owns its epoch");
         self.leader = Some(Box::new(leader));
@@ -239,7 +238,7 @@ mod tests {
         assert!(!role.step_down(&promised(1)).was_leader);
         assert!(role.step_down(&promised(2)).was_leader);
         assert!(role.owns(epoch(1)));
-        assert!(!role.needs_links());
+        assert!(!role.needs_connections());
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The one place where a role of a partition ends, and where its callers and peers are told.
+//! Ends the roles of a partition, and notifies its callers and peers. No other code does this.
 
 use super::role::{StepDown, SteppedDown};
 use crate::io::disk::Disk;
@@ -31,7 +31,7 @@ impl<D: Disk> PartitionLog<D> {
         if let Some(follower) = follower {
             let reason = match cause {
                 StepDown::Promised { .. } => self.state.borrow().fence.refusal(),
-                _ => Body::Unable(Unable::Out),
+                _ => Body::Unable(Unable::Offline),
             };
             follower.leave(self.id, reason);
         }

@@ -46,7 +46,8 @@ impl<D: Disk> PartitionLog<D> {
     /// owner had committed when it learned of the loss. No other record was ever acknowledged on
     /// the strength of this replica's reports.
     pub(crate) fn clear_lost_tail(self: &Rc<Self>, state: &LogState<D>) {
-        if state.fence.doubt().lost_end.is_none() || !self.tasks.claim(Task::ClearLostTail) {
+        if state.fence.suspect_flags().lost_end.is_none() || !self.tasks.claim(Task::ClearLostTail)
+        {
             return;
         }
         let log = self.clone();
@@ -55,9 +56,9 @@ impl<D: Disk> PartitionLog<D> {
             if log.state.borrow().lifecycle.is_closed() {
                 return;
             }
-            let healed = log.persist_cleared_tail().await;
+            let cleared = log.persist_cleared_tail().await;
             log.tasks.finish(Task::ClearLostTail);
-            match healed {
+            match cleared {
                 Ok(()) => {
                     log.state.borrow_mut().fence.clear_lost_tail();
                     tracing::info!(partition = %log.id,

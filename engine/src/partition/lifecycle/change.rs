@@ -1,5 +1,5 @@
-//! The checks that every change of a log makes, and the changes that drop no records: new settings
-//! and a roll.
+//! The checks before every change to a log, and the changes that drop no records: new settings and
+//! a roll.
 //!
 //! Changes run one at a time, under the partition's `changing` lock.
 

@@ -16,7 +16,7 @@ impl<D: Disk> PartitionLog<D> {
     /// The promise comes first, so that any later request to this storage learns of the current
     /// replica set. It also rejects a stale removal: a replica that has been added back since has
     /// promised a higher epoch.
-    pub(crate) async fn remove_copy(
+    pub(crate) async fn remove_replica(
         self: &Rc<Self>,
         request: PromiseRequest,
     ) -> Result<(), PromiseError> {

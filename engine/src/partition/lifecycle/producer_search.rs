@@ -57,8 +57,9 @@ impl ProducerMatches {
 impl ProducerSearch {
     /// Searches for the producers that have batches at or above `to` in `table`.
     fn new(table: &[ProducerEntry], to: Offset) -> ProducerSearch {
-        let cut = table.iter().filter(|entry| entry.producer.id != 0 && entry.base_offset >= to);
-        let wanted = cut.map(|entry| (entry.producer.id, ProducerMatches::default())).collect();
+        let dropped =
+            table.iter().filter(|entry| entry.producer.id != 0 && entry.base_offset >= to);
+        let wanted = dropped.map(|entry| (entry.producer.id, ProducerMatches::default())).collect();
         ProducerSearch { to, wanted }
     }
 

@@ -47,12 +47,12 @@ impl RetentionClock {
     /// Takes a reading of both clocks, and returns the time for retention. `boottime` cannot be
     /// set, so it reveals jumps.
     pub(crate) fn read(&mut self, wall: WallTime, boottime: Duration) -> WallTime {
-        let Some((believed, at)) = self.last else {
+        let Some((accepted, at)) = self.last else {
             self.last = Some((wall, boottime));
             return wall;
         };
         let passed = u64::try_from(boottime.saturating_sub(at).as_micros()).unwrap_or(u64::MAX);
-        let expected = WallTime(believed.0.saturating_add(passed));
+        let expected = WallTime(accepted.0.saturating_add(passed));
         let is_jump = u128::from(wall.0.saturating_sub(expected.0)) > JUMP_MIN.as_micros();
         let since = self.jumped_at.unwrap_or(boottime);
         if is_jump && boottime.saturating_sub(since) < JUMP_IGNORED_FOR {

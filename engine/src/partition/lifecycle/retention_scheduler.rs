@@ -1,4 +1,5 @@
-//! What retention shares across a shard: its clock, and the limit on partitions it handles at once.
+//! The retention state that a shard's partitions share: the clock, and the limit on concurrent
+//! retention passes.
 
 use std::cell::Cell;
 
@@ -30,8 +31,8 @@ impl RetentionScheduler {
         self.permits.acquire().await.expect("the semaphore is never closed")
     }
 
-    /// The wall time by which records expire; unknown while the system clock is not trusted. The
-    /// first call asks `newest_time` for the latest append time on the shard.
+    /// Returns the wall time by which records expire, which is unknown while the system clock is
+    /// not trusted. The first call gets the shard's latest append time from `newest_time`.
     pub(crate) fn now(
         &self,
         system: &dyn Clock,

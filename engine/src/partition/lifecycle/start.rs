@@ -94,7 +94,7 @@ impl<D: Disk> PartitionLog<D> {
         self.persist_start(promise, is_starting).await?;
         // Allocate the marker's buffer first, so that no await separates the activation from its
         // marker.
-        let allocate_marker_buffer = match &activation {
+        let marker_buffer = match &activation {
             Some(activation) => Some(self.allocate_marker_buffer(&activation.descriptor).await),
             None => None,
         };
@@ -104,13 +104,13 @@ impl<D: Disk> PartitionLog<D> {
             // must not become the owner.
             return Ok(());
         }
-        if let (Some(activation), Some(room)) = (activation, allocate_marker_buffer) {
+        if let (Some(activation), Some(buffer)) = (activation, marker_buffer) {
             let Activation { epoch, descriptor, rule } = activation;
             assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
             state.role.own(Ownership { epoch, rule });
             let (now, is_replicated) = (self.context.clock.wall(), !self.context.is_standalone());
             let stamp = state.sequencer.assign_marker(epoch, now, is_replicated);
-            state.store.open_buffer(room, stamp.base_offset);
+            state.store.open_buffer(buffer, stamp.base_offset);
             state.store.push_marker(&descriptor.encode(), &stamp);
         }
         let is_first_start = state.lifecycle.finish_start();
@@ -147,8 +147,8 @@ impl<D: Disk> PartitionLog<D> {
     async fn allocate_marker_buffer(&self, descriptor: &Descriptor) -> crate::io::arena::Extent {
         let bytes =
             GROUP_HEADER_BYTES + crate::format::BATCH_HEADER_BYTES + descriptor.encode().len();
-        let room = bytes.next_multiple_of(BLOCK_BYTES).max(4 * BLOCK_BYTES);
-        self.context.memory.allocate_waiting(room).await
+        let buffer_bytes = bytes.next_multiple_of(BLOCK_BYTES).max(4 * BLOCK_BYTES);
+        self.context.memory.allocate_waiting(buffer_bytes).await
     }
 
     /// Handles a failed start, and fails the queued appends. After a lack of descriptors or disk

@@ -37,7 +37,7 @@ pub(crate) struct NoSpace {
     pub(crate) needed_bytes: u64,
 }
 
-/// Why a log accepts nothing any more.
+/// Why a log rejects all further requests.
 #[derive(Clone, Debug)]
 pub(crate) enum Ended {
     Stopped(Arc<DiskError>),
@@ -78,7 +78,7 @@ impl Lifecycle {
         self.phase == Phase::Starting
     }
 
-    /// Tells whether the log has started and has not stopped. A paused log is running.
+    /// Returns whether the log has started and has not stopped. A paused log is running.
     pub(crate) fn is_running(&self) -> bool {
         self.phase == Phase::Running && self.stopped.is_none()
     }
@@ -87,7 +87,7 @@ impl Lifecycle {
         self.is_paused
     }
 
-    /// Tells whether new entries may get their offsets now.
+    /// Returns whether new entries may get their offsets now.
     pub(crate) fn is_admitting(&self) -> bool {
         self.is_running() && !self.is_paused
     }
@@ -104,7 +104,7 @@ impl Lifecycle {
         self.is_deleting
     }
 
-    /// Tells whether the log is closed or has stopped.
+    /// Returns whether the log is closed or has stopped.
     pub(crate) fn has_ended(&self) -> bool {
         self.is_closed() || self.is_stopped()
     }
@@ -164,7 +164,7 @@ impl Lifecycle {
         self.phase = Phase::Idle;
     }
 
-    /// Holds new appends back. Returns whether they were held back already.
+    /// Queues new appends from now on. Returns whether the log was already paused.
     pub(crate) fn pause(&mut self) -> bool {
         std::mem::replace(&mut self.is_paused, true)
     }

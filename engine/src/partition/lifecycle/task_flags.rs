@@ -5,9 +5,9 @@ use std::cell::Cell;
 /// Deferred work that a partition schedules at most once at a time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Task {
-    /// Submit writes at the end of the turn.
+    /// Submit writes at the end of the loop iteration.
     Submit,
-    /// Send new entries to the followers at the end of the turn.
+    /// Send new entries to the followers at the end of the loop iteration.
     Send,
     /// Send the committed offset to idle followers.
     AnnounceCommit,
@@ -15,7 +15,7 @@ pub(crate) enum Task {
     Trim,
     /// Apply retention.
     Retention,
-    /// Record that the lost tail is back.
+    /// Clear the lost-tail flag.
     ClearLostTail,
     /// Retry after a lack of memory.
     Resume,

@@ -137,7 +137,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _turn = log.context.retention.acquire().await;
+            let _permit = log.context.retention.acquire().await;
             match log.apply_retention().await {
                 // `Busy` means that too few replicas confirmed ownership, which a gate event
                 // already reports.

@@ -93,10 +93,10 @@ impl<D: Disk> PartitionLog<D> {
     /// Rejects a truncation requested in a stale epoch. Halts the replica if the truncation would
     /// drop committed records (`PROTOCOL.md` 15).
     fn check_truncation_by(self: &Rc<Self>, epoch: Epoch, at: LogPoint) -> Result<(), ChangeError> {
-        let (promised, guarded, log_start) = {
+        let (promised, floor, log_start) = {
             let state = self.state.borrow();
             state.lifecycle.check_open()?;
-            if state.fence.doubt().is_halted {
+            if state.fence.suspect_flags().is_halted {
                 return Err(ChangeError::Closed);
             }
             (
@@ -108,8 +108,8 @@ impl<D: Disk> PartitionLog<D> {
         if promised != epoch {
             return Err(ChangeError::Fenced { promised });
         }
-        if at < guarded || at.end < log_start {
-            self.halt(guarded, at);
+        if at < floor || at.end < log_start {
+            self.halt(floor, at);
             return Err(ChangeError::Closed);
         }
         Ok(())
@@ -126,7 +126,7 @@ impl<D: Disk> PartitionLog<D> {
         let _changing = self.changing.lock().await;
         let _paused = self.pause();
         self.drain().await?;
-        let (last, guarded) = {
+        let (last, floor) = {
             let state = self.state.borrow();
             (state.sequencer.points().last(), state.truncation_floor())
         };
@@ -139,8 +139,8 @@ impl<D: Disk> PartitionLog<D> {
                 return Ok(());
             }
         }
-        if to.end < guarded.end {
-            self.halt(guarded, to);
+        if to.end < floor.end {
+            self.halt(floor, to);
             return Err(ChangeError::Closed);
         }
         self.reset_log(reset).await
@@ -203,8 +203,8 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Drops the records from `to` on; `last` is the last entry that stays, if an epoch names it.
-    /// The caller holds `changing`, and has drained and rolled the log.
+    /// Drops the records from `to` on. `last` is the point after the last entry to keep, if log
+    /// matching chose it. The caller holds `changing`, and has drained and rolled the log.
     async fn drop_suffix(
         &self,
         to: Offset,
@@ -215,7 +215,7 @@ impl<D: Disk> PartitionLog<D> {
         {
             let mut state = self.state.borrow_mut();
             if to < state.sequencer.watermarks().committed {
-                self.status.cuts.note(to);
+                self.status.truncation_watches.note(to);
             }
             let producers_max = self.context.limits.producers_max;
             state

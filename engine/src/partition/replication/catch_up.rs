@@ -16,7 +16,7 @@ use crate::io::disk::Disk;
 use crate::partition::log::PartitionLog;
 use crate::replica::LogPoint;
 use crate::replica::message::{Body, Reset};
-use crate::replica::progress::{Copy, Stage};
+use crate::replica::progress::{ReplicaProgress, Stage};
 
 /// The size of one read.
 const CHUNK_BYTES: usize = 512 << 10;
@@ -99,21 +99,21 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn next_for(self: &Rc<Self>, member: Member) -> Next {
-        let link = self.context.link(member.node);
+        let connection = self.context.connection(member.node);
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
         let Some(leader) = state.role.leader_mut() else { return Next::Over };
-        let copy = leader.replica(member);
-        let Some(copy) = copy.filter(|copy| copy.stage == Stage::CatchingUp) else {
+        let replica = leader.replica(member);
+        let Some(replica) = replica.filter(|replica| replica.stage == Stage::CatchingUp) else {
             return Next::Over;
         };
-        if state.store.cache().reaches(copy.sent) {
-            copy.resume_streaming();
+        if state.store.cache().reaches(replica.sent) {
+            replica.resume_streaming();
             self.context.schedule_send(self);
             return Next::Over;
         }
-        match copy.has_room() && !self.context.connections.is_full(&link) {
-            true => Next::Send(SendPosition { member, number: copy.number, to: copy.sent }),
+        match replica.has_window() && !self.context.connections.is_full(&connection) {
+            true => Next::Send(SendPosition { member, number: replica.number, to: replica.sent }),
             false => Next::Wait,
         }
     }
@@ -153,14 +153,14 @@ impl<D: Disk> PartitionLog<D> {
             (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
         let leader = state.role.leader_mut()?;
         let epoch = leader.epoch();
-        let copy = leader.replica(sent.member)?;
-        if !sent.is_current(copy) {
+        let replica = leader.replica(sent.member)?;
+        if !sent.is_current(replica) {
             return None;
         }
         let bytes = chunk.entries.bytes();
         self.context.counters.caught_up_bytes.add(bytes as u64);
-        let append = copy.append(chunk.entries, chunk.after, committed, log_start);
-        self.context.link(sent.member.node).send(self.message(epoch, Body::Append(append)));
+        let append = replica.append(chunk.entries, chunk.after, committed, log_start);
+        self.context.connection(sent.member.node).send(self.message(epoch, Body::Append(append)));
         Some(bytes)
     }
 
@@ -182,18 +182,20 @@ impl<D: Disk> PartitionLog<D> {
         let state = &mut *state;
         let Some(leader) = state.role.leader_mut() else { return };
         let epoch = leader.epoch();
-        let copy = leader.replica(sent.member);
-        let Some(copy) = copy.filter(|copy| sent.is_current(copy)) else { return };
-        let number = copy.begin_reset(to);
+        let replica = leader.replica(sent.member);
+        let Some(replica) = replica.filter(|replica| sent.is_current(replica)) else { return };
+        let number = replica.begin_reset(to);
         let producers = state.sequencer.producers().entries_below(to.end);
         let body = Body::Reset { number, reset: Reset { to, producers } };
-        self.context.link(sent.member.node).send(self.message(epoch, body));
+        self.context.connection(sent.member.node).send(self.message(epoch, body));
     }
 }
 
 impl SendPosition {
     /// Returns whether the replica is still catching up from this send position.
-    fn is_current(&self, copy: &Copy) -> bool {
-        copy.number == self.number && copy.sent == self.to && copy.stage == Stage::CatchingUp
+    fn is_current(&self, replica: &ReplicaProgress) -> bool {
+        replica.number == self.number
+            && replica.sent == self.to
+            && replica.stage == Stage::CatchingUp
     }
 }

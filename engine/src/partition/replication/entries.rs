@@ -1,4 +1,4 @@
-//! A run of log entries for another replica.
+//! A chunk of log entries for another replica.
 
 use crate::format::BatchHeader;
 use crate::replica::LogPoint;

@@ -81,7 +81,7 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) fn reject_stale_epoch(&self, epoch: Epoch) -> Option<Body> {
         let state = self.state.borrow();
         if state.lifecycle.has_ended() {
-            return Some(Body::Unable(Unable::Out));
+            return Some(Body::Unable(Unable::Offline));
         }
         state.fence.check_message(epoch).err()
     }
@@ -112,9 +112,9 @@ impl<D: Disk> PartitionLog<D> {
                         follower.keep_buffer(buffer);
                     }
                 }
-                Step::Truncate(epoch, cut) => {
+                Step::Truncate(epoch, request) => {
                     let shorten =
-                        async move |log: &Rc<Self>| log.truncate_to_point(epoch, cut).await;
+                        async move |log: &Rc<Self>| log.truncate_to_point(epoch, request).await;
                     self.truncate_in_background(epoch, shorten);
                     break;
                 }
@@ -212,7 +212,7 @@ impl<D: Disk> PartitionLog<D> {
         while let Some(entry) = message.entries.front() {
             let bytes = entry.bytes.len();
             let is_full = state.store.buffered_bytes() >= self.context.limits.gathered_bytes_max;
-            if is_full || !state.store.has_room(bytes) {
+            if is_full || !state.store.has_space(bytes) {
                 state.store.want_space(bytes);
                 return Step::Blocked;
             }
@@ -312,7 +312,7 @@ impl<D: Disk> PartitionLog<D> {
                 Err(ChangeError::DiskFull { .. } | ChangeError::TooFewFiles { .. }) => {
                     Body::Unable(Unable::Busy)
                 }
-                Err(_) => Body::Unable(Unable::Out),
+                Err(_) => Body::Unable(Unable::Offline),
             };
             outbox.send(log.message(epoch, body));
         }));

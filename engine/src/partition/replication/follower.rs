@@ -1,5 +1,5 @@
-//! The state of a follower in one epoch: what it has received, matched and reported. It does no
-//! disk I/O.
+//! The state of a follower in one epoch: how far it has received, matched and reported the owner's
+//! log. It does no disk I/O.
 
 use std::sync::Arc;
 
@@ -113,7 +113,7 @@ impl Follower {
         if self.is_truncating { None } else { self.waiting.pop() }
     }
 
-    /// Returns a message of which only a part was appended.
+    /// Puts a partly applied message back at the front of the backlog.
     pub(crate) fn put_back(&mut self, message: PendingMessage) {
         self.waiting.put_back(message);
     }
@@ -160,7 +160,7 @@ mod tests {
         let message = |number, outbox: &Arc<Outbox>| {
             let entries = Entries { before: LogPoint::START, parts: Vec::new() };
             let (committed, log_start) = (LogPoint::START, Offset::ZERO);
-            let append = Append { number, entries, committed, log_start, asks: true };
+            let append = Append { number, entries, committed, log_start, wants_report: true };
             PendingMessage::new(append, outbox.clone())
         };
         let mut following = Follower::new(Epoch::NONE, LogPoint::START, old.clone());

@@ -47,8 +47,8 @@ impl Entry {
 impl PendingMessage {
     /// Splits a message into its entries, which were validated on receipt.
     pub(crate) fn new(append: Append, outbox: Arc<Outbox>) -> PendingMessage {
-        let Append { number, asks, entries, .. } = append;
-        let must_report = asks || !entries.parts.is_empty();
+        let Append { number, wants_report, entries, .. } = append;
+        let must_report = wants_report || !entries.parts.is_empty();
         let (before, entries) = (entries.before, split(&entries.parts));
         PendingMessage { number, must_report, before, entries, outbox }
     }
@@ -147,7 +147,7 @@ mod tests {
         let (committed, log_start) = (LogPoint::START, Offset::ZERO);
         let number = u64::from(number);
         PendingMessage::new(
-            Append { number, entries, committed, log_start, asks: false },
+            Append { number, entries, committed, log_start, wants_report: false },
             outbox.clone(),
         )
     }

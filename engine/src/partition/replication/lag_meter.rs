@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::id::NodeId;
 use crate::replica::LogPoint;
-use crate::replica::progress::{Copy, Progress, Stage};
+use crate::replica::progress::{Progress, ReplicaProgress, Stage};
 
 /// A replica is in sync if it has everything that its owner had this long ago.
 const IN_SYNC_WITHIN: Duration = Duration::from_secs(2);
@@ -64,11 +64,11 @@ impl LagMeter {
     ) -> Vec<ReplicaLag> {
         let durable = durable.max(self.marker);
         let mut lagging = Vec::new();
-        for (follower, copy) in self.followers.iter_mut().zip(members(progress)) {
+        for (follower, replica) in self.followers.iter_mut().zip(members(progress)) {
             let is_reached =
-                matches!(copy.stage, Stage::Following | Stage::CatchingUp | Stage::Resetting);
-            if is_reached && copy.matched >= follower.target.min(durable) {
-                let at = if copy.matched >= durable { now } else { follower.target_sampled_at };
+                matches!(replica.stage, Stage::Following | Stage::CatchingUp | Stage::Resetting);
+            if is_reached && replica.matched >= follower.target.min(durable) {
+                let at = if replica.matched >= durable { now } else { follower.target_sampled_at };
                 *follower = FollowerSample {
                     target: durable,
                     target_sampled_at: now,
@@ -77,9 +77,14 @@ impl LagMeter {
             }
             let duration = now.saturating_sub(follower.caught_up_at.unwrap_or(self.began_at));
             if !is_reached || follower.caught_up_at.is_none() || duration > IN_SYNC_WITHIN {
-                let records = (copy.matched != LogPoint::START)
-                    .then(|| durable.end.0.saturating_sub(copy.matched.end.0));
-                lagging.push(ReplicaLag { node: copy.member.node, is_reached, records, duration });
+                let records = (replica.matched != LogPoint::START)
+                    .then(|| durable.end.0.saturating_sub(replica.matched.end.0));
+                lagging.push(ReplicaLag {
+                    node: replica.member.node,
+                    is_reached,
+                    records,
+                    duration,
+                });
             }
         }
         lagging
@@ -87,8 +92,8 @@ impl LagMeter {
 }
 
 /// The other members of the replica set, without learners.
-fn members(progress: &Progress) -> impl Iterator<Item = &Copy> {
-    progress.copies.iter().filter(|copy| copy.is_voter)
+fn members(progress: &Progress) -> impl Iterator<Item = &ReplicaProgress> {
+    progress.replicas.iter().filter(|replica| replica.is_voter)
 }
 
 #[cfg(test)]
@@ -108,10 +113,10 @@ mod tests {
         let member = |id| Member { node: NodeId::new(id).unwrap(), storage: StorageId(id.into()) };
         let set = ReplicaSet { members: vec![member(1), member(2)], ack_quorum: 1 };
         let mut progress = Progress::new(at(0).epoch, &set, StorageId(1), Rules::default());
-        progress.copies[0].stage = Stage::Following;
+        progress.replicas[0].stage = Stage::Following;
         let mut meter = LagMeter::new(&progress, at(0), Duration::ZERO);
         let sample = |(second, &(matched, durable)): (u64, &(Option<u64>, u64))| {
-            progress.copies[0].matched = matched.map_or(LogPoint::START, at);
+            progress.replicas[0].matched = matched.map_or(LogPoint::START, at);
             let lagging = meter.sample(&progress, at(durable), Duration::from_secs(second));
             lagging.first().map(|lag| lag.duration.as_secs())
         };

@@ -16,7 +16,7 @@ use crate::partition::fencing::role::StepDown;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::replica::LogPoint;
 use crate::replica::message::{Begin, Body, Entries, Message};
-use crate::replica::progress::{Copy, CopyStatus, Progress};
+use crate::replica::progress::{CopyStatus, Progress, ReplicaProgress};
 
 /// The most entry bytes in one message, unless a single group is larger.
 const SEND_BYTES: usize = 512 << 10;
@@ -55,14 +55,14 @@ impl<D: Disk> PartitionLog<D> {
             self.status.set_lagging(leader.sample_lag(state.sequencer.durable_point(), now));
             // Show the epoch as lacking a quorum until its marker is committed, which may never
             // happen.
-            self.status.set_cut_off(epoch);
+            self.status.set_lost_quorum(epoch);
             let nodes = leader.unreached_nodes();
             state.role.lead(leader);
             nodes
         };
         self.context.connections.subscribe(self.id, self);
         for node in nodes {
-            if let Some(storage) = self.context.link(node).storage() {
+            if let Some(storage) = self.context.connection(node).storage() {
                 self.peer_connected(node, storage);
             }
         }
@@ -87,14 +87,17 @@ impl<D: Disk> PartitionLog<D> {
         let own = self.context.identity.storage;
         let learners: Vec<_> =
             learners.iter().filter(|learner| learner.storage != own).copied().collect();
-        let (status, away) = {
+        let (status, unreached) = {
             let mut state = self.state.borrow_mut();
             let leader = state.role.leader_in(epoch).ok_or(GrantError::NotOwner { epoch })?;
             leader.set_learners(&learners);
-            (leader.progress().copies.iter().map(Copy::status).collect(), leader.unreached_nodes())
+            (
+                leader.progress().replicas.iter().map(ReplicaProgress::status).collect(),
+                leader.unreached_nodes(),
+            )
         };
-        for node in away {
-            if let Some(storage) = self.context.link(node).storage() {
+        for node in unreached {
+            if let Some(storage) = self.context.connection(node).storage() {
                 self.peer_connected(node, storage);
             }
         }
@@ -106,7 +109,7 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) fn peer_connected(self: &Rc<Self>, node: NodeId, storage: StorageId) {
         // Wake tasks that are waiting for a source to fetch entries from.
         self.progress.notify_waiters();
-        self.ask_for_ballot(node, storage);
+        self.request_promise(node, storage);
         let begin = {
             let mut state = self.state.borrow_mut();
             let Some(leader) = state.role.leader_mut() else { return };
@@ -118,7 +121,7 @@ impl<D: Disk> PartitionLog<D> {
             }
             self.begin_message(&state)
         };
-        self.context.link(node).send(begin);
+        self.context.connection(node).send(begin);
     }
 
     pub(crate) fn peer_disconnected(self: &Rc<Self>, node: NodeId) {
@@ -156,7 +159,9 @@ impl<D: Disk> PartitionLog<D> {
         }
         let body = self.handle_ballot_reply(node, epoch, body);
         let body = body.and_then(|body| self.handle_fetch_reply(node, epoch, body));
-        let (Some(body), Some(storage)) = (body, self.context.link(node).storage()) else { return };
+        let (Some(body), Some(storage)) = (body, self.context.connection(node).storage()) else {
+            return;
+        };
         let received = {
             let state = &mut *self.state.borrow_mut();
             let Some(leader) = state.role.leader_in(epoch) else { return };
@@ -182,7 +187,7 @@ impl<D: Disk> PartitionLog<D> {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             log.context.runtime.sleep(BEGIN_RETRY_AFTER).await;
-            if let Some(storage) = log.context.link(node).storage() {
+            if let Some(storage) = log.context.connection(node).storage() {
                 log.peer_connected(node, storage);
             }
         }));
@@ -219,7 +224,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let leader = state.role.leader_mut().expect("this node is the owner");
         if leader.mark_ready() {
-            self.status.set_cut_off(Epoch::NONE);
+            self.status.set_lost_quorum(Epoch::NONE);
             if leader.progress().refused_by().is_some() {
                 self.post_refused_later(leader.epoch());
             }
@@ -268,24 +273,25 @@ impl<D: Disk> PartitionLog<D> {
                 (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
             let Some(leader) = state.role.leader_mut() else { return };
             let epoch = leader.epoch();
-            for copy in leader.streaming() {
+            for replica in leader.streaming() {
                 self.context.memory.want_tail();
-                let link = self.context.link(copy.member.node);
-                while copy.has_room() {
-                    if self.context.connections.is_full(&link) {
+                let connection = self.context.connection(replica.member.node);
+                while replica.has_window() {
+                    if self.context.connections.is_full(&connection) {
                         self.context.connections.push_blocked(self);
                         break;
                     }
-                    let Some(chunk) = state.store.cache().after(copy.sent, None, SEND_BYTES) else {
-                        copy.fall_behind();
-                        behind.push(copy.member);
+                    let Some(chunk) = state.store.cache().after(replica.sent, None, SEND_BYTES)
+                    else {
+                        replica.fall_behind();
+                        behind.push(replica.member);
                         break;
                     };
-                    if chunk.entries.parts.is_empty() && !copy.needs_report {
+                    if chunk.entries.parts.is_empty() && !replica.needs_report {
                         break;
                     }
-                    let append = copy.append(chunk.entries, chunk.after, committed, log_start);
-                    link.send(self.message(epoch, Body::Append(append)));
+                    let append = replica.append(chunk.entries, chunk.after, committed, log_start);
+                    connection.send(self.message(epoch, Body::Append(append)));
                 }
             }
         }
@@ -302,12 +308,12 @@ impl<D: Disk> PartitionLog<D> {
             (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
         let Some(leader) = state.role.leader_mut() else { return };
         let epoch = leader.epoch();
-        for copy in leader.streaming() {
-            if copy.needs_update(committed, log_start) {
-                let entries = Entries { before: copy.sent, parts: Vec::new() };
-                let append = copy.append(entries, copy.sent, committed, log_start);
+        for replica in leader.streaming() {
+            if replica.needs_update(committed, log_start) {
+                let entries = Entries { before: replica.sent, parts: Vec::new() };
+                let append = replica.append(entries, replica.sent, committed, log_start);
                 let message = self.message(epoch, Body::Append(append));
-                self.context.link(copy.member.node).send(message);
+                self.context.connection(replica.member.node).send(message);
             }
         }
     }
@@ -340,7 +346,7 @@ async fn watch_lost_quorum<D: Disk>(
         let Some(leader) = state.role.leader_in(epoch) else { return };
         if leader.progress().reaches_quorum() {
             leader.end_watch();
-            log.status.set_cut_off(Epoch::NONE);
+            log.status.set_lost_quorum(Epoch::NONE);
             match leader.progress().refused_by() {
                 _ if !is_reported => {}
                 // Report the rejection instead of `Ready`: it needs a new term, and only the newest
@@ -354,7 +360,7 @@ async fn watch_lost_quorum<D: Disk>(
             return;
         }
         if !std::mem::replace(&mut is_reported, true) {
-            log.status.set_cut_off(epoch);
+            log.status.set_lost_quorum(epoch);
             context.gate.events.post(GateEvent::CutOff { partition: log.id, epoch });
         }
     }

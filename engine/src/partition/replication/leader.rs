@@ -1,5 +1,5 @@
-//! The state of an owner that has other replicas: how far each has come, and whether the epoch is
-//! ready. It does no I/O.
+//! The state of an owner that has followers: the progress of each, and whether the epoch is ready.
+//! It does no I/O.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use crate::id::{Epoch, NodeId, Offset, StorageId};
 use crate::partition::sequencing::log_match::Points;
 use crate::replica::LogPoint;
 use crate::replica::message::{Append, Body, Entries, Unable};
-use crate::replica::progress::{ConfirmationRound, Copy, Progress, Stage};
+use crate::replica::progress::{ConfirmationRound, Progress, ReplicaProgress, Stage};
 
-/// What the owner of an epoch knows about its followers.
+/// The owner's view of its followers in one epoch.
 #[derive(Debug)]
 pub(crate) struct Leader {
     /// The epoch, and the offset at which its records begin.
@@ -25,10 +25,10 @@ pub(crate) struct Leader {
     lag: LagMeter,
 }
 
-/// What a message from a follower means for the caller.
+/// The result of applying a follower's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Received {
-    /// It is stale, or from a storage that is not a replica.
+    /// The message is stale, or comes from a storage that is not a replica.
     Ignored,
     /// The follower's progress has changed.
     Progress,
@@ -71,19 +71,20 @@ impl Leader {
         &self.progress
     }
 
-    pub(crate) fn replica(&mut self, member: Member) -> Option<&mut Copy> {
-        self.progress.copy(member)
+    pub(crate) fn replica(&mut self, member: Member) -> Option<&mut ReplicaProgress> {
+        self.progress.replica(member)
     }
 
     /// The followers that receive new entries as they are appended.
-    pub(crate) fn streaming(&mut self) -> impl Iterator<Item = &mut Copy> {
-        self.progress.copies.iter_mut().filter(|copy| copy.stage == Stage::Following)
+    pub(crate) fn streaming(&mut self) -> impl Iterator<Item = &mut ReplicaProgress> {
+        self.progress.replicas.iter_mut().filter(|replica| replica.stage == Stage::Following)
     }
 
     /// The nodes of the followers that have not been asked to begin the epoch.
     pub(crate) fn unreached_nodes(&self) -> Vec<NodeId> {
-        let away = self.progress.copies.iter().filter(|copy| copy.stage == Stage::Away);
-        away.map(|copy| copy.member.node).collect()
+        let unreached =
+            self.progress.replicas.iter().filter(|replica| replica.stage == Stage::Unreachable);
+        unreached.map(|replica| replica.member.node).collect()
     }
 
     pub(crate) fn set_learners(&mut self, learners: &[Member]) {
@@ -107,18 +108,20 @@ impl Leader {
 
     /// Records that a node is connected. Returns `false` if its storage is not a replica.
     pub(crate) fn connect(&mut self, node: NodeId, storage: StorageId) -> bool {
-        let Some(copy) = self.progress.replica_on(node, storage) else { return false };
-        copy.stage = Stage::Beginning;
+        let Some(replica) = self.progress.replica_on(node, storage) else { return false };
+        replica.stage = Stage::Beginning;
         true
     }
 
-    /// Records that a node is gone. Returns `true` if the ack quorum is now unreachable and the
-    /// caller must start watching it.
+    /// Records that a node has disconnected. Returns `true` if the ack quorum is now unreachable
+    /// and the caller must start watching it.
     pub(crate) fn disconnect(&mut self, node: NodeId) -> bool {
         // A node whose disk was replaced appears twice: as the old member and as a learner.
-        for copy in self.progress.copies.iter_mut().filter(|copy| copy.member.node == node) {
-            if !matches!(copy.stage, Stage::Refused(_)) {
-                copy.stage = Stage::Away;
+        for replica in
+            self.progress.replicas.iter_mut().filter(|replica| replica.member.node == node)
+        {
+            if !matches!(replica.stage, Stage::Refused(_)) {
+                replica.stage = Stage::Unreachable;
             }
         }
         self.is_ready
@@ -132,37 +135,37 @@ impl Leader {
 
     /// Applies a message from a follower. `points` are those of the owner's log.
     pub(crate) fn receive(&mut self, from: Member, body: &Body, points: Points<'_>) -> Received {
-        let Some(copy) = self.progress.replica_on(from.node, from.storage) else {
+        let Some(replica) = self.progress.replica_on(from.node, from.storage) else {
             return Received::Ignored;
         };
         match *body {
-            Body::Begun { last, has_lost_end, .. } if copy.stage == Stage::Beginning => {
+            Body::Begun { last, has_lost_end, .. } if replica.stage == Stage::Beginning => {
                 if has_lost_end {
                     // Forget its progress, so that it counts for nothing beyond the current
                     // committed point, which it is sent next.
-                    copy.matched = LogPoint::START;
+                    replica.matched = LogPoint::START;
                 }
-                copy.stage = Stage::Following;
-                copy.send_from(points.floor(last));
+                replica.stage = Stage::Following;
+                replica.send_from(points.floor(last));
             }
-            Body::Missing { number, has } if copy.is_current(number) => {
-                copy.send_from(points.floor(has))
+            Body::Missing { number, has } if replica.is_current(number) => {
+                replica.send_from(points.floor(has))
             }
             Body::Refused { promised, .. } => {
-                copy.stage = Stage::Refused(promised);
-                if copy.is_voter {
+                replica.stage = Stage::Refused(promised);
+                if replica.is_voter {
                     return Received::Refused(promised);
                 }
             }
             Body::Unable(Unable::NotBegun | Unable::Busy) => {
-                copy.stage = Stage::Away;
+                replica.stage = Stage::Unreachable;
                 return Received::Retry;
             }
-            Body::Unable(Unable::Out) => {
-                copy.stage = Stage::Out;
+            Body::Unable(Unable::Offline) => {
+                replica.stage = Stage::Offline;
                 return Received::Offline;
             }
-            Body::Report { number, durable } => copy.take_report(number, durable),
+            Body::Report { number, durable } => replica.apply_report(number, durable),
             // This includes late replies to requests sent before this node became the owner.
             _ => return Received::Ignored,
         }
@@ -170,7 +173,7 @@ impl Leader {
     }
 }
 
-impl Copy {
+impl ReplicaProgress {
     /// Builds the next append message for this replica, and records it as sent.
     pub(crate) fn append(
         &mut self,
@@ -179,10 +182,10 @@ impl Copy {
         committed: LogPoint,
         log_start: Offset,
     ) -> Append {
-        self.told = (committed, log_start);
-        let asks = std::mem::take(&mut self.needs_report);
+        self.announced = (committed, log_start);
+        let wants_report = std::mem::take(&mut self.needs_report);
         let number = self.note_sent(after, entries.bytes());
-        Append { number, entries, committed, log_start, asks }
+        Append { number, entries, committed, log_start, wants_report }
     }
 
     /// Switches to catch-up: the next entries are no longer in memory.

@@ -80,7 +80,7 @@ impl<D: Disk> PartitionLog<D> {
             let epoch = activation.epoch;
             let begun = match Box::pin(log.reconcile_to(epoch, start)).await {
                 Ok(()) => log.begin_epoch(activation, start.end, elected_itself).await,
-                reconcile_error => reconcile_error,
+                failed => failed,
             };
             log.end_reconciliation(epoch, begun);
         }));
@@ -240,19 +240,19 @@ impl<D: Disk> PartitionLog<D> {
         after: LogPoint,
         until: LogPoint,
     ) -> Option<Body> {
-        let link = self.context.link(node);
-        link.storage()?;
+        let connection = self.context.connection(node);
+        connection.storage()?;
         if let Some(reconciliation) = self.state.borrow_mut().role.reconciliation_mut() {
             reconciliation.ask(node);
         }
-        link.send(self.message(epoch, Body::Fetch { after, until }));
+        connection.send(self.message(epoch, Body::Fetch { after, until }));
         let answered = async {
             loop {
                 let progress = self.progress.notified();
                 {
                     let mut state = self.state.borrow_mut();
                     let answer = state.role.reconciliation_mut()?.take_answer();
-                    if answer.is_some() || link.storage().is_none() {
+                    if answer.is_some() || connection.storage().is_none() {
                         return answer;
                     }
                 }
@@ -288,14 +288,14 @@ impl<D: Disk> PartitionLog<D> {
         epoch: Epoch,
         entries: Entries,
     ) -> Result<(), ReconcileError> {
-        let to_nobody = Arc::new(Outbox::default());
-        to_nobody.close();
+        let closed_outbox = Arc::new(Outbox::default());
+        closed_outbox.close();
         let (committed, log_start) = (LogPoint::START, Offset::ZERO);
-        let append = Append { number: 0, entries, committed, log_start, asks: false };
-        self.follow_owner(epoch, append, &to_nobody);
+        let append = Append { number: 0, entries, committed, log_start, wants_report: false };
+        self.follow_owner(epoch, append, &closed_outbox);
         loop {
             let progress = self.progress.notified();
-            if !self.is_reconciling(epoch) || self.state.borrow().fence.doubt().is_halted {
+            if !self.is_reconciling(epoch) || self.state.borrow().fence.suspect_flags().is_halted {
                 return Err(ReconcileError::Ended);
             }
             {
@@ -328,7 +328,7 @@ impl<D: Disk> PartitionLog<D> {
             let from = {
                 let state = log.state.borrow();
                 let points = state.sequencer.points();
-                let is_out = state.lifecycle.is_stopped() || state.fence.doubt().is_halted;
+                let is_out = state.lifecycle.is_stopped() || state.fence.suspect_flags().is_halted;
                 (points.has(until) && !is_out).then(|| points.floor(after))
             };
             let chunk = match from {

@@ -37,8 +37,8 @@ impl<D: Disk> PartitionLog<D> {
         let nodes =
             self.state.borrow().role.election().map(SelfElection::nodes).unwrap_or_default();
         for node in nodes {
-            if let Some(storage) = self.context.link(node).storage() {
-                self.ask_for_ballot(node, storage);
+            if let Some(storage) = self.context.connection(node).storage() {
+                self.request_promise(node, storage);
             }
         }
         let start = {
@@ -92,13 +92,13 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Asks a member for its promise, if a self-election is in progress.
-    pub(crate) fn ask_for_ballot(&self, node: NodeId, storage: StorageId) {
+    pub(crate) fn request_promise(&self, node: NodeId, storage: StorageId) {
         let state = self.state.borrow();
         let Some(election) = state.role.election() else { return };
         let asked = Member { node, storage };
         let is_member = election.members().any(|member| *member == asked);
         if is_member || !self.context.gate.rules.keeps(Rule::StorageMatched) {
-            self.context.link(node).send(self.begin_message(&state));
+            self.context.connection(node).send(self.begin_message(&state));
         }
     }
 
@@ -135,7 +135,7 @@ impl<D: Disk> PartitionLog<D> {
             Body::Begun { has_lost_end: true, .. } => {}
             Body::Begun { last, .. } => {
                 let mut member =
-                    self.context.link(node).storage().map(|storage| Member { node, storage });
+                    self.context.connection(node).storage().map(|storage| Member { node, storage });
                 if !self.context.gate.rules.keeps(Rule::StorageMatched) {
                     member = election.members().find(|member| member.node == node).copied();
                 }
@@ -145,7 +145,7 @@ impl<D: Disk> PartitionLog<D> {
             }
             Body::Refused { promised, .. } => election.note_refusal(promised),
             Body::Unable(Unable::Busy) => self.retry_begin_later(node),
-            Body::Unable(Unable::NotBegun | Unable::NotThere | Unable::Out) => {}
+            Body::Unable(Unable::NotBegun | Unable::NotThere | Unable::Offline) => {}
             other => return Some(other),
         }
         drop(state);
@@ -157,7 +157,7 @@ impl<D: Disk> PartitionLog<D> {
 impl<D: Disk> LogState<D> {
     fn check_electable(&self) -> Result<(), SelfElectError> {
         self.lifecycle.check_open()?;
-        if self.fence.doubt() != Doubt::default() {
+        if self.fence.suspect_flags() != Doubt::default() {
             return Err(SelfElectError::LogUnknown);
         }
         Ok(())

@@ -1,5 +1,5 @@
-//! Connects the partitions of a shard to its links: sends new entries once per turn, and routes
-//! each incoming message to its partition.
+//! Joins the partitions of a shard to its connections: sends new entries once per loop iteration,
+//! and routes each reply to its partition.
 
 use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
@@ -11,7 +11,7 @@ use crate::id::{NodeId, StorageId};
 use crate::io::disk::Disk;
 use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::log::{LogContext, PartitionLog};
-use crate::replica::link::{Link, LinkOwner};
+use crate::replica::connection::{ConnectionOwner, PeerConnection};
 use crate::replica::message::Message;
 
 /// The delay before a new committed point is sent on its own. Usually another append follows sooner
@@ -20,8 +20,8 @@ const SEND_WATERMARKS_AFTER: Duration = Duration::from_millis(5);
 
 impl<D: Disk> LogContext<D> {
     /// Returns the connection to a node, opening it on first use.
-    pub(crate) fn link(self: &Rc<Self>, node: NodeId) -> Rc<Link> {
-        self.connections.link(node, || Rc::downgrade(self) as Weak<dyn LinkOwner>)
+    pub(crate) fn connection(self: &Rc<Self>, node: NodeId) -> Rc<PeerConnection> {
+        self.connections.connection(node, || Rc::downgrade(self) as Weak<dyn ConnectionOwner>)
     }
 
     /// Schedules the partition to send to its followers at the end of this loop iteration.
@@ -61,7 +61,7 @@ impl<D: Disk> LogContext<D> {
     }
 }
 
-impl<D: Disk> LinkOwner for LogContext<D> {
+impl<D: Disk> ConnectionOwner for LogContext<D> {
     fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
         self.gate.peer(node)
     }

@@ -112,7 +112,7 @@ impl EpochHistory {
     #[must_use]
     pub fn epoch_at(&self, offset: Offset) -> Option<Epoch> {
         let after = self.starts.partition_point(|entry| entry.start <= offset);
-        after.checked_sub(1).map(|place| self.starts[place].epoch)
+        after.checked_sub(1).map(|index| self.starts[index].epoch)
     }
 
     /// The epoch of the last record below `end`, or [`Epoch::NONE`] if there is none.

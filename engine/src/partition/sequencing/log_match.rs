@@ -73,11 +73,11 @@ impl<'a> Points<'a> {
             return true;
         }
         let entries = self.epochs.entries();
-        let place = entries.partition_point(|entry| entry.epoch < point.epoch);
-        let Some(entry) = entries.get(place).filter(|entry| entry.epoch == point.epoch) else {
+        let index = entries.partition_point(|entry| entry.epoch < point.epoch);
+        let Some(entry) = entries.get(index).filter(|entry| entry.epoch == point.epoch) else {
             return false;
         };
-        entry.start <= point.end && point.end <= self.end_of(place)
+        entry.start <= point.end && point.end <= self.end_of(index)
     }
 
     /// Returns the log's highest point whose epoch and offset are both at most those of `point`.
@@ -88,9 +88,9 @@ impl<'a> Points<'a> {
             entry.epoch <= point.epoch && entry.start <= point.end
         };
         match self.epochs.entries().partition_point(is_below).checked_sub(1) {
-            Some(place) => {
-                let epoch = self.epochs.entries()[place].epoch;
-                LogPoint::new(epoch, self.end_of(place).min(point.end))
+            Some(index) => {
+                let epoch = self.epochs.entries()[index].epoch;
+                LogPoint::new(epoch, self.end_of(index).min(point.end))
             }
             None => LogPoint::START,
         }
@@ -140,8 +140,8 @@ impl<'a> Points<'a> {
         Some(LogPoint::new(next.epoch, next.start))
     }
 
-    fn end_of(&self, place: usize) -> Offset {
-        self.epochs.entries().get(place + 1).map_or(self.log_end, |next| next.start)
+    fn end_of(&self, index: usize) -> Offset {
+        self.epochs.entries().get(index + 1).map_or(self.log_end, |next| next.start)
     }
 }
 

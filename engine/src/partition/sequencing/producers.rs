@@ -61,8 +61,8 @@ impl Batches {
 
 /// The producers of one partition, each with its last batches in log order.
 ///
-/// A batch is *unsettled* until it is committed, because a crash or truncation may still remove it.
-/// An unsettled batch evicts nothing, so that removing it restores the previous table exactly.
+/// An uncommitted batch evicts nothing, because a crash or truncation may still remove it. Removing
+/// it then restores the previous table exactly.
 #[derive(Clone, Debug, Default)]
 pub struct Producers {
     by_id: BTreeMap<u64, Batches>,
@@ -102,11 +102,12 @@ impl Producers {
         }
         let batches = self.by_id.get(&producer.id);
         let last = batches.and_then(|batches| batches.newest_first().next());
-        let run = last.map(|last| last.producer.epoch);
-        if let Some(epoch) = run.filter(|epoch| producer.epoch < *epoch) {
+        let last_epoch = last.map(|last| last.producer.epoch);
+        if let Some(epoch) = last_epoch.filter(|epoch| producer.epoch < *epoch) {
             return Verdict::Fenced { epoch };
         }
-        let (Some(batches), Some(last)) = (batches, last.filter(|_| run == Some(producer.epoch)))
+        let (Some(batches), Some(last)) =
+            (batches, last.filter(|_| last_epoch == Some(producer.epoch)))
         else {
             return match producer.sequence {
                 0 => Verdict::New,
@@ -120,9 +121,10 @@ impl Producers {
         if producer.sequence > expected {
             return Verdict::Gap { expected };
         }
-        let of_run = batches.newest_first().filter(|entry| entry.producer.epoch == producer.epoch);
+        let of_epoch =
+            batches.newest_first().filter(|entry| entry.producer.epoch == producer.epoch);
         let mut oldest = expected;
-        for entry in of_run {
+        for entry in of_epoch {
             if entry.producer.sequence == producer.sequence {
                 return Verdict::Repeated(*entry);
             }
@@ -389,14 +391,14 @@ mod tests {
 
     /// A log from a few producers. Each batch continues its producer epoch or starts the next one.
     fn log_of(sent_by: Vec<(u64, bool)>) -> Vec<ProducerEntry> {
-        let mut runs: BTreeMap<u64, Producer> = BTreeMap::new();
-        let next = |(offset, (id, is_new_run)): (usize, (u64, bool))| {
-            let next = match runs.get(&id) {
+        let mut last_sent: BTreeMap<u64, Producer> = BTreeMap::new();
+        let next = |(offset, (id, is_new_epoch)): (usize, (u64, bool))| {
+            let next = match last_sent.get(&id) {
                 None => sent(id, 0, 0),
-                Some(last) if is_new_run => sent(id, last.epoch + 1, 0),
+                Some(last) if is_new_epoch => sent(id, last.epoch + 1, 0),
                 Some(last) => sent(id, last.epoch, last.sequence + 1),
             };
-            runs.insert(id, next);
+            last_sent.insert(id, next);
             entry(next, offset as u64)
         };
         sent_by.into_iter().enumerate().map(next).collect()
@@ -412,9 +414,9 @@ mod tests {
         fn table_is_a_function_of_the_log(
             sent_by in prop::collection::vec((1u64..6, prop::bool::weighted(0.1)), 1..80),
             settles in prop::collection::vec(any::<prop::sample::Index>(), 0..80),
-            cut in any::<prop::sample::Index>(),
+            end_choice in any::<prop::sample::Index>(),
             checkpoint in any::<prop::sample::Index>(),
-            walk_from in any::<prop::sample::Index>(),
+            scan_from in any::<prop::sample::Index>(),
         ) {
             let log = log_of(sent_by);
             let mut owner = empty(PRODUCERS_MAX);
@@ -425,7 +427,7 @@ mod tests {
                 committed = committed.max(settle);
                 owner.settle(Offset(committed as u64));
             }
-            let end = committed + cut.index(log.len() - committed + 1);
+            let end = committed + end_choice.index(log.len() - committed + 1);
             let durable = Offset(end as u64);
             let expected = table_of(&log[..end], PRODUCERS_MAX).entries_below(durable);
 
@@ -435,7 +437,7 @@ mod tests {
             let stored = table_of(&log[..checkpoint], PRODUCERS_MAX);
             let stored = stored.entries_below(Offset(checkpoint as u64));
             let mut recovered = Producers::from_entries(&stored, PRODUCERS_MAX);
-            for entry in &log[walk_from.index(checkpoint + 1)..end] {
+            for entry in &log[scan_from.index(checkpoint + 1)..end] {
                 recovered.note(*entry);
                 recovered.settle(recovered.noted_end);
             }

@@ -1,4 +1,4 @@
-//! Gives entries their place in the log, and tracks how far the log is durable and committed.
+//! Assigns offsets to entries, and tracks how far the log is durable and committed.
 //!
 //! The sequencer does no I/O and does not know where the bytes of an entry are stored.
 
@@ -87,7 +87,7 @@ impl Sequencer {
         LogPoint::new(self.committed_epoch, self.watermarks.committed)
     }
 
-    /// Tells whether the marker of the last epoch is not durable yet.
+    /// Returns whether the marker of the last epoch is not durable yet.
     pub(crate) fn is_beginning_epoch(&self) -> bool {
         self.epochs.last().is_some_and(|last| last.epoch > self.durable_epoch)
     }
@@ -152,7 +152,7 @@ impl Sequencer {
         stamp
     }
 
-    /// Assigns a place to the marker that begins `epoch`.
+    /// Assigns the offset and the append time of the marker that begins `epoch`.
     ///
     /// A replicated log keeps epochs without records, because other replicas may hold their
     /// markers.
@@ -171,7 +171,7 @@ impl Sequencer {
         BatchStamp { base_offset, epoch, append_time: self.last_time, ..BatchStamp::default() }
     }
 
-    /// Appends an entry at the place that its owner assigned.
+    /// Appends an entry at the offset that the owner assigned.
     pub(crate) fn accept(&mut self, header: &BatchHeader) {
         let stamp = &header.stamp;
         assert!(stamp.base_offset == self.watermarks.log_end, "a log has no gaps");
@@ -204,7 +204,7 @@ impl Sequencer {
         self.producers.settle(self.watermarks.committed);
     }
 
-    /// Gives up the entries that are not durable, because the disk has failed.
+    /// Discards the entries that are not durable, because the disk has failed.
     pub(crate) fn stop_at_durable(&mut self) {
         self.watermarks.stop_at_durable();
     }

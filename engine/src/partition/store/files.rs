@@ -1,4 +1,4 @@
-//! The open files of one partition, and what is known about its files on disk.
+//! The open files of one partition, and the known state of its files on disk.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -23,9 +23,9 @@ pub(crate) struct StoreFiles<D: Disk> {
     pub(super) repairs: Repairs,
     /// The checkpoint on disk is marked clean, so the next open reads no segment.
     is_clean: Cell<bool>,
-    /// The highest promise that is durable in a shared file and not yet in the checkpoint.
+    /// The highest promise that is durable in a promise batch but not yet in the checkpoint.
     batched_promise: Cell<Option<Epoch>>,
-    /// The bytes with which the partition waits for the next journal frame, if it does.
+    /// The buffered bytes with which the partition is queued for the next journal frame, if it is.
     frame_wait_bytes: Cell<Option<usize>>,
     permit: RefCell<Option<FilePermit>>,
     /// Why background work last gave up waiting for a file descriptor.
@@ -51,13 +51,13 @@ impl<D: Disk> StoreFiles<D> {
         }
     }
 
-    /// Tells whether the partition's state is being written.
+    /// Returns whether the partition's state is being written.
     pub(crate) fn is_persisting(&self) -> bool {
         self.checkpoints.try_lock().is_err()
     }
 
-    /// Tells whether the state on disk is complete and marked clean, so that a close has nothing to
-    /// write.
+    /// Returns whether the state on disk is complete and marked clean, so that a close has nothing
+    /// to write.
     pub(crate) fn is_clean(&self) -> bool {
         self.is_clean.get() && !self.has_batched_promise()
     }
@@ -67,7 +67,7 @@ impl<D: Disk> StoreFiles<D> {
         self.read_segments.clear();
     }
 
-    /// Returns the shortage of file descriptors that was met since the last call, if any.
+    /// Returns the last shortage of file descriptors since the previous call, if any.
     pub(crate) fn take_shortage(&self) -> Option<Arc<DiskError>> {
         self.shortage.take()
     }
@@ -106,7 +106,7 @@ impl<D: Disk> StoreFiles<D> {
         self.frame_wait_bytes.get()
     }
 
-    /// Returns the bytes with which the partition waited before.
+    /// Sets the bytes that are queued for the next journal frame, and returns the previous value.
     pub(super) fn set_frame_wait(&self, bytes: Option<usize>) -> Option<usize> {
         self.frame_wait_bytes.replace(bytes)
     }

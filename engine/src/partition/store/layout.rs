@@ -146,7 +146,7 @@ pub(crate) async fn create_partition_directory<D: Disk>(
         match disk.create_directory(&partition_directory(data_directory, id)).await {
             // Another shard has just deleted the last partition of the stream.
             Err(error) if error.is_missing() && attempts < CREATE_ATTEMPTS_MAX => attempts += 1,
-            made => return made,
+            created => return created,
         }
     }
 }
@@ -247,7 +247,7 @@ async fn may_have_missing_replica<D: Disk>(
     stream: StreamId,
 ) -> Result<bool, DiskError> {
     match listed_replicas(disk, data_directory).await {
-        Ok(copies) => Ok(copies.keys().any(|id| id.stream == stream)),
+        Ok(replicas) => Ok(replicas.keys().any(|id| id.stream == stream)),
         Err(ReplicaListError::Unreadable { .. }) => Ok(true),
         Err(ReplicaListError::Disk(error)) => Err(error),
     }

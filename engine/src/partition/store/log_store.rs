@@ -48,7 +48,7 @@ pub(crate) struct LogStore<D: Disk> {
     pub(super) tail: TailCache,
     pub(super) segments: SegmentSet<D>,
     /// Everything below this offset is durable in segments.
-    stored: Offset,
+    segments_end: Offset,
 }
 
 /// The smallest buffer that holds a batch of `batch_bytes`.
@@ -70,7 +70,7 @@ impl<D: Disk> LogStore<D> {
             journaled: JournalBacklog::default(),
             tail: TailCache::starting_at(end),
             segments,
-            stored: end.end,
+            segments_end: end.end,
         }
     }
 
@@ -110,9 +110,9 @@ impl<D: Disk> LogStore<D> {
         self.buffer.push_marker(descriptor, stamp);
     }
 
-    /// Tells whether disk space is allocated for everything buffered and one more batch. An append
-    /// therefore meets a full disk before it gets an offset, never after.
-    pub(crate) fn has_room(&self, batch_bytes: usize) -> bool {
+    /// Returns whether disk space is allocated for everything buffered and one more batch. An
+    /// append therefore fails on a full disk before it gets an offset, never after.
+    pub(crate) fn has_space(&self, batch_bytes: usize) -> bool {
         let Some(active) = self.segments.active() else { return false };
         let journaled = self.journaled.padded_bytes();
         let needed = (self.buffer.padded_bytes_with(batch_bytes) + journaled) as u64;
@@ -125,8 +125,8 @@ impl<D: Disk> LogStore<D> {
             return true;
         }
         self.segments.next().is_some_and(|next| {
-            let room = next.made.file_bytes.saturating_sub(FIRST_GROUP_POSITION.0);
-            next.is_checkpointed && (needed <= room || fits_first(next.allocated_end))
+            let space = next.checkpoint_entry.file_bytes.saturating_sub(FIRST_GROUP_POSITION.0);
+            next.is_checkpointed && (needed <= space || fits_first(next.allocated_end))
         })
     }
 
@@ -144,13 +144,14 @@ impl<D: Disk> LogStore<D> {
         self.journaled.durable_from(durable).map(|(end, epoch)| LogPoint::new(epoch, end))
     }
 
-    /// Tells whether every entry is durable in its final place and no file is changing.
+    /// Returns whether every entry is durable in a segment and no segment is being preallocated or
+    /// closed.
     pub(crate) fn is_drained(&self) -> bool {
         self.buffer.is_empty()
             && self.in_flight.is_empty()
             && self.journaled.is_empty()
             && !self.segments.is_rolling()
-            && self.segments.retiring().is_none()
+            && self.segments.full_segment().is_none()
     }
 
     /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME.
@@ -170,7 +171,7 @@ impl<D: Disk> LogStore<D> {
 
     /// Evicts cached entries up to `point`, except those that cannot be read from disk yet.
     pub(crate) fn evict_cache(&mut self, point: LogPoint) {
-        self.tail.forget_until(point, self.stored);
+        self.tail.forget_until(point, self.segments_end);
     }
 
     /// Closes the files that are open only because they may be needed later.
@@ -178,12 +179,13 @@ impl<D: Disk> LogStore<D> {
         self.segments.close_idle_next();
     }
 
-    /// The offsets of the log in units that are cheap to read in order, up to the last roll.
+    /// The offset ranges of the closed segments, oldest first.
     pub(crate) fn ranges(&self) -> impl Iterator<Item = Range<Offset>> {
         self.segments.closed().iter().map(|closed| closed.base_offset..closed.end_offset)
     }
 
-    /// The units that retention can free, oldest first, and the bytes behind them.
+    /// The closed segments that retention can delete, oldest first, and the bytes in the open
+    /// segments.
     pub(crate) fn retention_spans(&self) -> (Vec<SegmentSpan>, u64) {
         let spans = self.segments.closed().iter().map(|closed| SegmentSpan {
             end: closed.end_offset,
@@ -200,19 +202,19 @@ impl<D: Disk> LogStore<D> {
         active.map(SegmentWriter::first_time).into_iter().chain(self.journaled.first_time())
     }
 
-    /// Gives a group its place in the active segment.
+    /// Assigns a group its position in the active segment.
     pub(super) fn frame(&mut self, extent: &mut Extent, filled_bytes: usize) -> ReservedWrite {
         // The mark excludes groups that are durable only in the journal: the recovery scan does not
         // find them in a segment.
-        self.segments.frame(extent, filled_bytes, self.stored)
+        self.segments.frame(extent, filled_bytes, self.segments_end)
     }
 
     /// Takes the oldest group that is durable in its segment.
-    pub(super) fn pop_stored(&mut self) -> Option<GroupEnd> {
+    pub(super) fn pop_durable_group(&mut self) -> Option<GroupEnd> {
         let end = self.in_flight.pop_durable()?;
-        assert!(self.stored <= end.after.offset, "groups become durable in order");
-        self.stored = end.after.offset;
-        self.journaled.release(self.stored);
+        assert!(self.segments_end <= end.after.offset, "groups become durable in order");
+        self.segments_end = end.after.offset;
+        self.journaled.release(self.segments_end);
         self.segments.mark_durable(end.segment, end.after);
         Some(end)
     }
@@ -221,7 +223,7 @@ impl<D: Disk> LogStore<D> {
     /// dropped segments.
     pub(super) fn drop_suffix(&mut self, plan: &DropPlan, end: Offset) -> Vec<ClosedSegment> {
         assert!(self.in_flight.is_empty(), "the log must be drained");
-        self.stored = end;
+        self.segments_end = end;
         self.segments.shorten(plan, self.segments.closed().len())
     }
 
@@ -234,7 +236,7 @@ impl<D: Disk> LogStore<D> {
     /// The segment that must be extended before the longest waiting batch can be its first group.
     pub(super) fn short_segment(&self) -> Option<ShortSegment> {
         let wanted_bytes = self.segments.wanted_bytes();
-        if !self.is_next_first() || self.has_room(wanted_bytes) {
+        if !self.is_next_first() || self.has_space(wanted_bytes) {
             return None;
         }
         let active = self.segments.active()?;
@@ -242,14 +244,16 @@ impl<D: Disk> LogStore<D> {
             _ if active.writer.point().group == 0 => {
                 (active.writer.segment(), active.allocated_end)
             }
-            Some(next) if next.is_checkpointed => (next.made.segment, next.allocated_end),
+            Some(next) if next.is_checkpointed => {
+                (next.checkpoint_entry.segment, next.allocated_end)
+            }
             _ => return None,
         };
         let needed_end = first_end(wanted_bytes);
         (allocated_end < needed_end).then_some(ShortSegment { segment, allocated_end, needed_end })
     }
 
-    /// Tells whether the next batch would be the next thing written to a segment.
+    /// Returns whether the next batch would be the next thing written to a segment.
     fn is_next_first(&self) -> bool {
         self.buffer.is_empty() && !self.journaled.has_journal_only()
     }

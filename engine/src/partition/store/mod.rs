@@ -5,7 +5,7 @@
 //!
 //! | the log asks to | by |
 //! |---|---|
-//! | reserve space | `LogStore::{has_room, want_space}`, `allocate_if_due` |
+//! | reserve space | `LogStore::{has_space, want_space}`, `allocate_if_due` |
 //! | buffer an entry | `LogStore::{open_buffer, push, push_entry, push_marker}` |
 //! | write what is buffered | `submit` |
 //! | read | `LogStore::cache`, `read_from_disk`, `read_for_replica`, `offset_at`, `map_source` |

@@ -39,11 +39,11 @@ pub(crate) async fn listed_replicas<D: Disk>(
     disk: &D,
     data_directory: &Path,
 ) -> Result<CopyList, ReplicaListError> {
-    let mut copies = BTreeMap::new();
+    let mut replicas = BTreeMap::new();
     for list in lists_in(disk, &data_directory.join(REPLICA_LISTS_DIRECTORY)).await? {
-        copies.extend(read_list(disk, &list).await?);
+        replicas.extend(read_list(disk, &list).await?);
     }
-    Ok(copies)
+    Ok(replicas)
 }
 
 /// Returns the paths of the replica lists in `directory`.

@@ -37,7 +37,7 @@ pub(crate) struct ShardStore<D: Disk, L> {
     pub(super) started: Gauge,
     /// Held by a recovery scan that is short of memory, so that such scans run one at a time.
     pub(super) large_scan: Mutex<()>,
-    /// The journals of earlier runs, while partitions are recovered from them.
+    /// The journals of earlier incarnations, while partitions are recovered from them.
     pub(super) replays: Mutex<BTreeMap<JournalId, Rc<Replay>>>,
     /// A recovered partition found no disk space for its checkpoint.
     has_unsaved_recovery: Cell<bool>,
@@ -79,7 +79,7 @@ impl<D: Disk, L> ShardStore<D, L> {
         self.promise_batches.activating().enter()
     }
 
-    /// Tells whether a write is in flight that is short enough to poll for.
+    /// Returns whether a write is in flight that is short enough to poll for.
     pub(crate) fn has_short_write(&self) -> bool {
         self.small_writes.get() > 0 || self.journal.borrow().frames_in_flight() > 0
     }

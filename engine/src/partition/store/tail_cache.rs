@@ -150,10 +150,11 @@ impl TailCache {
         self.groups.truncate(kept);
     }
 
-    /// Evicts the oldest groups up to `point`, but not beyond `stored`, the end of what is durable
-    /// in segments.
-    pub(crate) fn forget_until(&mut self, point: LogPoint, stored: Offset) {
-        let goes = |group: &mut CachedGroup| group.after() <= point && group.next_offset <= stored;
+    /// Evicts the oldest groups up to `point`, but not beyond `segments_end`, the end of what is
+    /// durable in segments.
+    pub(crate) fn forget_until(&mut self, point: LogPoint, segments_end: Offset) {
+        let goes =
+            |group: &mut CachedGroup| group.after() <= point && group.next_offset <= segments_end;
         while let Some(group) = self.groups.pop_front_if(goes) {
             self.start = group.after();
         }

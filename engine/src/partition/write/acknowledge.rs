@@ -1,8 +1,8 @@
 //! Turns durable writes and follower reports into watermarks and acknowledgements.
 //!
-//! An append is acknowledged here and nowhere else, except an `Accepted` one under no backpressure.
-//! The gate is checked again first, with a fresh clock: the epoch or the lease may have ended while
-//! the write was in flight.
+//! Appends are acknowledged here, with two exceptions at admission: an `Accepted` append without
+//! backpressure, and a duplicate whose original is durable enough. The gate is checked again first,
+//! with a fresh clock reading, because the epoch or the lease may have ended during the write.
 
 use std::cell::RefMut;
 use std::rc::Rc;
@@ -96,16 +96,16 @@ impl<D: Disk> PartitionLog<D> {
     ) -> impl FnMut(Epoch) -> Result<(), Shut> + use<D> {
         let standing = self.standing(state);
         let context = self.context.clone();
-        let mut judged: Option<(Epoch, Result<(), Shut>)> = None;
-        move |epoch| match judged {
-            Some((judged_epoch, verdict)) if judged_epoch == epoch => verdict,
+        let mut cached: Option<(Epoch, Result<(), Shut>)> = None;
+        move |epoch| match cached {
+            Some((cached_epoch, verdict)) if cached_epoch == epoch => verdict,
             _ => {
                 let lease = || context.gate.lease.state_at(context.clock.now());
                 let verdict = match context.gate.rules.keeps(Rule::LateWritesIgnored) {
                     true => standing.acknowledge(epoch, lease),
                     false => Ok(()),
                 };
-                judged = Some((epoch, verdict));
+                cached = Some((epoch, verdict));
                 verdict
             }
         }
@@ -131,7 +131,7 @@ impl<D: Disk> PartitionLog<D> {
         ack.reply.send(answer);
     }
 
-    /// Answers the appends in these queues with an unknown outcome: they have offsets and may
+    /// Fails the appends in these queues with an unknown outcome: they have offsets and may
     /// survive.
     pub(crate) fn fail_acks(&self, queues: &[AckAt], reason: &UnknownReason) {
         for at in queues {

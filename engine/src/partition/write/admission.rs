@@ -58,7 +58,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         if state.lifecycle.is_admitting()
             && state.pipeline.waiting() == 0
-            && state.store.has_room(batch.bytes())
+            && state.store.has_space(batch.bytes())
             && self.context.load.appends.get() < limits.appends_in_flight_max
             && state.store.buffered_bytes() < limits.gathered_bytes_max
         {
@@ -71,8 +71,8 @@ impl<D: Disk> PartitionLog<D> {
                 needed_bytes: no_space.needed_bytes,
             });
         }
-        let gathered = state.store.buffered_bytes() + state.pipeline.waiting_bytes();
-        if (gathered > 0 && gathered + batch.bytes() > limits.gathered_bytes_max)
+        let buffered = state.store.buffered_bytes() + state.pipeline.waiting_bytes();
+        if (buffered > 0 && buffered + batch.bytes() > limits.gathered_bytes_max)
             || self.context.load.appends.get() >= limits.appends_in_flight_max
         {
             return Err(AppendError::Busy { retry_after: LIMIT_RETRY_AFTER });
@@ -156,7 +156,7 @@ impl<D: Disk> PartitionLog<D> {
                 if !state.lifecycle.is_admitting() || is_full {
                     return;
                 }
-                if !state.store.has_room(bytes) {
+                if !state.store.has_space(bytes) {
                     state.store.want_space(bytes);
                     return;
                 }

@@ -1,8 +1,8 @@
 //! The path of an append through its partition: it gets its offset, is copied once into the store's
 //! buffer, and waits for its acknowledgement.
 //!
-//! Nothing here locks or, in steady state, allocates. `admission` decides what is refused, and
-//! `acknowledge` sends the answer.
+//! Nothing here locks or, in steady state, allocates. `admission` decides which appends are
+//! rejected, and `acknowledge` sends the reply.
 
 use std::rc::Rc;
 
@@ -65,7 +65,7 @@ impl<D: Disk> PartitionLog<D> {
                 drop(state);
                 self.add_appends_in_flight(1);
                 self.start_if_idle();
-                // The store may have to write buffered data before it has room.
+                // The store may have to write buffered data before it has space.
                 self.schedule_submit();
                 self.allocate_if_due();
                 Ok(())

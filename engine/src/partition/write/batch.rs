@@ -1,5 +1,4 @@
-//! A batch on its way into the log: in the memory of its caller, or in memory reserved from the
-//! shard.
+//! A batch to append: in the caller's memory, or in memory reserved from the shard.
 
 use crate::format::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchKind, BatchStamp, GROUP_HEADER_BYTES,

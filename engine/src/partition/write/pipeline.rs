@@ -1,5 +1,4 @@
-//! The appends of one partition whose callers still wait: for admission, or for their
-//! acknowledgement.
+//! The appends of one partition that are waiting for admission or for their acknowledgement.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -41,7 +40,7 @@ pub(crate) enum AckAt {
 }
 
 impl AckAt {
-    /// A replica that leads no other replicas is its own quorum.
+    /// Returns the queue for a durability level. A replica without followers is its own quorum.
     pub(crate) fn of(durability: Durability, is_leader: bool) -> AckAt {
         match durability {
             Durability::Accepted => AckAt::Accepted,
@@ -51,7 +50,7 @@ impl AckAt {
     }
 }
 
-/// The unanswered appends of one partition. Each queue of acknowledgements is ordered by offset.
+/// The pending appends of one partition. Each queue of acknowledgements is ordered by offset.
 #[derive(Debug, Default)]
 pub(crate) struct WritePipeline {
     waiting: VecDeque<QueuedAppend>,
@@ -100,7 +99,7 @@ impl WritePipeline {
         acks.push_back(ack);
     }
 
-    /// Queues the acknowledgement of a retry, behind that of its first attempt.
+    /// Queues the acknowledgement of a retry, after that of its first attempt.
     pub(crate) fn insert_ack(&mut self, at: AckAt, ack: PendingAck) {
         let acks = &mut self.acks[at as usize];
         acks.insert(acks.partition_point(|earlier| earlier.end <= ack.end), ack);
@@ -120,13 +119,13 @@ impl WritePipeline {
         self.acks[at as usize].len()
     }
 
-    /// Tells whether the next group should wait for the callers that the last group acknowledged.
+    /// Returns whether the next group should wait for the callers that the last group acknowledged.
     pub(crate) fn wants_linger(&self, now: impl FnOnce() -> Duration) -> bool {
-        self.linger.is_expecting(self.acks(AckAt::Durable), now)
+        self.linger.should_linger(self.acks(AckAt::Durable), now)
     }
 
-    pub(crate) fn note_linger_turn(&mut self) {
-        self.linger.note_turn();
+    pub(crate) fn note_linger_iteration(&mut self) {
+        self.linger.note_iteration();
     }
 
     /// Records that a write which took `took` acknowledged `count` appends at `now`.

@@ -52,8 +52,8 @@ impl<D: Disk> PartitionLog<D> {
         .await
     }
 
-    /// Makes durable what precedes the first write of a start or an epoch: the promise, and that a
-    /// starting log is no longer clean.
+    /// Makes the promise durable before the first write of an epoch, and marks a starting log's
+    /// checkpoint as not clean.
     pub(crate) async fn persist_start(
         self: &Rc<Self>,
         promise: Option<(Epoch, Descriptor)>,

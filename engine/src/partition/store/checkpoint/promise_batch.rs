@@ -69,12 +69,12 @@ impl<D: Disk> LogContext<D> {
             let path = self.write_promise_batch(&entries).await;
             tracing::debug!(entries = entries.len(), "writing a promise batch");
             let is_written = path.is_ok();
-            let told = waiting.into_iter().map(|(log, written)| {
+            let notified = waiting.into_iter().map(|(log, written)| {
                 // A caller that was cancelled has not reported its promise to anyone.
                 let _ = written.send(is_written);
                 log
             });
-            let logs = told.collect();
+            let logs = notified.collect();
             match path {
                 Ok(path) => {
                     if self.store.promise_batches.push_written(PromiseBatch { path, logs }) {
@@ -110,22 +110,22 @@ impl<D: Disk> LogContext<D> {
                 if promise_batches.is_empty() {
                     return;
                 }
-                for ledger in promise_batches {
-                    context.fold_promise_batch(ledger).await;
+                for batch in promise_batches {
+                    context.fold_promise_batch(batch).await;
                 }
             }
         }));
     }
 
-    async fn fold_promise_batch(&self, ledger: PromiseBatch<PartitionLog<D>>) {
-        let mut is_settled = true;
+    async fn fold_promise_batch(&self, batch: PromiseBatch<PartitionLog<D>>) {
+        let mut is_folded = true;
         // A deleted partition needs no checkpoint.
-        for log in ledger.logs.iter().filter_map(Weak::upgrade) {
-            is_settled &= log.checkpoint_batched_promise().await;
+        for log in batch.logs.iter().filter_map(Weak::upgrade) {
+            is_folded &= log.checkpoint_batched_promise().await;
         }
         // Otherwise the file stays for the next open.
-        if is_settled {
-            self.remove_promise_batches(&[ledger.path]).await;
+        if is_folded {
+            self.remove_promise_batches(&[batch.path]).await;
         }
     }
 
@@ -146,7 +146,7 @@ impl<D: Disk> LogContext<D> {
     /// on close.
     pub(crate) async fn remove_own_promise_batches(&self) {
         let promise_batches = self.store.promise_batches.take_written();
-        let paths: Vec<_> = promise_batches.into_iter().map(|ledger| ledger.path).collect();
+        let paths: Vec<_> = promise_batches.into_iter().map(|batch| batch.path).collect();
         self.remove_promise_batches(&paths).await;
     }
 

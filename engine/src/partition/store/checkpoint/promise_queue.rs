@@ -51,7 +51,7 @@ impl<L> Default for PromiseBatches<L> {
 }
 
 impl<L> PromiseBatches<L> {
-    /// Tells whether epochs are being promised or activated.
+    /// Returns whether epochs are being promised or activated.
     pub(crate) fn is_busy(&self) -> bool {
         self.is_writing.get() || self.activating.get() > 0
     }
@@ -95,7 +95,7 @@ impl<L> PromiseBatches<L> {
         written
     }
 
-    /// Records a promise that an earlier run left, unless the partition has a higher one.
+    /// Records a promise that an earlier incarnation left, unless the partition has a higher one.
     pub(crate) fn note_found(&self, entry: LedgerEntry) {
         let mut found = self.found.borrow_mut();
         if found.get(&entry.partition).is_none_or(|known| known.epoch < entry.epoch) {

@@ -30,7 +30,7 @@ pub(crate) struct JournaledGroup {
 pub(crate) struct JournalBacklog {
     groups: VecDeque<JournaledGroup>,
     /// How many of the oldest groups are being written back.
-    write_back: usize,
+    writing_back: usize,
     /// How many of the oldest groups are below the durable end.
     covered: usize,
     /// The bytes of the journal-only groups.
@@ -63,7 +63,7 @@ impl JournalBacklog {
     }
 
     pub(crate) fn has_journal_only(&self) -> bool {
-        self.write_back < self.groups.len()
+        self.writing_back < self.groups.len()
     }
 
     pub(crate) fn want_write_back(&mut self) {
@@ -75,14 +75,14 @@ impl JournalBacklog {
         self.is_write_back_wanted &= self.has_journal_only();
     }
 
-    /// Tells whether the shard has asked for write-back, or enough has accumulated for one write.
+    /// Returns whether the shard has asked for write-back, or enough has accumulated for one write.
     pub(crate) fn is_write_back_due(&self) -> bool {
         self.is_write_back_wanted || self.journal_only_bytes >= WRITE_BACK_BYTES
     }
 
     /// The frame of the oldest journal-only group.
     pub(crate) fn first_journal_only(&self) -> Option<FrameSequence> {
-        self.groups.get(self.write_back).map(|group| group.frame.sequence())
+        self.groups.get(self.writing_back).map(|group| group.frame.sequence())
     }
 
     /// The frame of the oldest group.
@@ -96,9 +96,9 @@ impl JournalBacklog {
         bytes_max: usize,
     ) -> impl Iterator<Item = &JournaledGroup> {
         let mut bytes = 0;
-        self.groups.range(self.write_back..).enumerate().map_while(move |(place, group)| {
+        self.groups.range(self.writing_back..).enumerate().map_while(move |(index, group)| {
             bytes += group.batches.len();
-            (place == 0 || bytes <= bytes_max).then_some(group)
+            (index == 0 || bytes <= bytes_max).then_some(group)
         })
     }
 
@@ -111,18 +111,18 @@ impl JournalBacklog {
 
     /// Records that write-back has started for the oldest `count` journal-only groups.
     pub(crate) fn begin_write_back(&mut self, count: usize) {
-        let begun = self.groups.range(self.write_back..).take(count);
+        let begun = self.groups.range(self.writing_back..).take(count);
         self.journal_only_bytes -= begun.map(|group| group.batches.len()).sum::<usize>();
-        self.write_back += count;
+        self.writing_back += count;
     }
 
     /// Releases the groups that are durable in segments up to `end`.
     pub(crate) fn release(&mut self, end: Offset) {
-        while self.write_back > 0
+        while self.writing_back > 0
             && self.groups.front().is_some_and(|group| group.next_offset <= end)
         {
             self.groups.pop_front();
-            self.write_back -= 1;
+            self.writing_back -= 1;
             self.covered = self.covered.saturating_sub(1);
         }
     }

@@ -41,7 +41,7 @@ impl<D: Disk> LogContext<D> {
                 (journal.id(), journal.file_bytes())
             };
             context.counters.journal_file_bytes.set(file_bytes);
-            let made = match context.disk.space(&context.directory).await {
+            let journal_file = match context.disk.space(&context.directory).await {
                 Ok(space) if space.available_bytes < FREE_JOURNALS_MIN * file_bytes => None,
                 _ => {
                     let created = context.clock.wall();
@@ -59,11 +59,11 @@ impl<D: Disk> LogContext<D> {
                 }
             };
             context.memory.keep_spare(GROUP_BUFFER_BYTES_MAX);
-            if made.is_none() {
+            if journal_file.is_none() {
                 context.counters.journal_file_bytes.set(0);
                 context.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
             }
-            context.store.journal.borrow_mut().finish_create(made);
+            context.store.journal.borrow_mut().finish_create(journal_file);
         }));
     }
 
@@ -79,11 +79,11 @@ impl<D: Disk> LogContext<D> {
 
     /// Deletes the journal file. All partitions are clean, so no recovery needs it.
     pub(crate) async fn remove_journal(&self) {
-        let (journal, is_made) = {
+        let (journal, is_ready) = {
             let journal = self.store.journal.borrow();
-            (journal.id(), journal.is_made())
+            (journal.id(), journal.is_ready())
         };
-        if !is_made {
+        if !is_ready {
             return;
         }
         match remove_journal(&self.disk, &self.directory, journal).await {

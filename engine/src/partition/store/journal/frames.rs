@@ -1,6 +1,6 @@
-//! The journal writer: packs the small groups of a shard's partitions into journal frames, so that
-//! they share one synchronous write, and triggers their write-back. The write route decides which
-//! groups come here.
+//! Packs the small groups of a shard's partitions into journal frames, so that they share one
+//! synchronous write, and triggers their write-back. The write route decides which groups come
+//! here.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ enum FillOutcome {
 
 impl<D: Disk> PartitionLog<D> {
     /// Returns the route that the write buffer takes now.
-    fn way(&self, state: &LogState<D>) -> Way {
+    fn route(&self, state: &LogState<D>) -> Way {
         choose(self.route_inputs(state))
     }
 
@@ -62,7 +62,7 @@ impl<D: Disk> PartitionLog<D> {
             // cache miss.
             is_allocated: !state.store.journaled.has_journal_only()
                 && state.store.segments.active().is_some_and(WritableSegment::is_allocated),
-            has_journal: journal.is_made(),
+            has_journal: journal.is_ready(),
             is_expecting: state.pipeline.wants_linger(|| context.clock.now().boottime),
         }
     }
@@ -97,7 +97,7 @@ impl<D: Disk> PartitionLog<D> {
         if !state.lifecycle.is_running() {
             return FillOutcome::Done;
         }
-        while self.way(&state) == Way::Journal {
+        while self.route(&state) == Way::Journal {
             let Some(bytes) = state.store.buffer.oldest_bytes() else { return FillOutcome::Done };
             if !frame.fits(bytes - GROUP_HEADER_BYTES) {
                 return FillOutcome::FrameFull;
@@ -105,20 +105,20 @@ impl<D: Disk> PartitionLog<D> {
             let group = state.store.buffer.take_oldest().expect("the write buffer is not empty");
             let batches = &group.extent.as_slice()[GROUP_HEADER_BYTES..group.filled_bytes];
             let base_offset = group.base_offset;
-            let chunk =
+            let entry =
                 FrameEntry { base_offset, next_offset: group.next_offset, epoch: group.epoch };
-            frame.push(self.id, base_offset, batches, (Rc::downgrade(self), chunk));
+            frame.push(self.id, base_offset, batches, (Rc::downgrade(self), entry));
         }
         FillOutcome::Done
     }
 
     fn record_journaled(
         self: &Rc<Self>,
-        chunk: FrameEntry,
+        entry: FrameEntry,
         batches: SharedExtent,
         frame: FrameHold,
     ) {
-        let FrameEntry { base_offset, next_offset, epoch } = chunk;
+        let FrameEntry { base_offset, next_offset, epoch } = entry;
         let mut state = self.state.borrow_mut();
         state.store.tail.push(base_offset, LogPoint::new(epoch, next_offset), batches.clone());
         if state.role.is_leader() {
@@ -194,7 +194,7 @@ impl<D: Disk> LogContext<D> {
     fn submit_frame(self: &Rc<Self>) -> bool {
         let is_frozen = {
             let journal = self.store.journal.borrow();
-            journal.waiting() > 0 && !journal.is_made()
+            journal.waiting() > 0 && !journal.is_ready()
         };
         if is_frozen {
             self.reroute_waiting();
@@ -271,11 +271,11 @@ impl<D: Disk> LogContext<D> {
         counters.journal_groups.add(sealed.chunks.len() as u64);
         counters.journal_bytes.add(sealed.bytes.len() as u64);
         let mut chunks = sealed.chunks;
-        for FrameChunk { owner: (owner, chunk), range, .. } in chunks.drain(..) {
+        for FrameChunk { owner: (owner, entry), range, .. } in chunks.drain(..) {
             let log = owner.upgrade().expect("the shard keeps its partitions");
-            log.record_journaled(chunk, sealed.bytes.slice(range), sealed.hold.clone());
+            log.record_journaled(entry, sealed.bytes.slice(range), sealed.hold.clone());
         }
-        self.store.journal.reuse_pieces(chunks);
+        self.store.journal.reuse_chunks(chunks);
         let (file, bytes, position) = (sealed.file, sealed.bytes, sealed.position);
         let write = FrameWrite { file, bytes, position, number: sealed.number };
         self.run_write(WriteWork::Frame(write));

@@ -62,7 +62,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         state.store.journaled.begin_write_back(count);
         self.context.store.journal.borrow_mut().note_written_back(bytes - GROUP_HEADER_BYTES);
-        self.context.counters.stored_groups.add(1);
+        self.context.counters.written_back_groups.add(1);
         let active = state.store.segments.active().expect("a running log has an active segment");
         let mode = match is_awaited || !self.context.may_sync_later() {
             true => WriteMode::Durable,

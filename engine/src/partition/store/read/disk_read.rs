@@ -37,13 +37,13 @@ pub(crate) struct SegmentSource<D: Disk> {
     /// `None` for a segment that is still being written, whose writer holds the index.
     index: Option<Arc<SparseIndex>>,
     /// Prevents the file from being recycled during the read.
-    pub(crate) hold: SegmentPin,
+    pub(crate) pin: SegmentPin,
 }
 
 /// The segment that contains an offset.
 pub(crate) enum SegmentLocation<D: Disk> {
-    Closed { closed: ClosedSegment, hold: SegmentPin },
-    Written { source: Option<SegmentSource<D>>, segment: SegmentId, hold: SegmentPin },
+    Closed { closed: ClosedSegment, pin: SegmentPin },
+    Written { source: Option<SegmentSource<D>>, segment: SegmentId, pin: SegmentPin },
 }
 
 /// Whether one step of a read may wait for the disk. Steps wait until the read has a batch; later
@@ -81,7 +81,7 @@ pub(crate) struct ReadStep {
     pub(crate) blocking: Blocking,
     pub(crate) reach: ReadBound,
     /// The log's truncation count when the read began.
-    pub(crate) cuts: u64,
+    pub(crate) truncations: u64,
 }
 
 /// The result of continuing a scan.
@@ -103,36 +103,36 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<UncheckedAnswer, ReadError> {
         let mut batches: Vec<StoredBatch> = Vec::new();
         let mut unchecked = 0;
-        let cuts = self.state.borrow().sequencer.truncations();
+        let truncations = self.state.borrow().sequencer.truncations();
         let (blocking, reach) = (Blocking::MayWait, ReadBound::Committed);
-        let mut part = ReadStep {
+        let mut step = ReadStep {
             from: read.from,
             bytes_max: read.bytes_max,
             payloads,
             blocking,
             reach,
-            cuts,
+            truncations,
         };
         loop {
             let in_memory = {
                 let state = self.state.borrow();
-                if state.sequencer.truncations() != cuts
-                    || part.from < state.sequencer.watermarks().log_start
+                if state.sequencer.truncations() != truncations
+                    || step.from < state.sequencer.watermarks().log_start
                 {
                     return raced(&state, read);
                 }
-                if part.from >= state.sequencer.watermarks().committed {
+                if step.from >= state.sequencer.watermarks().committed {
                     break;
                 }
-                self.read_memory(&state, &part)
+                self.read_memory(&state, &step)
             };
             let has_cached = in_memory.is_some();
             let (found, after) = match in_memory {
                 Some(found) => {
-                    let after = found.last().map_or(part.from, StoredBatch::next_offset);
+                    let after = found.last().map_or(step.from, StoredBatch::next_offset);
                     (found, after)
                 }
-                None => match self.read_segment(part).await {
+                None => match self.read_segment(step).await {
                     Ok(Some(answer)) => {
                         unchecked += answer.batches.len();
                         (answer.batches, answer.next_offset)
@@ -142,24 +142,24 @@ impl<D: Disk> PartitionLog<D> {
                     Err(error) => {
                         let state = self.state.borrow();
                         // A concurrent truncation or trim may have deleted the file.
-                        let has_raced = state.sequencer.truncations() != cuts
-                            || part.from < state.sequencer.watermarks().log_start;
+                        let has_raced = state.sequencer.truncations() != truncations
+                            || step.from < state.sequencer.watermarks().log_start;
                         return if has_raced { raced(&state, read) } else { Err(error) };
                     }
                 },
             };
             let bytes = bytes_of(&found);
-            let is_over = !batches.is_empty() && bytes > part.bytes_max;
-            if is_over || (after == part.from && found.is_empty()) {
+            let is_over = !batches.is_empty() && bytes > step.bytes_max;
+            if is_over || (after == step.from && found.is_empty()) {
                 break;
             }
             if !found.is_empty() {
-                part.blocking = Blocking::ReadyOnly;
+                step.blocking = Blocking::ReadyOnly;
             }
             batches.extend(found);
-            part.from = after;
-            part.bytes_max = part.bytes_max.saturating_sub(bytes);
-            if part.bytes_max == 0 || has_cached {
+            step.from = after;
+            step.bytes_max = step.bytes_max.saturating_sub(bytes);
+            if step.bytes_max == 0 || has_cached {
                 break;
             }
         }
@@ -167,24 +167,24 @@ impl<D: Disk> PartitionLog<D> {
         // `docs/design/read-path.md`.
         self.context.runtime.busy_turn().await;
         let state = self.state.borrow();
-        if state.sequencer.truncations() != cuts {
+        if state.sequencer.truncations() != truncations {
             return raced(&state, read);
         }
         // Check the lease again, because the read may have been slow (I5).
         self.check_read(&state, read.from)?;
         let unchecked = if payloads == PayloadCheck::Later { unchecked } else { 0 };
         let watermarks = state.sequencer.watermarks();
-        let answer = ReadAnswer { batches, next_offset: part.from, watermarks };
+        let answer = ReadAnswer { batches, next_offset: step.from, watermarks };
         Ok(UncheckedAnswer { answer, unchecked })
     }
 
     /// Reads from the tail cache, if it contains the start offset.
-    fn read_memory(&self, state: &LogState<D>, part: &ReadStep) -> Option<Vec<StoredBatch>> {
-        let is_cached = state.store.tail.start().is_some_and(|start| start <= part.from);
+    fn read_memory(&self, state: &LogState<D>, step: &ReadStep) -> Option<Vec<StoredBatch>> {
+        let is_cached = state.store.tail.start().is_some_and(|start| start <= step.from);
         is_cached.then(|| {
             let committed = state.sequencer.watermarks().committed;
             let sharing = |bytes| self.context.memory.sharing(bytes);
-            state.store.tail.read(part.from, committed, part.bytes_max, sharing).batches
+            state.store.tail.read(step.from, committed, step.bytes_max, sharing).batches
         })
     }
 
@@ -195,20 +195,20 @@ impl<D: Disk> PartitionLog<D> {
         from: Offset,
         bytes_max: usize,
     ) -> Result<Vec<StoredBatch>, ReadError> {
-        let cuts = self.state.borrow().sequencer.truncations();
+        let truncations = self.state.borrow().sequencer.truncations();
         let (payloads, blocking, reach) =
             (PayloadCheck::Later, Blocking::MayWait, ReadBound::Durable);
-        let part = ReadStep { from, bytes_max, payloads, blocking, reach, cuts };
-        let mut answer = self.read_segment(part).await?;
+        let step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
+        let mut answer = self.read_segment(step).await?;
         let is_whole = |found: &SegmentReadAnswer| {
             found.batches.iter().all(|batch| batch.check_payload().is_ok())
         };
         if !answer.as_ref().is_none_or(is_whole) {
             // Read from the disk again, to confirm and locate the damage.
-            let part = ReadStep { payloads: PayloadCheck::Now, ..part };
-            answer = self.read_segment(part).await?;
+            let step = ReadStep { payloads: PayloadCheck::Now, ..step };
+            answer = self.read_segment(step).await?;
         }
-        if self.state.borrow().sequencer.truncations() != cuts {
+        if self.state.borrow().sequencer.truncations() != truncations {
             return Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER });
         }
         Ok(answer.map(|found| found.batches).unwrap_or_default())
@@ -218,38 +218,38 @@ impl<D: Disk> PartitionLog<D> {
     /// disk.
     async fn read_segment(
         self: &Rc<Self>,
-        part: ReadStep,
+        step: ReadStep,
     ) -> Result<Option<SegmentReadAnswer>, ReadError> {
         let scans = &self.files.read_segments.scans;
-        let mut scan = match part.payloads {
-            PayloadCheck::Later => scans.take(part.from),
+        let mut scan = match step.payloads {
+            PayloadCheck::Later => scans.take(step.from),
             // This is a retry after a checksum failure, so bypass the read-ahead and read the disk.
             PayloadCheck::Now => None,
         };
         let is_there = scan.as_ref().is_some_and(Scan::is_ready);
-        if part.blocking == Blocking::ReadyOnly && !is_there {
+        if step.blocking == Blocking::ReadyOnly && !is_there {
             scan.into_iter().for_each(|scan| scans.put(scan));
             return Ok(None);
         }
-        let source = self.source_within(part.from, part.reach).await?;
+        let source = self.source_within(step.from, step.reach).await?;
         self.index_if_missing(source.reader.segment(), source.reader.file());
         let mut read = SegmentRead {
-            from: part.from,
+            from: step.from,
             cursor: source.cursor,
             end: source.end,
-            bytes_max: part.bytes_max,
+            bytes_max: step.bytes_max,
             markers: false,
-            payloads: part.payloads,
+            payloads: step.payloads,
             sharing: Sharing::Lend,
         };
         if let Some(following) = scan.take() {
-            match self.continue_scan(following, &source, read, &part).await {
+            match self.continue_scan(following, &source, read, &step).await {
                 ScanStep::Answered(answer) => return Ok(Some(answer)),
                 ScanStep::OverLimit => return Ok(None),
                 ScanStep::NeedsDisk(followed) => scan = followed,
             }
         }
-        if part.blocking == Blocking::ReadyOnly {
+        if step.blocking == Blocking::ReadyOnly {
             return Ok(None);
         }
         // The scan's cursor is exact, and may be closer than the sparse index entry.
@@ -267,12 +267,12 @@ impl<D: Disk> PartitionLog<D> {
             // The rest of the segment held only markers. Continue with the next segment.
             answer.next_offset = answer.next_offset.max(source.end.offset);
         }
-        if part.payloads == PayloadCheck::Later {
+        if step.payloads == PayloadCheck::Later {
             let segment = source.reader.segment();
             let mut scan =
                 scan.unwrap_or_else(|| Scan::new(segment, answer.cursor, answer.next_offset));
             scan.advance(answer.cursor, answer.next_offset);
-            self.track_scan(scan, part.cuts);
+            self.track_scan(scan, step.truncations);
         }
         Ok(Some(answer))
     }
@@ -325,8 +325,8 @@ impl<D: Disk> PartitionLog<D> {
     fn group_bytes_at(&self, source: &SegmentSource<D>, cursor: SegmentCursor) -> usize {
         let next = self.look_up(source, |index| {
             let is_before = |entry: &IndexEntry| entry.position <= cursor.position;
-            let place = index.entries().partition_point(is_before);
-            index.entries().get(place).map(|entry| entry.position)
+            let found_index = index.entries().partition_point(is_before);
+            index.entries().get(found_index).map(|entry| entry.position)
         });
         let bytes = next.map_or(0, |next| next.0 - cursor.position.0);
         usize::try_from(bytes).unwrap_or(usize::MAX).min(INDEX_READ_BYTES)
@@ -363,8 +363,8 @@ impl<D: Disk> PartitionLog<D> {
             self.locate_segment(&state, offset, reach).ok_or_else(|| race_error(&state, offset))?
         };
         match holder {
-            SegmentLocation::Closed { closed, hold } => {
-                let open = self.open_closed(closed, offset, hold).await?;
+            SegmentLocation::Closed { closed, pin } => {
+                let open = self.open_closed(closed, offset, pin).await?;
                 let readable_end = reach.end_in(&self.state.borrow().sequencer.watermarks());
                 Ok(closed_source(&open, offset, readable_end))
             }
@@ -372,7 +372,7 @@ impl<D: Disk> PartitionLog<D> {
                 self.files.read_segments.close_idle();
                 Ok(source)
             }
-            SegmentLocation::Written { source: None, segment, hold } => {
+            SegmentLocation::Written { source: None, segment, pin } => {
                 // The log is idle, so this incarnation has not opened the file yet.
                 let file = self.open_idle(segment).await?;
                 let reader = SegmentReader::new(self.context.disk.clone(), file, segment);
@@ -380,7 +380,7 @@ impl<D: Disk> PartitionLog<D> {
                 let written = state.store.segments.find_written(segment);
                 let end = reach.end_in(&state.sequencer.watermarks());
                 let source =
-                    written.map(|written| written_source(written, reader, offset, end, hold));
+                    written.map(|written| written_source(written, reader, offset, end, pin));
                 source.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })
             }
         }
@@ -398,27 +398,27 @@ impl<D: Disk> PartitionLog<D> {
         // with the segment's base offset too.
         let is_dropped =
             |base_offset: Offset| offset < base_offset.min(state.sequencer.watermarks().log_start);
-        let place =
+        let found_index =
             state.store.segments.closed().partition_point(|closed| closed.end_offset <= offset);
-        if let Some(closed) = state.store.segments.closed().get(place) {
+        if let Some(closed) = state.store.segments.closed().get(found_index) {
             if is_dropped(closed.base_offset) {
                 return None;
             }
-            let hold = self.files.read_segments.hold(closed.segment);
-            return Some(SegmentLocation::Closed { closed: *closed, hold });
+            let pin = self.files.read_segments.pin(closed.segment);
+            return Some(SegmentLocation::Closed { closed: *closed, pin });
         }
         let holds = |written: &&WritableSegment<D>| written.writer.point().offset > offset;
         let written =
-            state.store.segments.retiring().filter(holds).or(state.store.segments.active());
+            state.store.segments.full_segment().filter(holds).or(state.store.segments.active());
         let written = written.filter(|written| !is_dropped(written.writer.base_offset()))?;
         let segment = written.writer.segment();
-        let hold = self.files.read_segments.hold(segment);
+        let pin = self.files.read_segments.pin(segment);
         let source = written.file.clone().map(|file| {
             let reader = SegmentReader::new(self.context.disk.clone(), file, segment);
             let end = reach.end_in(&state.sequencer.watermarks());
-            written_source(written, reader, offset, end, hold.clone())
+            written_source(written, reader, offset, end, pin.clone())
         });
-        Some(SegmentLocation::Written { source, segment, hold })
+        Some(SegmentLocation::Written { source, segment, pin })
     }
 
     /// Opens a closed segment and loads its index, for reading from `offset`.
@@ -426,7 +426,7 @@ impl<D: Disk> PartitionLog<D> {
         &self,
         closed: ClosedSegment,
         offset: Offset,
-        hold: SegmentPin,
+        pin: SegmentPin,
     ) -> Result<Rc<OpenSegment<D>>, ReadError> {
         if let Some(open) = self.files.read_segments.find(&closed, offset) {
             return Ok(open);
@@ -450,7 +450,7 @@ impl<D: Disk> PartitionLog<D> {
             })?)
         };
         let reader = SegmentReader::new(self.context.disk.clone(), file, closed.segment);
-        let open = Rc::new(OpenSegment { hold, closed, reader, index });
+        let open = Rc::new(OpenSegment { pin, closed, reader, index });
         // Do not cache a segment that was dropped meanwhile, because nothing would evict it.
         if self.state.borrow().store.segments.closed().contains(&closed) {
             self.files.read_segments.keep(open.clone());
@@ -514,8 +514,8 @@ pub(crate) fn closed_source<D: Disk>(
     };
     let end =
         SegmentEnd { position: closed.end_position, offset: closed.end_offset.min(readable_end) };
-    let (reader, hold) = (open.reader.clone(), open.hold.clone());
-    SegmentSource { reader, cursor, end, index: Some(open.index.clone()), hold }
+    let (reader, pin) = (open.reader.clone(), open.pin.clone());
+    SegmentSource { reader, cursor, end, index: Some(open.index.clone()), pin }
 }
 
 /// The durable part of an open segment, below `readable_end`.
@@ -524,7 +524,7 @@ fn written_source<D: Disk>(
     reader: SegmentReader<D>,
     offset: Offset,
     readable_end: Offset,
-    hold: SegmentPin,
+    pin: SegmentPin,
 ) -> SegmentSource<D> {
     let cursor = match written.writer.index().locate(offset) {
         Some(entry) => SegmentCursor::from(entry),
@@ -534,7 +534,7 @@ fn written_source<D: Disk>(
         position: written.durable.position,
         offset: written.durable.offset.min(readable_end),
     };
-    SegmentSource { reader, cursor, end, index: None, hold }
+    SegmentSource { reader, cursor, end, index: None, pin }
 }
 
 /// The error for a read that raced with a trim or truncation. A retry sees the new state.

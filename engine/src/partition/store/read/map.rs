@@ -22,7 +22,7 @@ pub(crate) struct MapSource {
     pub(crate) first_offset: Offset,
     pub(crate) end: SegmentEnd,
     pub(crate) index: Arc<SparseIndex>,
-    pub(crate) hold: SegmentPin,
+    pub(crate) pin: SegmentPin,
 }
 
 impl<D: Disk> PartitionLog<D> {
@@ -32,12 +32,12 @@ impl<D: Disk> PartitionLog<D> {
         self: &Rc<Self>,
         offset: Offset,
     ) -> Result<Option<MapSource>, ReadError> {
-        let (closed, hold) = {
+        let (closed, pin) = {
             let state = self.state.borrow();
             self.check_read(&state, offset)?;
-            let place =
+            let found_index =
                 state.store.segments.closed().partition_point(|closed| closed.end_offset <= offset);
-            let Some(closed) = state.store.segments.closed().get(place).copied() else {
+            let Some(closed) = state.store.segments.closed().get(found_index).copied() else {
                 return Ok(None);
             };
             let is_whole = state
@@ -52,9 +52,9 @@ impl<D: Disk> PartitionLog<D> {
             {
                 return Ok(None);
             }
-            (closed, self.files.read_segments.hold(closed.segment))
+            (closed, self.files.read_segments.pin(closed.segment))
         };
-        let open = self.open_closed(closed, closed.base_offset, hold.clone()).await?;
+        let open = self.open_closed(closed, closed.base_offset, pin.clone()).await?;
         let state = self.state.borrow();
         self.check_read(&state, offset)?;
         if !state.store.segments.closed().contains(&closed) {
@@ -70,7 +70,7 @@ impl<D: Disk> PartitionLog<D> {
                 offset: closed.end_offset.min(state.sequencer.watermarks().committed),
             },
             index: open.index.clone(),
-            hold,
+            pin,
         }))
     }
 }

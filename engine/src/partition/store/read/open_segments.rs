@@ -14,7 +14,7 @@ use crate::segment::{SegmentReader, SparseIndex};
 /// A closed segment with its index.
 #[derive(Debug)]
 pub(crate) struct OpenSegment<D: Disk> {
-    pub(crate) hold: SegmentPin,
+    pub(crate) pin: SegmentPin,
     pub(crate) closed: ClosedSegment,
     pub(crate) reader: SegmentReader<D>,
     pub(crate) index: Arc<SparseIndex>,
@@ -52,7 +52,7 @@ impl<D: Disk> ReadSegments<D> {
 
     /// Pins the file of `segment`. There must be no await between finding the segment in the log's
     /// state and this call.
-    pub(crate) fn hold(&self, segment: SegmentId) -> SegmentPin {
+    pub(crate) fn pin(&self, segment: SegmentId) -> SegmentPin {
         let mut held = self.held.borrow_mut();
         held.retain(|(_, claim)| claim.strong_count() > 0);
         let found = held.iter().find(|(of, _)| *of == segment);
@@ -79,8 +79,8 @@ impl<D: Disk> ReadSegments<D> {
         let mut open = self.open.borrow_mut();
         let leads =
             |segment: &OpenSegment<D>| segment.closed == *closed && segment.index.covers(offset);
-        let place = open.iter().position(|segment| leads(segment))?;
-        let found = open.remove(place);
+        let found_index = open.iter().position(|segment| leads(segment))?;
+        let found = open.remove(found_index);
         open.push(found.clone());
         Some(found)
     }
@@ -156,8 +156,8 @@ mod tests {
         let (one, other) = (SegmentId(1), SegmentId(2));
         assert!(!segments.is_in_use(one));
 
-        let first = segments.hold(one);
-        let second = segments.hold(one);
+        let first = segments.pin(one);
+        let second = segments.pin(one);
         let elsewhere = std::thread::spawn(move || drop(first));
         elsewhere.join().unwrap();
 
@@ -165,7 +165,7 @@ mod tests {
         assert!(!segments.is_in_use(other));
         drop(second);
         assert!(!segments.is_in_use(one));
-        let _again = segments.hold(one);
+        let _again = segments.pin(one);
         assert!(segments.is_in_use(one));
     }
 }

@@ -24,16 +24,16 @@ impl<D: Disk> PartitionLog<D> {
         mut scan: Scan,
         source: &SegmentSource<D>,
         read: SegmentRead,
-        part: &ReadStep,
+        step: &ReadStep,
     ) -> ScanStep {
         let segment = source.reader.segment();
         if scan.segment != segment {
             scan.enter(segment, source.cursor);
         }
-        if part.blocking == Blocking::MayWait {
+        if step.blocking == Blocking::MayWait {
             scan.window = scan.window.grown(self.context.memory.read_ahead().window_bytes_max());
         }
-        self.refill_window(&mut scan, source, part.reach);
+        self.refill_window(&mut scan, source, step.reach);
         let Some(chunk) = scan.chunks.front().filter(|chunk| chunk.segment == segment) else {
             return ScanStep::NeedsDisk(Some(scan));
         };
@@ -46,14 +46,14 @@ impl<D: Disk> PartitionLog<D> {
         };
         // The chunk was evicted or is invalid. Abandon the scan and its read-ahead.
         let Some(answer) = found else { return ScanStep::NeedsDisk(None) };
-        let is_over = bytes_of(&answer.batches) > part.bytes_max;
-        if is_over && part.blocking == Blocking::ReadyOnly {
-            self.track_scan(scan, part.cuts);
+        let is_over = bytes_of(&answer.batches) > step.bytes_max;
+        if is_over && step.blocking == Blocking::ReadyOnly {
+            self.track_scan(scan, step.truncations);
             return ScanStep::OverLimit;
         }
         scan.advance(answer.cursor, answer.next_offset);
-        self.refill_window(&mut scan, source, part.reach);
-        self.track_scan(scan, part.cuts);
+        self.refill_window(&mut scan, source, step.reach);
+        self.track_scan(scan, step.truncations);
         self.context.counters.ahead_reads.add(1);
         ScanStep::Answered(answer)
     }
@@ -90,7 +90,7 @@ impl<D: Disk> PartitionLog<D> {
                 arena: context.disk.arena().clone(),
                 read_queue: context.read_queue.clone(),
                 runtime: context.runtime.clone(),
-                hold: source.hold.clone(),
+                pin: source.pin.clone(),
             };
             let slot = Rc::downgrade(&chunk.slot);
             let load = context.memory.read_ahead().clone().load(chunk_source, positions, slot);
@@ -101,11 +101,11 @@ impl<D: Disk> PartitionLog<D> {
 
     fn chunk_after(&self, source: &SegmentSource<D>, start: Position) -> Option<Range<Position>> {
         let end = source.end.position;
-        let piece_bytes = match self.context.read_queue.has_recent_appends() {
+        let chunk_bytes = match self.context.read_queue.has_recent_appends() {
             true => PIECE_BYTES_BESIDE_APPENDS,
             false => PIECE_BYTES,
         };
-        self.look_up(source, |index| next_piece(index.entries(), start, end, piece_bytes))
+        self.look_up(source, |index| next_piece(index.entries(), start, end, chunk_bytes))
     }
 
     /// Returns the segment after `source`, unless its records are in the tail cache. A segment that
@@ -133,11 +133,11 @@ impl<D: Disk> PartitionLog<D> {
         };
         match holder {
             SegmentLocation::Written { source, .. } => source,
-            SegmentLocation::Closed { closed, hold } => {
+            SegmentLocation::Closed { closed, pin } => {
                 match self.files.read_segments.find(&closed, next) {
                     Some(open) => Some(closed_source(&open, next, readable_end)),
                     None => {
-                        self.open_in_background(closed, next, hold);
+                        self.open_in_background(closed, next, pin);
                         None
                     }
                 }
@@ -145,22 +145,22 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    fn open_in_background(self: &Rc<Self>, closed: ClosedSegment, next: Offset, hold: SegmentPin) {
+    fn open_in_background(self: &Rc<Self>, closed: ClosedSegment, next: Offset, pin: SegmentPin) {
         if !self.files.read_segments.begin_opening(closed.segment) {
             return;
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             // Ignore errors: the read that needs the segment gets them again.
-            drop(log.open_closed(closed, next, hold).await);
+            drop(log.open_closed(closed, next, pin).await);
             log.files.read_segments.end_opening(closed.segment);
         }));
     }
 
     /// Keeps tracking a scan, unless the log was truncated, trimmed past it or closed meanwhile.
-    pub(in crate::partition::store) fn track_scan(&self, scan: Scan, cuts: u64) {
+    pub(in crate::partition::store) fn track_scan(&self, scan: Scan, truncations: u64) {
         let state = self.state.borrow();
-        let is_there = state.sequencer.truncations() == cuts
+        let is_there = state.sequencer.truncations() == truncations
             && scan.next_offset >= state.sequencer.watermarks().log_start;
         if is_there && !state.lifecycle.is_closed() {
             self.files.read_segments.scans.put(scan);

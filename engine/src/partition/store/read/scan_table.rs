@@ -77,8 +77,8 @@ impl Scans {
     /// Removes the scan that a read at `from` continues. The read puts it back when it is done.
     pub(crate) fn take(&self, from: Offset) -> Option<Scan> {
         let mut scans = self.scans.borrow_mut();
-        let place = scans.iter().position(|scan| scan.next_offset == from)?;
-        Some(scans.remove(place))
+        let index = scans.iter().position(|scan| scan.next_offset == from)?;
+        Some(scans.remove(index))
     }
 
     /// Tracks a scan, evicting the longest-idle one if there are too many.

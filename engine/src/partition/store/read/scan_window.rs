@@ -52,14 +52,14 @@ pub fn next_piece(
     entries: &[IndexEntry],
     start: Position,
     end: Position,
-    piece_bytes: u64,
+    chunk_bytes: u64,
 ) -> Option<Range<Position>> {
     let left = end.0.checked_sub(start.0).filter(|left| *left > 0)?;
-    if left <= piece_bytes {
+    if left <= chunk_bytes {
         return Some(start..end);
     }
     let behind = entries.partition_point(|entry| entry.position <= start);
-    let fitting = entries.partition_point(|entry| entry.position.0 <= start.0 + piece_bytes);
+    let fitting = entries.partition_point(|entry| entry.position.0 <= start.0 + chunk_bytes);
     let last = if fitting > behind { fitting - 1 } else { behind };
     let found = entries.get(last)?.position;
     Some(start..found.min(end))
@@ -82,7 +82,7 @@ mod tests {
         positions_kib.iter().map(entry).collect()
     }
 
-    fn piece(entries: &[IndexEntry], start_kib: u64, end_kib: u64) -> Option<(u64, u64)> {
+    fn chunk(entries: &[IndexEntry], start_kib: u64, end_kib: u64) -> Option<(u64, u64)> {
         let (start, end) = (Position(start_kib * KIB), Position(end_kib * KIB));
         let found = next_piece(entries, start, end, 256 * KIB)?;
         Some((found.start.0 / KIB, found.end.0 / KIB))
@@ -110,7 +110,7 @@ mod tests {
         let entries = index(&[4, 84, 164, 244, 324, 404, 1404, 1484]);
         let mut start = 4;
         let mut ends = Vec::new();
-        while let Some((from, end)) = piece(&entries, start, 1500) {
+        while let Some((from, end)) = chunk(&entries, start, 1500) {
             assert_eq!(from, start);
             ends.push(end);
             start = end;
@@ -122,17 +122,17 @@ mod tests {
 
     #[test]
     fn without_an_index_only_a_short_remainder_is_a_chunk() {
-        assert_eq!(piece(&[], 4, 260), Some((4, 260)));
-        assert_eq!(piece(&[], 4, 264), None);
-        assert_eq!(piece(&index(&[4]), 4, 264), None);
-        assert_eq!(piece(&index(&[4]), 264, 264), None);
-        assert_eq!(piece(&index(&[4]), 268, 264), None);
+        assert_eq!(chunk(&[], 4, 260), Some((4, 260)));
+        assert_eq!(chunk(&[], 4, 264), None);
+        assert_eq!(chunk(&index(&[4]), 4, 264), None);
+        assert_eq!(chunk(&index(&[4]), 264, 264), None);
+        assert_eq!(chunk(&index(&[4]), 268, 264), None);
     }
 
     #[test]
     fn no_chunk_passes_the_end() {
         let entries = index(&[4, 800, 900]);
 
-        assert_eq!(piece(&entries, 4, 300), Some((4, 300)));
+        assert_eq!(chunk(&entries, 4, 300), Some((4, 300)));
     }
 }

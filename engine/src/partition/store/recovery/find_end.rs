@@ -73,7 +73,7 @@ async fn scan_after_late_writes<D: Disk>(
     producers: &RefCell<Producers>,
 ) -> Result<Vec<ScannedSegment<D>>, OpenLogError> {
     let known = producers.borrow().clone();
-    let scanned = walk(context, directory, checkpoint, producers).await?;
+    let scanned = scan_segments(context, directory, checkpoint, producers).await?;
     let is_broken = scanned.last().is_some_and(|last| last.report.has_broken_end);
     if !is_broken || !is_same_boot(context, checkpoint) {
         return Ok(scanned);
@@ -88,11 +88,11 @@ async fn scan_after_late_writes<D: Disk>(
         }
     }
     *producers.borrow_mut() = known;
-    walk(context, directory, checkpoint, producers).await
+    scan_segments(context, directory, checkpoint, producers).await
 }
 
 /// Scans the active segment and, if the crashed incarnation had rolled, the next one.
-async fn walk<D: Disk>(
+async fn scan_segments<D: Disk>(
     context: &LogContext<D>,
     directory: &Path,
     checkpoint: &Checkpoint,
@@ -120,19 +120,19 @@ async fn walk<D: Disk>(
     let opened = context.with_descriptor(open_both).await;
     let (file, next) = opened.map_err(|error| failed(directory, error))?;
     let length = file.length().await.map_err(|error| failed(directory, error))?;
-    let is_cut = length < active.durable.position.0;
-    let start = match is_cut {
+    let is_truncated = length < active.durable.position.0;
+    let start = match is_truncated {
         // The file ends before the checkpoint's durable point, so scan it from the start.
         true => first_point(active.segment, active.base_offset, before),
         false => active.durable,
     };
     let is_from_start = start.group == 0;
     // The segment that the first group is chained to may have been trimmed.
-    let is_chain_known = !is_cut || !checkpoint.closed.is_empty();
+    let is_chain_known = !is_truncated || !checkpoint.closed.is_empty();
     let full_bytes = if length < active.file_bytes { 0 } else { active.file_bytes };
-    let walk =
+    let active_scan =
         ActiveScan { context, directory, active, file: &file, start, is_chain_known, full_bytes };
-    let (report, claim) = walk.scan(next.as_ref(), producers).await?;
+    let (report, claim) = active_scan.scan(next.as_ref(), producers).await?;
     let closed = closed_of(active, &report, is_from_start);
     let missing = || missing_bytes(&context.disk, &file, active.file_bytes, report.end.position);
     let missing_bytes = with_memory(context, directory, missing).await?;
@@ -300,7 +300,7 @@ async fn with_memory<D: Disk, A, F: Future<Output = Result<A, ScanError>>>(
     directory: &Path,
     attempt: impl Fn() -> F,
 ) -> Result<A, OpenLogError> {
-    let mut turn = None;
+    let mut large_scan_lock = None;
     loop {
         match attempt().await {
             Ok(answer) => return Ok(answer),
@@ -310,8 +310,8 @@ async fn with_memory<D: Disk, A, F: Future<Output = Result<A, ScanError>>>(
                 return Err(OpenLogError::set_aside(directory, reason));
             }
             Err(ScanError::ArenaFull { .. }) => {
-                if turn.is_none() {
-                    turn = Some(context.store.large_scan.lock().await);
+                if large_scan_lock.is_none() {
+                    large_scan_lock = Some(context.store.large_scan.lock().await);
                 }
                 context.memory.wait_for_memory().await;
             }

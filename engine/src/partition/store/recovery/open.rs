@@ -123,11 +123,11 @@ pub(crate) async fn find_partitions<D: Disk>(
         directories.extend(stream.partitions.into_iter().filter(|it| is_ours(&it.id)));
     }
     directories.sort_by_key(|directory| directory.id);
-    let looks = directories
+    let inspections = directories
         .chunks(DIRECTORIES_PER_INSPECTION)
         .map(|some| inspect_directories(context, some));
-    let looks = stream::iter(looks).buffered(INSPECTIONS_AT_ONCE);
-    let found: Vec<Vec<FoundPartition>> = looks.try_collect().await?;
+    let inspections = stream::iter(inspections).buffered(INSPECTIONS_AT_ONCE);
+    let found: Vec<Vec<FoundPartition>> = inspections.try_collect().await?;
     let mut partitions: Vec<_> = found.into_iter().flatten().collect();
     if partitions.len() >= SYNCED_TOGETHER_MIN {
         sync_together(context, &mut partitions).await;
@@ -173,11 +173,11 @@ async fn inspect_directories<D: Disk>(
     directories: &[PartitionDirectory],
 ) -> Result<Vec<FoundPartition>, OpenLogError> {
     let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
-    let look =
+    let inspection =
         async || require_descriptors(context.disk.look_into(paths.clone(), CHECKPOINT).await?);
-    let looks = context.with_descriptor(look).await?;
-    let mut found = Vec::with_capacity(looks.len());
-    for (directory, DirectoryLook { entries, content }) in directories.iter().zip(looks) {
+    let inspections = context.with_descriptor(inspection).await?;
+    let mut found = Vec::with_capacity(inspections.len());
+    for (directory, DirectoryLook { entries, content }) in directories.iter().zip(inspections) {
         let PartitionDirectory { id, path, is_link } = directory;
         let entries = match entries {
             Ok(entries) => entries,
@@ -206,15 +206,17 @@ async fn inspect_directories<D: Disk>(
 
 /// Fails if any inspection ran out of file descriptors, because that says nothing about its
 /// partition.
-fn require_descriptors(looks: Vec<DirectoryLook>) -> Result<Vec<DirectoryLook>, DiskError> {
-    let is_blind = |look: &DirectoryLook| {
-        look.entries.as_ref().is_err_and(DiskError::is_out_of_files)
-            || look.content.as_ref().is_err_and(DiskError::is_out_of_files)
+fn require_descriptors(inspections: Vec<DirectoryLook>) -> Result<Vec<DirectoryLook>, DiskError> {
+    let lacks_descriptor = |inspection: &DirectoryLook| {
+        inspection.entries.as_ref().is_err_and(DiskError::is_out_of_files)
+            || inspection.content.as_ref().is_err_and(DiskError::is_out_of_files)
     };
-    if !looks.iter().any(is_blind) {
-        return Ok(looks);
+    if !inspections.iter().any(lacks_descriptor) {
+        return Ok(inspections);
     }
-    let errors = looks.into_iter().flat_map(|look| [look.entries.err(), look.content.err()]);
+    let errors = inspections
+        .into_iter()
+        .flat_map(|inspection| [inspection.entries.err(), inspection.content.err()]);
     Err(errors
         .flatten()
         .find(DiskError::is_out_of_files)

@@ -48,11 +48,11 @@ impl<D: Disk> LogContext<D> {
     }
 
     async fn start_when_idle(&self, log: Weak<PartitionLog<D>>) {
-        let mut rests = 0;
-        let is_appending = |rests| self.load.appends.get() > 0 && rests < BUSY_PAUSES_MAX;
-        while !self.is_closing() && (self.store.promise_batches.is_busy() || is_appending(rests)) {
+        let mut pauses = 0;
+        let is_appending = |pauses| self.load.appends.get() > 0 && pauses < BUSY_PAUSES_MAX;
+        while !self.is_closing() && (self.store.promise_batches.is_busy() || is_appending(pauses)) {
             self.runtime.sleep(BUSY_PAUSE).await;
-            rests += 1;
+            pauses += 1;
         }
         if let Some(log) = log.upgrade().filter(|log| !self.is_closing() && log.claim_start()) {
             log.start_claimed().await;

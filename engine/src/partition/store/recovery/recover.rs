@@ -9,7 +9,7 @@ use std::path::Path;
 
 use super::find_end::{ScannedSegment, is_same_boot, scan_and_read_journal};
 use super::rebuild_header::rebuild_header;
-use super::replay_journal::{Gap, StoredEnd, append_replayed};
+use super::replay_journal::{Gap, SegmentsEnd, append_replayed};
 use super::rewrite_tail::rewrite_tail_groups;
 use super::spare_segment::SpareSegment;
 use crate::format::{
@@ -46,10 +46,10 @@ pub(crate) async fn recover<D: Disk>(
     let producers_max = context.limits.producers_max;
     let producers = RefCell::new(Producers::from_entries(&checkpoint.producers, producers_max));
     let mut scanned = scan_and_read_journal(context, directory, &checkpoint, &producers).await?;
-    for (place, segment) in scanned.iter().enumerate() {
+    for (index, segment) in scanned.iter().enumerate() {
         note(&mut recovery, directory, segment);
         // A gap after the last segment may be filled from the journal, so it is handled later.
-        let is_last = place + 1 == scanned.len();
+        let is_last = index + 1 == scanned.len();
         let gap = gap_after(directory, segment).filter(|gap| !is_last && gap.durable.is_some());
         gap.into_iter().for_each(|gap| gap.note(segment.report.end.offset, &mut recovery));
     }
@@ -80,9 +80,10 @@ pub(crate) async fn recover<D: Disk>(
         checkpoint.closed.push(segment.closed);
     }
     let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.last_chain);
-    let stored = StoredEnd { end, before, gap };
+    let segments_end = SegmentsEnd { end, before, gap };
     let spare = SpareSegment::of(context, directory, &checkpoint, &scanned);
-    let replayed = append_replayed(&spare, &checkpoint, stored, &mut recovery, &producers).await?;
+    let replayed =
+        append_replayed(&spare, &checkpoint, segments_end, &mut recovery, &producers).await?;
     if let Some(replayed) = replayed {
         epochs.extend(replayed.epochs);
         end = replayed.closed.end_offset;
@@ -108,8 +109,8 @@ pub(crate) async fn recover<D: Disk>(
     // Use a new file, because a checkpoint write of the crashed incarnation may still land in the
     // old one.
     store.start_new_file();
-    let is_stored = store_recovered(store, &mut checkpoint, &spare).await;
-    if !is_stored.map_err(|error| failed(directory, error))? {
+    let is_checkpointed = checkpoint_recovered(store, &mut checkpoint, &spare).await;
+    if !is_checkpointed.map_err(|error| failed(directory, error))? {
         return Ok(Recovered { checkpoint, recovery, set_aside: Vec::new() });
     }
     for segment in &scanned {
@@ -122,7 +123,7 @@ pub(crate) async fn recover<D: Disk>(
 
 /// Writes the recovered checkpoint. Returns `false` if the disk is full even after unused segments
 /// are deleted. The next open then repeats the recovery.
-async fn store_recovered<D: Disk>(
+async fn checkpoint_recovered<D: Disk>(
     store: &mut CheckpointStore,
     checkpoint: &mut Checkpoint,
     spare: &SpareSegment<'_, D>,

@@ -80,8 +80,8 @@ impl<D: Disk> PartitionLog<D> {
         self.state.borrow_mut().lifecycle.close();
         self.step_down(&StepDown::Closed);
         self.files.abandon();
-        successor.status.take_back(self.status.revoked());
-        successor.status.cuts.adopt(&self.status.cuts);
+        successor.status.revoke(self.status.revoked());
+        successor.status.truncation_watches.adopt(&self.status.truncation_watches);
         self.status.set_closed();
         self.files.read_segments.clear();
         self.release_files();
@@ -103,6 +103,6 @@ impl<D: Disk> LogState<D> {
             checkpoint.promise = self.fence.promised();
             checkpoint.descriptor = self.fence.descriptor().cloned();
         }
-        checkpoint.doubt.is_halted |= self.fence.doubt().is_halted;
+        checkpoint.doubt.is_halted |= self.fence.suspect_flags().is_halted;
     }
 }

@@ -45,7 +45,7 @@ impl Gap {
 
 /// The end of a log's segments, where replay continues.
 #[derive(Debug)]
-pub(crate) struct StoredEnd {
+pub(crate) struct SegmentsEnd {
     pub(crate) end: Offset,
     /// The chain value of the last group.
     pub(crate) before: Chain,
@@ -149,23 +149,23 @@ impl<D: Disk> LogContext<D> {
 pub(crate) async fn append_replayed<D: Disk>(
     spare: &SpareSegment<'_, D>,
     checkpoint: &Checkpoint,
-    stored: StoredEnd,
+    segments_end: SegmentsEnd,
     recovery: &mut Recovery,
     producers: &RefCell<Producers>,
 ) -> Result<Option<Replayed>, OpenLogError> {
     let SpareSegment { context, directory, .. } = *spare;
-    let StoredEnd { end, before, gap } = stored;
+    let SegmentsEnd { end, before, gap } = segments_end;
     let Some(mark) = checkpoint.journal else {
         gap.into_iter().for_each(|gap| gap.note(end, recovery));
         return Ok(None);
     };
     let replay = context.replay(mark.journal).await?;
     let place = gap.as_ref().map(|gap| gap.place.clone());
-    let behind = replay.behind(checkpoint.partition, mark.from, end, place);
-    note_lost(&behind, gap, checkpoint.partition, recovery);
+    let tail = replay.tail_of(checkpoint.partition, mark.from, end, place);
+    note_lost(&tail, gap, checkpoint.partition, recovery);
     let mut contents: Vec<Content> = Vec::new();
     let mut epochs: Vec<EpochStart> = Vec::new();
-    for following in &behind.following {
+    for following in &tail.following {
         let (header, batch) = match following {
             ReplayItem::Batch(header, batch) => (header, *batch),
             ReplayItem::Lost { offsets, .. } => {
@@ -201,18 +201,18 @@ pub(crate) async fn append_replayed<D: Disk>(
 
 /// Reports the records lost before, among and after the journal's records.
 fn note_lost(
-    behind: &ReplayedTail<'_>,
+    tail: &ReplayedTail<'_>,
     gap: Option<Gap>,
     partition: PartitionId,
     recovery: &mut Recovery,
 ) {
-    let known = behind.following.iter().filter_map(|following| match following {
+    let known = tail.following.iter().filter_map(|following| match following {
         ReplayItem::Batch(..) => None,
         ReplayItem::Lost { offsets, place } => Some((place, offsets.start, Some(offsets.end))),
     });
     let is_gap = |place: &&DamagedRange| gap.as_ref().is_some_and(|gap| gap.place == **place);
-    let doubt = behind.doubt.as_ref();
-    let of_journal = doubt.filter(|place| !is_gap(place)).map(|place| (place, behind.end, None));
+    let doubt = tail.doubt.as_ref();
+    let of_journal = doubt.filter(|place| !is_gap(place)).map(|place| (place, tail.end, None));
     for (DamagedRange { path, positions }, start, end) in known.chain(of_journal) {
         tracing::error!(%partition, path = %path.display(), ?positions, %start, ?end,
             "the file is damaged; records are lost");
@@ -224,7 +224,7 @@ fn note_lost(
         recovery.lost.push(LostRecords { path, positions, start, end });
     }
     if doubt.is_some_and(|place| is_gap(&place)) {
-        gap.into_iter().for_each(|gap| gap.note(behind.end, recovery));
+        gap.into_iter().for_each(|gap| gap.note(tail.end, recovery));
     }
 }
 
@@ -255,7 +255,7 @@ async fn write_segment<D: Disk>(
     for content in contents {
         match content {
             Content::Group(group) => writer.push(group).await?,
-            Content::LostUntil(until) => writer.leave_out(*until),
+            Content::LostUntil(until) => writer.leave_hole(*until),
         }
     }
     let written = writer.close(None).await?;

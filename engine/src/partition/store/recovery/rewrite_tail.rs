@@ -34,14 +34,14 @@ pub(crate) async fn rewrite_tail_groups<D: Disk>(
     segment: SegmentId,
     in_flight: impl Iterator<Item = &GroupHeader>,
 ) -> Result<(), DiskError> {
-    let settle = async |header: &GroupHeader| {
+    let rewrite = async |header: &GroupHeader| {
         if let Some(mut group) = read_checked(context, file, segment, header).await? {
             group.as_mut_slice()[header.length_bytes as usize..].fill(0);
             file.write(group.freeze(), header.position, WriteMode::Written).await?;
         }
         Ok(())
     };
-    iter(in_flight.map(Ok)).try_for_each_concurrent(REWRITTEN_AT_ONCE, settle).await?;
+    iter(in_flight.map(Ok)).try_for_each_concurrent(REWRITTEN_AT_ONCE, rewrite).await?;
     context.store.syncs.sync_file(file).await
 }
 

@@ -70,7 +70,7 @@ pub(crate) struct Restored {
 struct Rebuild<D: Disk> {
     /// `None` if the whole file is missing.
     reader: Option<SegmentReader<D>>,
-    _hold: SegmentPin,
+    _pin: SegmentPin,
     cursor: SegmentCursor,
     end: SegmentEnd,
     /// The quarantined ranges. They are fetched even if they now read without error.
@@ -142,11 +142,11 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Opens the damaged file. Also returns the chain value at the end of the previous segment.
     async fn begin_rebuild(&self, old: &ClosedSegment) -> Result<(Rebuild<D>, Chain), RepairError> {
-        let (hold, before, next, quarantined) = {
+        let (pin, before, next, quarantined) = {
             let state = self.state.borrow();
-            let place = state.store.segments.closed().iter().position(|closed| closed == old);
-            let place = place.ok_or(RepairError::Gone)?;
-            let earlier = place
+            let index = state.store.segments.closed().iter().position(|closed| closed == old);
+            let index = index.ok_or(RepairError::Gone)?;
+            let earlier = index
                 .checked_sub(1)
                 .map(|earlier| state.store.segments.closed()[earlier].last_chain);
             let of_this = state
@@ -157,8 +157,8 @@ impl<D: Disk> PartitionLog<D> {
                 .filter(|range| range.segment == old.segment);
             let quarantined = of_this.map(|range| range.offsets.clone()).collect();
             let next = old.base_offset.max(state.sequencer.watermarks().log_start);
-            let hold = self.files.read_segments.hold(old.segment);
-            (hold, earlier.unwrap_or_default(), next, quarantined)
+            let pin = self.files.read_segments.pin(old.segment);
+            (pin, earlier.unwrap_or_default(), next, quarantined)
         };
         let path = segment_path(&self.directory, old.segment);
         let open = async || self.context.disk.open(&path, OpenMode::Read).await;
@@ -169,7 +169,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         let rebuild = Rebuild {
             reader,
-            _hold: hold,
+            _pin: pin,
             cursor: SegmentCursor::first(old.base_offset),
             end: SegmentEnd { position: old.end_position, offset: old.end_offset },
             quarantined,
@@ -301,7 +301,7 @@ impl<D: Disk> PartitionLog<D> {
         after: LogPoint,
         until: LogPoint,
     ) -> Option<Entries> {
-        let link = self.context.link(node);
+        let connection = self.context.connection(node);
         self.context.connections.subscribe(self.id, self);
         self.files.repairs.ask(Some(node));
         let answered = async {
@@ -312,12 +312,12 @@ impl<D: Disk> PartitionLog<D> {
                 if answer.is_some() {
                     return answer;
                 }
-                let is_there = link.storage().is_some();
+                let is_there = connection.storage().is_some();
                 if self.state.borrow().lifecycle.is_closed() || (is_sent && !is_there) {
                     return None;
                 }
                 if is_there && !is_sent {
-                    link.send(self.message(Epoch::NONE, Body::Fetch { after, until }));
+                    connection.send(self.message(Epoch::NONE, Body::Fetch { after, until }));
                     is_sent = true;
                 }
                 progress.await;
@@ -328,7 +328,7 @@ impl<D: Disk> PartitionLog<D> {
             Either::Right(_) => None,
         };
         self.files.repairs.ask(None);
-        if !self.state.borrow().role.needs_links() {
+        if !self.state.borrow().role.needs_connections() {
             self.context.connections.unsubscribe(self.id);
         }
         match answer {

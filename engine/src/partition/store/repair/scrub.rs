@@ -67,12 +67,12 @@ impl<D: Disk> PartitionLog<D> {
     /// Verifies a whole segment, and returns whether it is damaged. Returns `false` if it has left
     /// the log.
     async fn is_damaged(&self, closed: &ClosedSegment) -> bool {
-        let _hold = {
+        let _pin = {
             let state = self.state.borrow();
             if !state.store.segments.closed().contains(closed) {
                 return false;
             }
-            self.files.read_segments.hold(closed.segment)
+            self.files.read_segments.pin(closed.segment)
         };
         let path = segment_path(&self.directory, closed.segment);
         let open = async || self.context.disk.open(&path, OpenMode::Read).await;

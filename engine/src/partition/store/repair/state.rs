@@ -17,11 +17,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The repair state of one partition.
 #[derive(Debug, Default)]
 pub(crate) struct Repairs {
-    /// Segments in which a read or a scrub found damage, beside those that the checkpoint
+    /// Segments in which a read or a scrub found damage, in addition to those that the checkpoint
     /// quarantines.
     found: RefCell<BTreeSet<SegmentId>>,
     is_running: Cell<bool>,
-    /// Repairs take turns, so that a segment which no replica can supply does not block the others.
+    /// Repairs go round-robin, so that a segment which no replica can supply does not block the
+    /// others.
     last_tried: Cell<Option<SegmentId>>,
     backoff: Cell<Duration>,
     /// No repair starts before this time, on CLOCK_BOOTTIME.
@@ -61,7 +62,7 @@ impl Repairs {
         Some(segment)
     }
 
-    /// Ends the repair of a segment that needs no more.
+    /// Ends a repair that succeeded or is no longer needed.
     pub(crate) fn succeed(&self, segment: SegmentId, now: Duration) {
         self.forget_damage(segment);
         self.end(Duration::ZERO, now);

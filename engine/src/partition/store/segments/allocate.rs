@@ -53,7 +53,8 @@ impl<D: Disk> PartitionLog<D> {
     /// Opens the checkpoint's next segment. If it is missing or invalid, a new one is preallocated
     /// later.
     async fn open_stored_next(&self) -> Result<(), DiskError> {
-        let stored = self.state.borrow().store.segments.next().map(|next| next.made.segment);
+        let stored =
+            self.state.borrow().store.segments.next().map(|next| next.checkpoint_entry.segment);
         let Some(segment) = stored else { return Ok(()) };
         let mut wait = DescriptorWait::default();
         let opened = loop {
@@ -104,8 +105,8 @@ impl<D: Disk> PartitionLog<D> {
             match self.create_segment_file(segment, purpose).await {
                 Ok((file, file_bytes)) => {
                     self.files.recycled.record_created(segment);
-                    let made = NextSegment { segment, file_bytes };
-                    return Ok(PreallocatedSegment::new(Some(file), made));
+                    let checkpoint_entry = NextSegment { segment, file_bytes };
+                    return Ok(PreallocatedSegment::new(Some(file), checkpoint_entry));
                 }
                 Err(MakeError::Disk(error))
                     if error.source.kind() == std::io::ErrorKind::AlreadyExists =>
@@ -140,7 +141,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         let (filled_before, _) = filled(&self.state.borrow());
         let context = &self.context;
-        let piece_began = Cell::new(context.clock.now());
+        let chunk_began = Cell::new(context.clock.now());
         async move |zeroed_bytes| {
             let zero_fill = {
                 let state = self.state.borrow();
@@ -159,14 +160,14 @@ impl<D: Disk> PartitionLog<D> {
                     is_appending: context.load.appends.get() > 0
                         || context.read_queue.has_recent_appends(),
                     is_awaited: state.pipeline.waiting() > 0 || state.lifecycle.is_paused(),
-                    last_chunk_time: context.clock.now().elapsed_for_holder(piece_began.get()),
+                    last_chunk_time: context.clock.now().elapsed_for_holder(chunk_began.get()),
                 }
             };
             let rest = pause_after_chunk(zero_fill);
             if rest > Duration::ZERO {
                 context.runtime.sleep(rest).await;
             }
-            piece_began.set(context.clock.now());
+            chunk_began.set(context.clock.now());
             next_zero_fill(zero_fill)
         }
     }

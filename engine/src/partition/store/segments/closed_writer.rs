@@ -37,8 +37,9 @@ impl<'a, D: Disk> ClosedWriter<'a, D> {
         // The header must be durable first: the next open treats a file with groups but no header
         // as foreign.
         file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await?;
-        let made = NextSegment { segment: header.segment, file_bytes: header.file_bytes };
-        let writer = SegmentWriter::begin(made, base_offset, before);
+        let checkpoint_entry =
+            NextSegment { segment: header.segment, file_bytes: header.file_bytes };
+        let writer = SegmentWriter::begin(checkpoint_entry, base_offset, before);
         Ok(ClosedWriter { context, file, writer, quarantined: Vec::new() })
     }
 
@@ -54,7 +55,7 @@ impl<'a, D: Disk> ClosedWriter<'a, D> {
     }
 
     /// Leaves a quarantined hole for the lost records up to `until`.
-    pub(crate) fn leave_out(&mut self, until: Offset) {
+    pub(crate) fn leave_hole(&mut self, until: Offset) {
         let offsets = self.writer.point().offset..until;
         let positions = self.writer.leave_out(until);
         let segment = self.writer.segment();

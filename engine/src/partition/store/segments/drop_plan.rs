@@ -50,12 +50,12 @@ impl DropPlan {
                     closed.end_offset <= to
                         && (closed.base_offset < closed.end_offset || closed.end_offset < to)
                 };
-                let first_cut = closed.partition_point(keeps);
+                let first_truncated = closed.partition_point(keeps);
                 let mut dropped = Vec::new();
-                for cut in closed.split_off(first_cut) {
+                for segment in closed.split_off(first_truncated) {
                     match kept {
-                        Some(kept) if kept.segment == cut.segment => closed.push(kept),
-                        _ => dropped.push(cut),
+                        Some(kept) if kept.segment == segment.segment => closed.push(kept),
+                        _ => dropped.push(segment),
                     }
                 }
                 quarantined.retain_mut(|range| {

@@ -63,7 +63,7 @@ impl<D: Disk> PartitionLog<D> {
             return;
         }
         indexing.add(1);
-        let hold = self.files.read_segments.hold(segment);
+        let pin = self.files.read_segments.pin(segment);
         let reader = SegmentReader::new(self.context.disk.clone(), file.clone(), segment);
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
@@ -77,7 +77,7 @@ impl<D: Disk> PartitionLog<D> {
                         "cannot rebuild the index of a segment");
                 }
             }
-            drop(hold);
+            drop(pin);
             log.context.store.index_rebuilds.subtract(1);
         }));
     }

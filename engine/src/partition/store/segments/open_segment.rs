@@ -38,8 +38,8 @@ impl<D: Disk> WritableSegment<D> {
         base_offset: Offset,
         before: Chain,
     ) -> WritableSegment<D> {
-        let PreallocatedSegment { file, made, allocated_end, .. } = prepared;
-        let writer = SegmentWriter::begin(made, base_offset, before);
+        let PreallocatedSegment { file, checkpoint_entry, allocated_end, .. } = prepared;
+        let writer = SegmentWriter::begin(checkpoint_entry, base_offset, before);
         let durable = writer.point();
         WritableSegment { file, writer, durable, allocated_end }
     }
@@ -109,7 +109,7 @@ impl<D: Disk> WritableSegment<D> {
 pub(crate) struct PreallocatedSegment<D: Disk> {
     /// `None` until the log needs the file open.
     pub(crate) file: Option<D::File>,
-    pub(crate) made: NextSegment,
+    pub(crate) checkpoint_entry: NextSegment,
     /// Whether a checkpoint names the segment. No group may be written to it before that.
     pub(crate) is_checkpointed: bool,
     /// As in [`WritableSegment`].
@@ -118,22 +118,28 @@ pub(crate) struct PreallocatedSegment<D: Disk> {
 
 impl<D: Disk> PreallocatedSegment<D> {
     /// Creates a next segment that no checkpoint names yet.
-    pub(crate) fn new(file: Option<D::File>, made: NextSegment) -> PreallocatedSegment<D> {
+    pub(crate) fn new(
+        file: Option<D::File>,
+        checkpoint_entry: NextSegment,
+    ) -> PreallocatedSegment<D> {
         PreallocatedSegment {
             file,
-            made,
+            checkpoint_entry,
             is_checkpointed: false,
-            allocated_end: Position(made.file_bytes),
+            allocated_end: Position(checkpoint_entry.file_bytes),
         }
     }
 
-    pub(crate) fn stored(made: NextSegment) -> PreallocatedSegment<D> {
-        PreallocatedSegment { is_checkpointed: true, ..PreallocatedSegment::new(None, made) }
+    pub(crate) fn stored(checkpoint_entry: NextSegment) -> PreallocatedSegment<D> {
+        PreallocatedSegment {
+            is_checkpointed: true,
+            ..PreallocatedSegment::new(None, checkpoint_entry)
+        }
     }
 
     /// Returns whether the file is closed between preallocation and first use.
     pub(crate) fn is_opened_late(&self) -> bool {
-        self.made.file_bytes <= CLOSED_NEXT_BYTES_MAX
+        self.checkpoint_entry.file_bytes <= CLOSED_NEXT_BYTES_MAX
     }
 
     /// Returns whether the segment is usable as soon as its file is opened.

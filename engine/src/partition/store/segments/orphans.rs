@@ -1,4 +1,5 @@
-//! Removes segment files that no checkpoint names, and moves aside those that may not be ours.
+//! Deletes segment files that no checkpoint names, and moves those that may belong to something
+//! else to `set-aside/`.
 
 use std::path::Path;
 

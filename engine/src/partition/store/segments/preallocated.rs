@@ -18,7 +18,7 @@ impl<D: Disk> LogContext<D> {
             let unfilled = state.store.segments.active().map(|active| {
                 active.writer.file_bytes().saturating_sub(active.writer.point().position.0)
             });
-            let next = state.store.segments.next().map(|next| next.made.file_bytes);
+            let next = state.store.segments.next().map(|next| next.checkpoint_entry.file_bytes);
             active_bytes += unfilled.unwrap_or(0);
             next_bytes += next.unwrap_or(0);
             log.status().set_preallocated(unfilled.unwrap_or(0) + next.unwrap_or(0));

@@ -73,8 +73,8 @@ impl<D: Disk> PartitionLog<D> {
         &self,
         closed: &ClosedSegment,
     ) -> Result<Option<RecycledFile>, DiskError> {
-        let was_made = self.files.recycled.forget_made(closed.segment);
-        if !was_made || closed.state != SegmentState::Healthy {
+        let was_created = self.files.recycled.forget_created(closed.segment);
+        if !was_created || closed.state != SegmentState::Healthy {
             return Ok(None);
         }
         let disk = &self.context.disk;
@@ -130,9 +130,9 @@ impl<D: Disk> PartitionLog<D> {
         };
         self.context.drop_recycled(file.bytes);
         let from = recycled_path(&self.directory, file.former);
-        let made = reuse_segment(&self.context.disk, &self.directory, &from, header).await?;
+        let reused = reuse_segment(&self.context.disk, &self.directory, &from, header).await?;
         self.context.counters.recycled_segments.add(1);
-        Ok(Some(made))
+        Ok(Some(reused))
     }
 
     /// Deletes the files in the pool. Returns the bytes freed.

@@ -17,14 +17,14 @@ pub(crate) struct RecycledFile {
 #[derive(Debug, Default)]
 pub(crate) struct RecycledFiles {
     /// The segments that this incarnation created. Only their files may be recycled.
-    made: RefCell<BTreeSet<SegmentId>>,
+    created: RefCell<BTreeSet<SegmentId>>,
     files: RefCell<Vec<RecycledFile>>,
 }
 
 impl RecycledFiles {
     /// Records that this incarnation created the segment.
     pub(crate) fn record_created(&self, segment: SegmentId) {
-        self.made.borrow_mut().insert(segment);
+        self.created.borrow_mut().insert(segment);
     }
 
     /// Returns whether the pool has any file.
@@ -32,9 +32,9 @@ impl RecycledFiles {
         !self.files.borrow().is_empty()
     }
 
-    /// Forgets a removed segment. Returns whether this run created its file.
-    pub(crate) fn forget_made(&self, segment: SegmentId) -> bool {
-        self.made.borrow_mut().remove(&segment)
+    /// Forgets a removed segment. Returns whether this incarnation created its file.
+    pub(crate) fn forget_created(&self, segment: SegmentId) -> bool {
+        self.created.borrow_mut().remove(&segment)
     }
 
     pub(crate) fn extend(&self, files: Vec<RecycledFile>) {
@@ -58,8 +58,8 @@ impl RecycledFiles {
         };
         let candidates = files.iter().enumerate().filter(|(_, file)| suits(file));
         let best = candidates.min_by_key(|(_, file)| file.bytes.abs_diff(wanted_bytes));
-        let place = best.map(|(place, _)| place)?;
-        Some(files.swap_remove(place))
+        let index = best.map(|(index, _)| index)?;
+        Some(files.swap_remove(index))
     }
 }
 

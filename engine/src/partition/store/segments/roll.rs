@@ -46,12 +46,12 @@ impl<D: Disk> PartitionLog<D> {
                     .epochs()
                     .last()
                     .is_none_or(|last| last.start < state.sequencer.watermarks().log_end);
-                let planned_bytes = match has_records {
+                let threshold_bytes = match has_records {
                     true => file_bytes / PREALLOCATE_NEXT_AT,
                     false => file_bytes - file_bytes / PREALLOCATE_NEXT_AT,
                 };
                 // Reusing a recycled file takes no additional disk space, so it can start early.
-                state.store.filled_bytes(active) >= planned_bytes
+                state.store.filled_bytes(active) >= threshold_bytes
                     || state.has_waiting()
                     || self.files.recycled.has_files()
             });
@@ -79,7 +79,7 @@ impl<D: Disk> PartitionLog<D> {
             let Some(next) = state.store.segments.next().filter(|next| next.is_closed()) else {
                 return;
             };
-            let segment = next.made.segment;
+            let segment = next.checkpoint_entry.segment;
             let is_due = state.store.segments.needs_roll()
                 || state.store.segments.active().is_none_or(|active| {
                     let file_bytes = active.writer.file_bytes();
@@ -112,10 +112,10 @@ impl<D: Disk> PartitionLog<D> {
         loop {
             // Thousands of partitions may be queued for a permit, and an election's drain must not
             // wait for all of them.
-            let maker = self.wait_outside_roll(self.context.store.allocator.acquire()).await;
+            let permit = self.wait_outside_roll(self.context.store.allocator.acquire()).await;
             let is_needed = self.state.borrow().needs_next();
             let prepared = if is_needed { self.prepare_next().await } else { Ok(()) };
-            drop(maker);
+            drop(permit);
             let error = match prepared {
                 Ok(()) => {
                     if self.state.borrow().lifecycle.no_space().is_some() {
@@ -159,8 +159,8 @@ impl<D: Disk> PartitionLog<D> {
         if let Some(short) = short {
             return self.extend_segment(short).await;
         }
-        let is_made = self.state.borrow().store.segments.next().is_some();
-        if !is_made {
+        let is_preallocated = self.state.borrow().store.segments.next().is_some();
+        if !is_preallocated {
             let mut prepared = self.preallocate_segment(Purpose::Appends).await?;
             if prepared.is_opened_late() {
                 // Close the file first, because the checkpoint needs a descriptor too.
@@ -169,7 +169,7 @@ impl<D: Disk> PartitionLog<D> {
             let mut state = self.state.borrow_mut();
             state.store.segments.set_next(Some(prepared));
             state.store.segments.forget_wanted_space();
-            if state.store.segments.retiring().is_some() {
+            if state.store.segments.full_segment().is_some() {
                 // A checkpoint cannot name a third open segment. The checkpoint that closes the
                 // full segment will name this one.
                 return Ok(());
@@ -192,7 +192,7 @@ impl<D: Disk> PartitionLog<D> {
     pub(in crate::partition::store) fn close_full_segment_if_due(self: &Rc<Self>) {
         {
             let mut state = self.state.borrow_mut();
-            if state.lifecycle.is_stopped() || !state.store.segments.begin_retiring() {
+            if state.lifecycle.is_stopped() || !state.store.segments.begin_closing_full() {
                 return;
             }
         }
@@ -201,7 +201,7 @@ impl<D: Disk> PartitionLog<D> {
             if let Err(error) = log.close_full_segment().await {
                 log.stop(std::sync::Arc::new(error));
             }
-            log.state.borrow_mut().store.segments.end_retiring();
+            log.state.borrow_mut().store.segments.end_closing_full();
             log.resume();
         }));
     }
@@ -247,13 +247,17 @@ impl<D: Disk> PartitionLog<D> {
     async fn close_full_segment(&self) -> Result<(), DiskError> {
         let (file, footer) = {
             let state = self.state.borrow();
-            let retiring = state.store.segments.retiring().expect("a full segment is waiting");
-            (retiring.file.clone().expect("the segment's file is open"), retiring.writer.footer())
+            let full_segment =
+                state.store.segments.full_segment().expect("a full segment is waiting");
+            (
+                full_segment.file.clone().expect("the segment's file is open"),
+                full_segment.writer.footer(),
+            )
         };
         self.write_footer(&file, &footer).await?;
         // The checkpoint may need this file's descriptor.
         drop(file);
-        self.state.borrow_mut().store.segments.close_retiring();
+        self.state.borrow_mut().store.segments.close_full();
         self.write_closing_checkpoint().await
     }
 
@@ -309,7 +313,7 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> LogState<D> {
-    /// Tells whether a next segment may be needed. A paused log whose groups are all in flight
+    /// Returns whether a next segment may be needed. A paused log whose groups are all in flight
     /// needs none.
     fn needs_next(&self) -> bool {
         let is_used = !self.lifecycle.is_paused()
@@ -318,7 +322,7 @@ impl<D: Disk> LogState<D> {
         is_used && self.lifecycle.is_running()
     }
 
-    /// Tells whether appends wait for a preallocated segment that no checkpoint is about to name.
+    /// Returns whether appends wait for a preallocated segment that no checkpoint is about to name.
     fn awaits_naming(&self) -> bool {
         let segments = &self.store.segments;
         self.has_waiting()

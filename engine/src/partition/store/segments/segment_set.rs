@@ -1,10 +1,10 @@
 //! The segments of one partition: closed, being closed, active and preallocated. It does no I/O.
 //!
 //! ```text
-//! closed ... closed | retiring | active | next
+//! closed ... closed | full | active | next
 //! ```
 //!
-//! At most one roll is missing from the checkpoint, so there is at most one retiring segment.
+//! At most one roll is missing from the checkpoint, so there is at most one full segment.
 
 use super::drop_plan::{DropPlan, Replacement};
 use super::open_segment::{PreallocatedSegment, WritableSegment};
@@ -21,7 +21,7 @@ use crate::segment::{ReservedWrite, SparseIndex};
 enum Allocation {
     None,
     Working,
-    /// It waits for its turn or for disk space. The log may be changed in the meantime.
+    /// The task is waiting for a permit or for disk space. The log may be changed in the meantime.
     Waiting,
 }
 
@@ -30,14 +30,14 @@ enum Allocation {
 pub(crate) struct SegmentSet<D: Disk> {
     closed: Vec<ClosedSegment>,
     quarantined: Vec<QuarantinedRange>,
-    /// A full segment that waits for its last groups to become durable.
-    retiring: Option<WritableSegment<D>>,
+    /// A full segment that is waiting for its last groups to become durable.
+    full_segment: Option<WritableSegment<D>>,
     active: Option<WritableSegment<D>>,
     next: Option<PreallocatedSegment<D>>,
     allocation: Allocation,
-    /// A task is writing the footer of the retiring segment, or the checkpoint that names it
+    /// A task is writing the footer of the full segment, or the checkpoint that names it
     /// closed.
-    is_retiring: bool,
+    is_closing_full: bool,
     /// A group did not fit into the active segment, and no roll was possible.
     needs_roll: bool,
     /// The longest batch that waits for a segment with space for it.
@@ -54,11 +54,11 @@ impl<D: Disk> SegmentSet<D> {
         SegmentSet {
             closed,
             quarantined,
-            retiring: None,
+            full_segment: None,
             active: active.map(WritableSegment::resumed),
             next: next.map(PreallocatedSegment::stored),
             allocation: Allocation::None,
-            is_retiring: false,
+            is_closing_full: false,
             needs_roll: false,
             wanted_bytes: 0,
         }
@@ -72,8 +72,8 @@ impl<D: Disk> SegmentSet<D> {
         &self.quarantined
     }
 
-    pub(crate) fn retiring(&self) -> Option<&WritableSegment<D>> {
-        self.retiring.as_ref()
+    pub(crate) fn full_segment(&self) -> Option<&WritableSegment<D>> {
+        self.full_segment.as_ref()
     }
 
     pub(crate) fn active(&self) -> Option<&WritableSegment<D>> {
@@ -84,20 +84,20 @@ impl<D: Disk> SegmentSet<D> {
         self.next.as_ref()
     }
 
-    /// The active and the retiring segment.
+    /// The active and the full segment.
     pub(crate) fn written(&self) -> impl Iterator<Item = &WritableSegment<D>> {
-        self.active.iter().chain(&self.retiring)
+        self.active.iter().chain(&self.full_segment)
     }
 
     fn written_mut(&mut self) -> impl Iterator<Item = &mut WritableSegment<D>> {
-        self.active.iter_mut().chain(&mut self.retiring)
+        self.active.iter_mut().chain(&mut self.full_segment)
     }
 
     pub(crate) fn find_written(&self, segment: SegmentId) -> Option<&WritableSegment<D>> {
         self.written().find(|written| written.writer.segment() == segment)
     }
 
-    /// The bytes in the active and the retiring segment.
+    /// The bytes in the active and the full segment.
     pub(crate) fn written_bytes(&self) -> u64 {
         self.written().map(|written| written.writer.point().position.0).sum()
     }
@@ -114,25 +114,27 @@ impl<D: Disk> SegmentSet<D> {
         self.allocation != Allocation::None
     }
 
-    /// Tells whether the last roll is missing from the checkpoint.
+    /// Returns whether the last roll is missing from the checkpoint.
     pub(crate) fn has_open_roll(&self) -> bool {
-        self.retiring.is_some() || self.is_retiring
+        self.full_segment.is_some() || self.is_closing_full
     }
 
-    /// Tells whether a task is preallocating, opening or closing a segment, and will write a
+    /// Returns whether a task is preallocating, opening or closing a segment, and will write a
     /// checkpoint.
     pub(crate) fn is_rolling(&self) -> bool {
-        self.allocation == Allocation::Working || self.is_retiring
+        self.allocation == Allocation::Working || self.is_closing_full
     }
 
     /// The active and the next segment as a checkpoint names them. Until the full segment is
     /// closed, it still counts as active.
     pub(crate) fn for_checkpoint(&self) -> (Option<ActiveSegment>, Option<NextSegment>) {
-        match (&self.retiring, &self.active) {
-            (Some(retiring), Some(active)) => (Some(retiring.as_active()), Some(active.as_next())),
+        match (&self.full_segment, &self.active) {
+            (Some(full_segment), Some(active)) => {
+                (Some(full_segment.as_active()), Some(active.as_next()))
+            }
             (_, active) => (
                 active.as_ref().map(WritableSegment::as_active),
-                self.next.as_ref().map(|next| next.made),
+                self.next.as_ref().map(|next| next.checkpoint_entry),
             ),
         }
     }
@@ -145,13 +147,13 @@ impl<D: Disk> SegmentSet<D> {
         self.wanted_bytes = 0;
     }
 
-    /// Gives a group its place in the active segment and writes its header. Everything below
-    /// `stored` is durable in segments.
+    /// Assigns a group its position in the active segment and writes its header. Everything below
+    /// `segments_end` is durable in segments.
     pub(crate) fn frame(
         &mut self,
         extent: &mut Extent,
         filled_bytes: usize,
-        stored: Offset,
+        segments_end: Offset,
     ) -> ReservedWrite {
         let active = self.active.as_mut().expect("a running log has an active segment");
         // The durable mark's position is 0 until the segment has a durable group.
@@ -159,7 +161,7 @@ impl<D: Disk> SegmentSet<D> {
             0 => Position::ZERO,
             _ => active.durable.position,
         };
-        let durable = DurableMark { offset: stored, position };
+        let durable = DurableMark { offset: segments_end, position };
         active
             .writer
             .frame(extent, filled_bytes, durable)
@@ -185,34 +187,35 @@ impl<D: Disk> SegmentSet<D> {
         let full = self.active.take().expect("a running log has an active segment");
         let before = full.writer.point();
         self.active = Some(WritableSegment::begun(next, before.offset, before.chain));
-        self.retiring = Some(full);
+        self.full_segment = Some(full);
         true
     }
 
-    /// Claims the closing of the retiring segment once all its groups are durable.
-    pub(crate) fn begin_retiring(&mut self) -> bool {
-        let is_due = !self.is_retiring && self.retiring().is_some_and(WritableSegment::is_durable);
-        self.is_retiring |= is_due;
+    /// Claims the closing of the full segment once all its groups are durable.
+    pub(crate) fn begin_closing_full(&mut self) -> bool {
+        let is_due =
+            !self.is_closing_full && self.full_segment().is_some_and(WritableSegment::is_durable);
+        self.is_closing_full |= is_due;
         is_due
     }
 
-    /// Records that the retiring segment has its footer.
-    pub(crate) fn close_retiring(&mut self) {
-        assert!(self.is_retiring, "the closing was claimed");
-        self.closed.push(self.retiring.take().expect("only one task closes it").as_closed());
+    /// Records that the full segment has its footer.
+    pub(crate) fn close_full(&mut self) {
+        assert!(self.is_closing_full, "the closing was claimed");
+        self.closed.push(self.full_segment.take().expect("only one task closes it").as_closed());
     }
 
-    pub(crate) fn end_retiring(&mut self) {
-        self.is_retiring = false;
+    pub(crate) fn end_closing_full(&mut self) {
+        self.is_closing_full = false;
     }
 
     /// Records that the active segment of a drained log has its footer.
     pub(crate) fn close_active(&mut self) {
-        assert!(self.retiring.is_none(), "segments are closed in order");
+        assert!(self.full_segment.is_none(), "segments are closed in order");
         self.closed.push(self.active.take().expect("the log has an active segment").as_closed());
     }
 
-    /// Makes a new segment active at `base_offset`, behind the closed ones.
+    /// Makes a new segment active at `base_offset`, after the closed ones.
     pub(crate) fn activate(&mut self, prepared: PreallocatedSegment<D>, base_offset: Offset) {
         assert!(self.active.is_none(), "only one segment is active");
         let before = self.closed.last().map_or(Chain::default(), |closed| closed.last_chain);
@@ -228,8 +231,8 @@ impl<D: Disk> SegmentSet<D> {
         if self.next.is_some() {
             return Some(unused.as_closed());
         }
-        let made = unused.as_next();
-        self.next = Some(PreallocatedSegment::new(unused.file, made));
+        let checkpoint_entry = unused.as_next();
+        self.next = Some(PreallocatedSegment::new(unused.file, checkpoint_entry));
         None
     }
 
@@ -257,7 +260,7 @@ impl<D: Disk> SegmentSet<D> {
 
     /// Records that a durable checkpoint names `named` as the next segment.
     pub(crate) fn mark_next_checkpointed(&mut self, named: Option<NextSegment>) {
-        if let Some(next) = self.next.as_mut().filter(|next| named == Some(next.made)) {
+        if let Some(next) = self.next.as_mut().filter(|next| named == Some(next.checkpoint_entry)) {
             next.is_checkpointed = true;
         }
     }
@@ -271,8 +274,8 @@ impl<D: Disk> SegmentSet<D> {
         }
     }
 
-    /// The same for the next segment that an earlier run left. A small file stays closed until it
-    /// is needed.
+    /// Records the open file of the next segment that an earlier incarnation left. A small file
+    /// stays closed until it is needed.
     pub(crate) fn open_stored_next(&mut self, file: D::File, allocated_end: Position) {
         let Some(next) = &mut self.next else { return };
         next.allocated_end = next.allocated_end.min(allocated_end);
@@ -308,7 +311,7 @@ impl<D: Disk> SegmentSet<D> {
         if let Some(active) = self.active.as_mut().filter(|it| it.writer.segment() == segment) {
             active.allocated_end = allocated_end;
         }
-        if let Some(next) = self.next.as_mut().filter(|it| it.made.segment == segment) {
+        if let Some(next) = self.next.as_mut().filter(|it| it.checkpoint_entry.segment == segment) {
             next.allocated_end = allocated_end;
         }
     }
@@ -344,24 +347,24 @@ mod tests {
 
     type Segments = SegmentSet<BlockingDisk>;
 
-    fn made(id: u64) -> NextSegment {
+    fn checkpoint_entry(id: u64) -> NextSegment {
         NextSegment { segment: SegmentId(id), file_bytes: 1 << 20 }
     }
 
     fn with_active() -> Segments {
         let mut segments = Segments::new(Vec::new(), Vec::new(), None, None);
-        segments.activate(PreallocatedSegment::new(None, made(1)), Offset(5));
+        segments.activate(PreallocatedSegment::new(None, checkpoint_entry(1)), Offset(5));
         segments
     }
 
     #[test]
     fn roll_waits_for_a_next_segment_that_is_named_and_open() {
         let mut segments = with_active();
-        segments.set_next(Some(PreallocatedSegment::new(None, made(2))));
+        segments.set_next(Some(PreallocatedSegment::new(None, checkpoint_entry(2))));
 
-        segments.mark_next_checkpointed(Some(made(3)));
+        segments.mark_next_checkpointed(Some(checkpoint_entry(3)));
         assert!(!segments.next().unwrap().is_checkpointed);
-        segments.mark_next_checkpointed(Some(made(2)));
+        segments.mark_next_checkpointed(Some(checkpoint_entry(2)));
 
         assert!(segments.next().unwrap().is_closed());
         assert!(!segments.roll());
@@ -373,8 +376,8 @@ mod tests {
         let mut segments = with_active();
 
         assert_eq!(segments.demote_empty_active(), None);
-        assert_eq!(segments.for_checkpoint(), (None, Some(made(1))));
-        segments.activate(PreallocatedSegment::new(None, made(2)), Offset(5));
+        assert_eq!(segments.for_checkpoint(), (None, Some(checkpoint_entry(1))));
+        segments.activate(PreallocatedSegment::new(None, checkpoint_entry(2)), Offset(5));
         assert_eq!(segments.demote_empty_active().unwrap().segment, SegmentId(2));
     }
 

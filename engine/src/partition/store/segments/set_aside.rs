@@ -128,9 +128,9 @@ impl<D: Disk> PartitionLog<D> {
         // Check first: a write that failed halfway would have used up the other partitions' last
         // free space.
         let needed_bytes = bytes_from(self.state.borrow().store.segments.closed(), offsets.start);
-        let room = self.measure_space(needed_bytes).await;
-        if room.available_bytes < needed_bytes {
-            return Err(SaveError::NoSpace(room));
+        let space = self.measure_space(needed_bytes).await;
+        if space.available_bytes < needed_bytes {
+            return Err(SaveError::NoSpace(space));
         }
         let mut writer = SavedRecordsWriter::create(&self.context, path).await?;
         let copied = match self.read_into(offsets, &mut writer).await {

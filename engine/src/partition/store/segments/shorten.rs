@@ -1,8 +1,8 @@
-//! The store's side of a trim, truncation or reset: one checkpoint makes it durable, then the files
-//! go.
+//! The store's side of a trim, truncation or reset: one checkpoint makes it durable, and then the
+//! files are deleted or recycled.
 //!
-//! A truncation closes the segment that holds the new end, so the bytes behind it can never be read
-//! again. The next append begins a new segment.
+//! A truncation closes the segment that holds the new end, so the bytes after that end can never be
+//! read again. The next append starts a new segment.
 
 use super::drop_plan::DropPlan;
 use super::orphans::{Removal, remove_or_set_aside};
@@ -33,8 +33,8 @@ impl<D: Disk> PartitionLog<D> {
         Ok(Dropped(self.state.borrow_mut().store.segments.shorten(&plan, closed)))
     }
 
-    /// Makes `to` the durable end of a drained and rolled log. `last` is the last entry that stays,
-    /// if an epoch names it.
+    /// Makes `to` the durable end of a drained and rolled log. `last` is the point after the last
+    /// entry to keep, if log matching chose it.
     pub(crate) async fn persist_truncation(
         &self,
         to: Offset,
@@ -79,13 +79,13 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) async fn free_preallocated(&self) -> Result<(), ChangeError> {
         // The preallocated segment is not needed either. It is deleted once a checkpoint no longer
         // names it.
-        let made_ahead = self.state.borrow_mut().store.segments.take_next();
+        let preallocated = self.state.borrow_mut().store.segments.take_next();
         if let Err(error) = self.checkpoint_change(CheckpointIntent::default()).await {
-            self.state.borrow_mut().store.segments.set_next(made_ahead);
+            self.state.borrow_mut().store.segments.set_next(preallocated);
             return Err(error);
         }
-        if let Some(next) = made_ahead {
-            let segment = next.made.segment;
+        if let Some(next) = preallocated {
+            let segment = next.checkpoint_entry.segment;
             drop(next);
             let removed =
                 remove_or_set_aside(&self.context, &self.directory, self.id, segment, Removal::Now);
@@ -132,9 +132,9 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<Option<ClosedSegment>, ChangeError> {
         let holder = {
             let state = self.state.borrow();
-            let place =
+            let found_index =
                 state.store.segments.closed().partition_point(|closed| closed.end_offset < to);
-            let holder = state.store.segments.closed().get(place).copied();
+            let holder = state.store.segments.closed().get(found_index).copied();
             holder.filter(|closed| closed.base_offset < to && closed.end_offset > to)
         };
         let Some(closed) = holder else { return Ok(None) };

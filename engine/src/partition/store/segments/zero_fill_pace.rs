@@ -75,9 +75,9 @@ fn is_behind(zero_fill: ZeroFill) -> bool {
     let limit = zero_fill.active_bytes / 100 * FILLED_PERCENT_MAX;
     let left = limit.saturating_sub(zero_fill.filled_before);
     let filled = zero_fill.filled_bytes.saturating_sub(zero_fill.filled_before);
-    // made / file < filled / left, without fractions.
-    let made = u128::from(zero_fill.zeroed_bytes) * u128::from(left);
-    made <= u128::from(filled) * u128::from(zero_fill.file_bytes)
+    // zeroed / file < filled / left, without fractions.
+    let zeroed = u128::from(zero_fill.zeroed_bytes) * u128::from(left);
+    zeroed <= u128::from(filled) * u128::from(zero_fill.file_bytes)
 }
 
 #[cfg(test)]
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     const MIB: u64 = 1 << 20;
-    const PIECE: Duration = Duration::from_millis(1);
+    const CHUNK_TIME: Duration = Duration::from_millis(1);
 
     /// The 64 MiB active segment was a quarter full at the start and is half full now. Half of the
     /// next one is zeroed.
@@ -99,13 +99,13 @@ mod tests {
             group_bytes: 4096,
             is_appending: true,
             is_awaited: false,
-            last_chunk_time: PIECE,
+            last_chunk_time: CHUNK_TIME,
         }
     }
 
     #[test]
     fn zero_fill_on_schedule_pauses_as_long_as_it_writes() {
-        assert_eq!(pause_after_chunk(on_time()), PIECE);
+        assert_eq!(pause_after_chunk(on_time()), CHUNK_TIME);
         assert_eq!(next_zero_fill(on_time()), FillStep::Zeros(CHUNK_BYTES_DURING_APPENDS));
     }
 

@@ -24,15 +24,15 @@ impl<D: Disk> PartitionLog<D> {
             }
             let Some(oldest) = state.store.in_flight.oldest_written() else { return };
             let segment = oldest.segment;
-            let is_retiring = state
+            let is_closing_full = state
                 .store
                 .segments
-                .retiring()
+                .full_segment()
                 .is_some_and(|full| full.writer.segment() == segment);
             let unsynced = Unsynced {
                 bytes: state.store.in_flight.written_bytes(),
                 bytes_max: self.unsynced_bytes_max(),
-                is_awaited: state.awaits_durable() || is_retiring,
+                is_awaited: state.awaits_durable() || is_closing_full,
                 is_writing: state.store.in_flight.submitted() > 0,
             };
             if !is_sync_due(unsynced) {

@@ -1,5 +1,5 @@
-//! Takes the completions of segment writes and journal frames, and reports to the log how far it is
-//! durable.
+//! Handles the completions of segment writes and journal frames, and reports to the log how far it
+//! is durable.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ impl<D: Disk> PartitionLog<D> {
         let committed_before = state.sequencer.watermarks().committed;
         let waiting_before = state.pipeline.acks(AckAt::Durable);
         let mut submitted = None;
-        while let Some(end) = state.store.pop_stored() {
+        while let Some(end) = state.store.pop_durable_group() {
             submitted = Some(end.submitted);
             let after = LogPoint::new(end.epoch, end.after.offset);
             self.note_durable(&mut state, after);
@@ -55,9 +55,9 @@ impl<D: Disk> PartitionLog<D> {
         let Some(submitted) = submitted else { return };
         self.commit_and_acknowledge(state, committed_before);
         let mut state = self.state.borrow_mut();
-        let answered = waiting_before - state.pipeline.acks(AckAt::Durable);
+        let acknowledged = waiting_before - state.pipeline.acks(AckAt::Durable);
         let now = self.context.clock.now().boottime;
-        state.pipeline.note_acknowledged(answered, now, now.saturating_sub(submitted));
+        state.pipeline.note_acknowledged(acknowledged, now, now.saturating_sub(submitted));
     }
 
     /// Commits and acknowledges after a journal frame with groups of this log has become durable.

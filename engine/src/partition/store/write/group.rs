@@ -1,4 +1,4 @@
-//! A group of batches on its way to a segment.
+//! A group of batches that is being written to a segment.
 
 use std::time::Duration;
 

@@ -82,9 +82,9 @@ impl<T> InFlight<T> {
     ///
     /// If the group was never submitted, or has already completed.
     pub fn complete(&mut self, number: GroupNumber) {
-        let place = number.0.checked_sub(self.first).expect("a group completed twice");
-        let place = usize::try_from(place).expect("few groups are in flight");
-        let group = self.groups.get_mut(place).expect("a group that was never submitted");
+        let found_index = number.0.checked_sub(self.first).expect("a group completed twice");
+        let found_index = usize::try_from(found_index).expect("few groups are in flight");
+        let group = self.groups.get_mut(found_index).expect("a group that was never submitted");
         assert!(group.stage == Stage::Submitted, "a group completed twice");
         self.submitted -= 1;
         match group.mode {

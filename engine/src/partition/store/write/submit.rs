@@ -1,5 +1,5 @@
-//! Submits the buffered groups of a partition at the end of a turn: to its active segment, or to
-//! the queue for the next journal frame.
+//! Submits the buffered groups of a partition at the end of a loop iteration: to its active
+//! segment, or to the queue for the next journal frame.
 
 use std::rc::Rc;
 
@@ -44,19 +44,19 @@ impl<D: Disk> PartitionLog<D> {
         if route_inputs.wants_journal() {
             self.context.create_journal_if_wanted();
         }
-        let way = choose(route_inputs);
+        let route = choose(route_inputs);
         let has_journal_only = state.store.journaled.has_journal_only();
         state.store.journaled.end_write_back_if_done();
-        let wants_write_back = state.wants_write_back() || way == Way::Direct;
+        let wants_write_back = state.wants_write_back() || route == Way::Direct;
         if has_journal_only
             && wants_write_back
             && state.store.in_flight.writing() < GROUPS_IN_FLIGHT_MAX
         {
             let is_awaited =
-                state.lifecycle.is_paused() || state.has_waiting() || way == Way::Direct;
+                state.lifecycle.is_paused() || state.has_waiting() || route == Way::Direct;
             return self.frame_write_back(state, is_awaited);
         }
-        match way {
+        match route {
             Way::Direct if self.is_sync_behind(state) => None,
             Way::Direct if !has_journal_only => self.frame_buffered(state),
             Way::Journal => {
@@ -64,7 +64,7 @@ impl<D: Disk> PartitionLog<D> {
                 None
             }
             Way::Expect => {
-                state.pipeline.note_linger_turn();
+                state.pipeline.note_linger_iteration();
                 self.context.run_queue.linger(self.clone());
                 None
             }

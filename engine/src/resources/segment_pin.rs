@@ -1,4 +1,4 @@
-//! A claim that keeps a segment file from being recycled while it is read.
+//! A pin that keeps a segment file from being recycled while it is read.
 
 use std::sync::Arc;
 

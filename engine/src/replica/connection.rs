@@ -2,7 +2,7 @@
 //! after a failure.
 //!
 //! The link holds no protocol logic. It sends the messages in the outbox and passes received ones
-//! to the [`LinkOwner`].
+//! to the [`ConnectionOwner`].
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -74,7 +74,7 @@ pub enum LinkError {
 }
 
 /// The callbacks through which a shard uses its links.
-pub(crate) trait LinkOwner {
+pub(crate) trait ConnectionOwner {
     /// Returns a node's address, or `None` if it is not known yet.
     fn address_of(&self, node: NodeId) -> Option<SocketAddr>;
     /// Resolves at the next update of the node addresses after this call.
@@ -91,15 +91,15 @@ pub(crate) trait LinkOwner {
 
 /// The link to one node.
 #[derive(Debug)]
-pub(crate) struct Link {
+pub(crate) struct PeerConnection {
     pub(crate) node: NodeId,
     peer: RefCell<Option<(StorageId, Arc<Outbox>)>>,
     is_closed: Cell<bool>,
 }
 
-impl Link {
-    pub(crate) fn new(node: NodeId) -> Link {
-        Link { node, peer: RefCell::default(), is_closed: Cell::new(false) }
+impl PeerConnection {
+    pub(crate) fn new(node: NodeId) -> PeerConnection {
+        PeerConnection { node, peer: RefCell::default(), is_closed: Cell::new(false) }
     }
 
     /// Returns the storage id of the connected peer.
@@ -129,32 +129,33 @@ impl Link {
 }
 
 /// Keeps a link connected for as long as its owner lives.
-pub(crate) async fn maintain_link<T: Transport>(
+pub(crate) async fn maintain_connection<T: Transport>(
     transport: T,
     runtime: Rc<dyn Runtime>,
     hello: Hello,
-    link: Rc<Link>,
-    owner: Weak<dyn LinkOwner>,
+    remote: Rc<PeerConnection>,
+    owner: Weak<dyn ConnectionOwner>,
 ) {
     let mut retry_after = RETRY_AFTER_MIN;
     loop {
         let known =
-            owner.upgrade().map(|owner| (owner.addresses_changed(), owner.address_of(link.node)));
+            owner.upgrade().map(|owner| (owner.addresses_changed(), owner.address_of(remote.node)));
         let Some((changed, address)) = known else { return };
         if let Some(address) = address {
-            match handshake(&transport, runtime.as_ref(), &hello, link.node, address).await {
+            match handshake(&transport, runtime.as_ref(), &hello, remote.node, address).await {
                 Ok((connection, storage)) => {
                     retry_after = RETRY_AFTER_MIN;
-                    let ended = serve(&connection, runtime.as_ref(), &link, storage, &owner).await;
+                    let ended =
+                        serve(&connection, runtime.as_ref(), &remote, storage, &owner).await;
                     connection.close();
-                    tracing::debug!(node = %link.node, ?ended, "the connection to a replica ended");
+                    tracing::debug!(node = %remote.node, ?ended, "the connection to a replica ended");
                 }
                 Err(error) => {
-                    tracing::debug!(node = %link.node, %error, "a replica cannot be reached");
+                    tracing::debug!(node = %remote.node, %error, "a replica cannot be reached");
                 }
             }
         }
-        if link.is_closed.get() {
+        if remote.is_closed.get() {
             return;
         }
         // An address update suggests that a node has just come back, so retry immediately.
@@ -194,16 +195,16 @@ async fn handshake<T: Transport>(
 async fn serve<C: Connection>(
     connection: &C,
     runtime: &dyn Runtime,
-    link: &Rc<Link>,
+    remote: &Rc<PeerConnection>,
     storage: StorageId,
-    owner: &Weak<dyn LinkOwner>,
+    owner: &Weak<dyn ConnectionOwner>,
 ) -> Result<(), LinkError> {
     let outbox = Arc::new(Outbox::default());
-    link.peer.replace(Some((storage, outbox.clone())));
+    remote.peer.replace(Some((storage, outbox.clone())));
     if let Some(owner) = owner.upgrade() {
-        owner.connected(link.node, storage);
+        owner.connected(remote.node, storage);
     }
-    let node = link.node;
+    let node = remote.node;
     let sent = || {
         if let Some(owner) = owner.upgrade() {
             owner.sent();
@@ -216,7 +217,7 @@ async fn serve<C: Connection>(
     };
     let ended = run_connection(connection, runtime, &outbox, sent, received).await;
     outbox.close();
-    link.peer.replace(None);
+    remote.peer.replace(None);
     if let Some(owner) = owner.upgrade() {
         owner.disconnected(node);
     }

@@ -73,7 +73,7 @@ struct Waiter {
     bytes: usize,
     /// Shared, because a queued read-ahead becomes a demand read when its reader catches up.
     priority: Rc<Cell<ReadPriority>>,
-    turn: oneshot::Sender<ReadPermit>,
+    sender: oneshot::Sender<ReadPermit>,
 }
 
 #[derive(Default)]
@@ -125,8 +125,8 @@ impl ReadQueue {
         bytes: usize,
         priority: Rc<Cell<ReadPriority>>,
     ) -> ReadPermit {
-        let (turn, granted) = oneshot::channel();
-        self.state.borrow_mut().waiting.push_back(Waiter { bytes, priority, turn });
+        let (sender, granted) = oneshot::channel();
+        self.state.borrow_mut().waiting.push_back(Waiter { bytes, priority, sender });
         self.grant();
         granted.await.expect("the read queue outlives its waiters")
     }
@@ -137,7 +137,7 @@ impl ReadQueue {
             let append_bytes = self.has_recent_appends().then(|| self.append_bytes.get());
             let waiter = {
                 let mut state = self.state.borrow_mut();
-                state.waiting.retain(|waiter| !waiter.turn.is_closed());
+                state.waiting.retain(|waiter| !waiter.sender.is_closed());
                 let is_demanded = |waiter: &Waiter| waiter.priority.get() == ReadPriority::Demand;
                 let next = state.waiting.iter().position(is_demanded).unwrap_or(0);
                 let admitted = state.waiting.get(next).is_some_and(|waiter| {
@@ -152,7 +152,7 @@ impl ReadQueue {
                 waiter
             };
             let permit = ReadPermit { read_queue: self.clone(), bytes: waiter.bytes };
-            drop(waiter.turn.send(permit));
+            drop(waiter.sender.send(permit));
         }
     }
 
