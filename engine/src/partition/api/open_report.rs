@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::format::{FormatError, SlotsError};
 use crate::id::{Offset, PartitionName, Position};
-use crate::io::disk::{DiskError, DiskFile};
+use crate::io::disk::DiskError;
 
 /// A partition or file that the engine could not use when it opened.
 ///

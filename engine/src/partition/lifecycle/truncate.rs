@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::format::ProducerEntry;
 use crate::id::{Epoch, Offset};
-use crate::io::disk::{Disk, DiskFile};
+use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::{Read, ReadError};
 use crate::partition::log::PartitionLog;
