@@ -86,9 +86,11 @@ pub mod client;
 pub mod recovery;
 pub mod types;
 
-// The implementation. Imports point down: voter > admin > session > controller, role > raft >
-// wire > status > state, and agent > admin, client, wire. Some of these modules are public because
-// the tools and the tests use them, and because every released path must keep compiling.
+// The implementation. Outside tests, a module imports only modules to its right:
+// types > agent, voter > client, recovery > admin > session > controller, role > raft > wire >
+// status > state. The remaining modules are utilities that import none of these. Some modules are
+// public because the tools and the tests use them, and because every released path must keep
+// compiling.
 #[doc(hidden)]
 pub mod agent;
 mod controller;
@@ -108,7 +110,6 @@ mod side_runtime;
 pub mod state;
 mod status;
 mod stop_flag;
-mod testing;
 #[doc(hidden)]
 pub mod voter;
 #[doc(hidden)]

@@ -18,6 +18,7 @@ mod node_agent;
 mod peers;
 mod self_election;
 pub(crate) mod session;
+mod simulated_node;
 mod start;
 mod sync;
 mod wiring;
@@ -30,4 +31,4 @@ pub use node_agent::{NodeAgent, StopReport};
 
 pub use crate::status::node::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
 #[doc(hidden)]
-pub use crate::testing::{LeaseAccount, SimulatedNode};
+pub use simulated_node::{LeaseAccount, SimulatedNode};

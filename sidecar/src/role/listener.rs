@@ -16,13 +16,13 @@ use super::leadership::transfer;
 use super::membership::handshake::Caller;
 use super::session_queue::{SESSION_MAGIC, SessionConnection};
 use crate::descriptors::Descriptors;
+use crate::net::handshakes::{PendingHandshake, PendingHandshakes};
 use crate::raft::{
     Account, FRAME_BYTES_MAX, FrameError, HelloAnswer, Request, Response, VOTER_MAGIC, read_frame,
     read_hello, write_answer, write_frame,
 };
 use crate::rare_warning::RareWarning;
 use crate::wire::port::{Port, http_refusal, say_goodbye};
-use crate::wire::strangers::{Strangers, Unknown};
 use crate::wire::{WIRE_VERSION, data, frame, hello};
 
 /// The number of connections from voters that are served at once.
@@ -40,7 +40,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut strangers =
-        Strangers::new(Descriptors::of_process().for_strangers(PENDING_HANDSHAKES_MAX));
+        PendingHandshakes::new(Descriptors::of_process().for_strangers(PENDING_HANDSHAKES_MAX));
     let (mut connections, not_accepted) = (JoinSet::new(), RareWarning::default());
     loop {
         while connections.try_join_next().is_some() {}
@@ -70,7 +70,7 @@ async fn serve(
     voter: &Arc<VoterContext>,
     mut stream: TcpStream,
     from: SocketAddr,
-    unknown: Unknown,
+    unknown: PendingHandshake,
     slots: &Semaphore,
 ) -> Result<(), FrameError> {
     stream.set_nodelay(true)?;
@@ -120,7 +120,7 @@ async fn reject_wrong_port(
 async fn serve_voter(
     voter: &Arc<VoterContext>,
     mut stream: TcpStream,
-    unknown: Unknown,
+    unknown: PendingHandshake,
     slots: &Semaphore,
 ) -> Result<(), FrameError> {
     let Ok(hello) = timeout(HELLO_TIMEOUT, read_hello(&mut stream)).await else { return Ok(()) };

@@ -37,4 +37,3 @@ pub use crate::status::{
     NotLeading, PolicyShape, QuorumStatus, STRAIN_PERCENT, VoterChange, VoterHint, VoterRequest,
     VoterStatus,
 };
-pub(crate) use crate::status::{LeaderLoad, Seen, partitions_of, what_goes_on};

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use super::server::SessionContext;
 use super::{control, lease, lookup};
 use crate::descriptors::Descriptors;
+use crate::net::handshakes::{PendingHandshake, PendingHandshakes};
 use crate::rare_warning::RareWarning;
 use crate::role::SessionConnection;
 use crate::state::{Node, NodeId, View};
@@ -18,7 +19,6 @@ use crate::stop_flag::raised;
 use crate::wire::WireError;
 use crate::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
 use crate::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane, Welcome};
-use crate::wire::strangers::{Strangers, Unknown};
 use crate::wire::version::NEWEST_VERSION;
 
 /// The number of connections of each kind that one voter serves: enough for a thousand nodes, and
@@ -74,7 +74,7 @@ pub(super) async fn run(
     mut stopped: watch::Receiver<bool>,
 ) {
     let mut strangers =
-        Strangers::new(Descriptors::of_process().for_strangers(PENDING_HANDSHAKES_MAX));
+        PendingHandshakes::new(Descriptors::of_process().for_strangers(PENDING_HANDSHAKES_MAX));
     let mut lanes = JoinSet::new();
     loop {
         let connection = tokio::select! {
@@ -99,7 +99,7 @@ pub(super) async fn run(
 async fn serve(
     context: &Arc<SessionContext>,
     mut stream: TcpStream,
-    unknown: Unknown,
+    unknown: PendingHandshake,
 ) -> Result<(), WireError> {
     stream.set_nodelay(true)?;
     let hello: Hello = match within(HELLO_TIMEOUT, receive(&mut stream, HELLO_BYTES_MAX)).await {

@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::wire::data::Watermarks;
-use crate::wire::session::MetadataPoint;
+use crate::state::position::{MetadataPoint, Watermarks};
 
 /// The status of a node, as `GET /v1/node` returns it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,7 +12,6 @@ pub mod port;
 pub mod records;
 pub(crate) mod resolver;
 pub mod session;
-pub(crate) mod strangers;
 pub(crate) mod version;
 
 use serde::Serialize;

@@ -3,6 +3,7 @@
 //! To add a change, add a variant and its translation here, and a route or subcommand that sends
 //! it.
 
+use palisade_engine::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::messages::CreateStreamRequest;
@@ -11,10 +12,6 @@ use crate::state::{
     Refusal, Stream, View, name,
 };
 use crate::status::VoterChange;
-
-/// The limits of the engine, which this module does not import.
-const SEGMENT_BYTES_MIN: u64 = 64 << 10;
-const SEGMENT_BYTES_MAX: u64 = 4 << 30;
 
 /// The body of `POST /v1/changes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
