@@ -22,7 +22,7 @@ impl Descriptors {
     }
 
     /// Returns the slots for one port's connections that have not completed their handshake.
-    pub(crate) fn for_strangers(self, slots_max: usize) -> usize {
+    pub(crate) fn for_handshakes(self, slots_max: usize) -> usize {
         slots(self.0 / 32, slots_max)
     }
 
@@ -62,7 +62,7 @@ mod tests {
                 let all = Descriptors(limit);
 
                 let ports = all.for_clients(partitions, 4_096)
-                    + all.for_strangers(1_024)
+                    + all.for_handshakes(1_024)
                     + all.for_admin(256);
 
                 let needed = ports + OWN_USE + PER_PARTITION * partitions;
@@ -75,7 +75,7 @@ mod tests {
     fn high_limit_gives_each_port_all_its_slots() {
         for all in [Descriptors(65_536), Descriptors(usize::MAX)] {
             assert_eq!(all.for_clients(10_000, 4_096), 4_096);
-            assert_eq!(all.for_strangers(1_024), 1_024);
+            assert_eq!(all.for_handshakes(1_024), 1_024);
             assert_eq!(all.for_admin(256), 256);
             assert_eq!(all.for_lane(2_048), 2_048);
         }

@@ -154,7 +154,7 @@ pub(super) fn of_status(status: &StatusReport, readiness: &Readiness, text: &mut
 pub(super) fn of_health(role: &MetadataRole, text: &mut MetricsText) {
     let health = role.health();
     let view = health.view();
-    let gone = view.nodes().map(|node| (node.name.clone(), u8::from(health.is_missed(node))));
+    let gone = view.nodes().map(|node| (node.name.clone(), u8::from(health.is_missing(node))));
     text.gauges("node_gone", "1 if the node is gone and the cluster needs it", "node", gone);
     let stalled =
         view.nodes().map(|node| (node.name.clone(), u8::from(health.is_stalled(node.id))));

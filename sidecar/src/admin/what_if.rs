@@ -8,9 +8,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::messages::AdminAnswer;
-use crate::role::{ClusterHealth, ReplicaState, Seat, Seats};
+use crate::role::{ClusterHealth, ReplicaState, VoterState, VoterStates};
 use crate::state::{NodeId, Partition, PartitionId, Policy, Refusal, View, name};
-use crate::status::{Majority, QuorumStatus, Seen, partitions_of, what_goes_on};
+use crate::status::{Majority, MajorityView, QuorumStatus, describe_impact, partitions_of};
 
 /// The maximum age of metadata from which conclusions are drawn.
 const AGE_MS_MAX: u64 = 5000;
@@ -118,14 +118,14 @@ fn explain_by(
     });
     let mut streams: Vec<_> = streams.collect();
     streams.sort_by(|a, b| a.stream.cmp(&b.stream));
-    let seen = Seen {
+    let seen = MajorityView {
         held: majority_held,
         live,
         needed,
         age: Duration::from_millis(quorum.age_ms),
         lease: Duration::ZERO,
     };
-    let (mut continues, mut stops) = what_goes_on(&seen, &[]);
+    let (mut continues, mut stops) = describe_impact(&seen, &[]);
     describe_effects(&streams, &mut continues, &mut stops);
     let (lost, age_ms) = (lost.to_vec(), quorum.age_ms);
     Ok(Outlook { lost, majority_held, live, needed, continues, stops, streams, age_ms })
@@ -262,20 +262,20 @@ fn may_stop_voter(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), 
         return Err(Refusal::CannotKnow { what });
     }
     if is_voter {
-        seats(quorum).may_stop(name)?;
+        voter_states(quorum).may_stop(name)?;
     }
     Ok(())
 }
 
-fn seats(quorum: &QuorumStatus) -> Seats {
+fn voter_states(quorum: &QuorumStatus) -> VoterStates {
     let voters = quorum.voters.iter().filter(|voter| !voter.learner);
-    let seat = |voter: &crate::status::VoterStatus| Seat {
+    let voter = |voter: &crate::status::VoterStatus| VoterState {
         name: voter.name.clone(),
         live: (voter.live || voter.last_contact_ms.is_some()).then_some(voter.live),
         applied_index: voter.applied_index,
         in_maintenance: voter.in_maintenance,
     };
-    Seats(voters.map(seat).collect())
+    VoterStates(voters.map(voter).collect())
 }
 
 /// A node may stop if each of its partitions can continue or fail over with in-sync replicas.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::admin::AdminClient;
-use crate::wire::discovery::TOLD_NODES_MAX;
+use crate::wire::discovery::ADVERTISED_NODES_MAX;
 
 /// The pause after each query, so that many failing clients do not overload the voters.
 const QUERY_PAUSE: Duration = Duration::from_millis(500);
@@ -46,11 +46,11 @@ impl NodeList {
     /// that node may be out of date.
     pub(super) fn add_advertised(&self, addresses: Vec<String>) {
         let advertised = &mut self.lock().advertised;
-        for address in addresses.into_iter().take(TOLD_NODES_MAX) {
+        for address in addresses.into_iter().take(ADVERTISED_NODES_MAX) {
             advertised.retain(|known| *known != address);
             advertised.push_front(address);
         }
-        advertised.truncate(2 * TOLD_NODES_MAX);
+        advertised.truncate(2 * ADVERTISED_NODES_MAX);
     }
 
     /// Queries the admin API again, unless a query is in flight or has just ended. The query runs

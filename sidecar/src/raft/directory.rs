@@ -20,7 +20,7 @@ use uuid::Uuid;
 use super::halt::Halt;
 use super::log_store::LogStore;
 use super::state_machine::StateMachine;
-use super::types::{RaftId, id_of_disk};
+use super::types::{RaftId, id_of_storage};
 use crate::locked_file::LockedFile;
 use crate::state::StorageId;
 
@@ -81,14 +81,14 @@ impl Identity {
     /// Returns a throwaway identity for probing the voters of a cluster.
     pub(crate) fn asking(name: &str, cluster: Option<Uuid>) -> Identity {
         let storage = StorageId(Uuid::new_v4());
-        let id = id_of_disk(storage);
+        let id = id_of_storage(storage);
         Identity { name: name.to_owned(), storage, cluster, id, superseded: None }
     }
 
     /// Returns the Raft id of a directory that has never joined a cluster. It depends on whether
     /// the voter is started as a founder.
     fn fresh_id(storage: StorageId, founder: Option<RaftId>) -> RaftId {
-        founder.unwrap_or_else(|| id_of_disk(storage))
+        founder.unwrap_or_else(|| id_of_storage(storage))
     }
 }
 
@@ -210,7 +210,7 @@ impl VoterDirectory {
     }
 
     /// Checks that the snapshot covers every entry that was purged from the log.
-    pub(crate) fn expect_whole(
+    pub(crate) fn check_snapshot_covers_purge(
         &self,
         log: &LogStore,
         machine: &StateMachine,
@@ -341,7 +341,7 @@ mod tests {
         let founder = open("v1", Some(1)).unwrap().identity().id;
         let added = open("v1", None).unwrap().identity().clone();
 
-        assert_eq!((founder, added.id), (1, id_of_disk(added.storage)));
+        assert_eq!((founder, added.id), (1, id_of_storage(added.storage)));
         let error = open("v2", None).unwrap_err();
         assert!(matches!(error, DirectoryError::OtherVoter { found, .. } if found == "v1"));
     }

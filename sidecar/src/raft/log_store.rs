@@ -147,7 +147,7 @@ impl LogStore {
     }
 
     /// Makes purges wait until a durable snapshot of `machine` covers the purged entries.
-    pub(crate) fn purged_behind(self, machine: &StateMachine) -> LogStore {
+    pub(crate) fn with_purge_limit(self, machine: &StateMachine) -> LogStore {
         LogStore { coverage: Some(machine.coverage()), ..self }
     }
 

@@ -129,12 +129,12 @@ pub(crate) enum Response {
     /// The voter's current vote, or `None` if its Raft core has stopped.
     Follows(Option<Vote<RaftId>>),
     WouldVote(bool),
-    Inquire(PeerReport, Box<Account>),
+    Inquire(PeerReport, Box<PingDetails>),
 }
 
 /// The caller-specific part of the response to a ping.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Account {
+pub(crate) struct PingDetails {
     /// The responder's recently applied entries.
     pub(crate) history: History,
     /// From the leader: an index that the caller has acknowledged but no longer has.
@@ -164,14 +164,14 @@ pub(crate) struct PeerReport {
     /// From the leader: the load of the metadata role and of the data path.
     pub(crate) load: Option<LeaderLoad>,
     /// Information about the voter's host.
-    pub(crate) facts: VoterFacts,
+    pub(crate) facts: HostInfo,
     /// The remaining time of a running drill.
     pub(crate) drill_ms_left: Option<u64>,
 }
 
 /// Information about a voter's process and host, for `doctor` and `recover`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct VoterFacts {
+pub(crate) struct HostInfo {
     /// The program's version.
     pub(crate) version: String,
     /// The value of `--failure-domain`, which may be empty.
@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn the_messages_of_version_7_keep_their_bytes() {
         let report = PeerReport::default();
-        let account = Box::new(Account {
+        let account = Box::new(PingDetails {
             history: History::of(&[3, 3], &[(2, 9)]),
             lost_index: Some(5),
             reaches_you: Some(Reached { address: "a".into(), recorded: "b".into() }),

@@ -37,8 +37,8 @@ pub(crate) use hello::{Introduction, OwnAddress, read_hello, write_answer};
 pub(crate) use history::{Comparison, Digests, History};
 pub(crate) use log_store::LogStore;
 pub(crate) use message::{
-    Account, Greeting, Hello, HelloAnswer, HelloRefusal, PeerReport, ProposeAnswer, Request,
-    Response, VOTER_MAGIC, VoterFacts,
+    Greeting, Hello, HelloAnswer, HelloRefusal, HostInfo, PeerReport, PingDetails, ProposeAnswer,
+    Request, Response, VOTER_MAGIC,
 };
 pub(crate) use network::Network;
 pub(crate) use peer::{CallError, Connection, Peers, check_identity};
@@ -47,7 +47,7 @@ pub(crate) use snapshot::encode as encode_snapshot;
 pub(crate) use snapshot::{Meta as SnapshotMeta, SnapshotError, decode as decode_snapshot};
 pub(crate) use state_machine::StateMachine;
 pub(crate) use stopped::{StoppedError, StoppedVoter, members_of};
-pub(crate) use types::{Change, Member, RaftId, TypeConfig, VoterNode, id_of_disk, is_founder};
+pub(crate) use types::{Change, Member, RaftId, TypeConfig, VoterNode, id_of_storage, is_founder};
 
 /// The Raft core of one voter.
 pub(crate) type Raft = openraft::Raft<TypeConfig>;

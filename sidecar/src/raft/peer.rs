@@ -20,11 +20,11 @@ use super::directory::Identity;
 use super::frame::{FRAME_BYTES_MAX, FrameError, read_frame, write_frame};
 use super::hello::{INQUIRE_SINCE, Introduction, OwnAddress, agreed_version, read_answer};
 use super::message::{
-    Account, Greeting, Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION, PeerReport, Request,
+    Greeting, Hello, HelloAnswer, HelloRefusal, PROTOCOL_VERSION, PeerReport, PingDetails, Request,
     Response, VOTER_MAGIC,
 };
 use super::state_machine::StateMachine;
-use super::types::{Member, RaftId, id_of_disk, is_founder};
+use super::types::{Member, RaftId, id_of_storage, is_founder};
 use crate::wire::resolver::Resolver;
 
 /// The maximum number of idle connections to one voter.
@@ -102,11 +102,11 @@ impl Connection {
     }
 
     /// Pings with the newest message that both sides support. A version 6 voter returns no
-    /// [`Account`].
+    /// [`PingDetails`].
     pub(crate) async fn ping(
         &mut self,
         report: PeerReport,
-    ) -> Result<(PeerReport, Option<Account>), CallError> {
+    ) -> Result<(PeerReport, Option<PingDetails>), CallError> {
         let request = match agreed_version(self.introduction.as_ref()) {
             INQUIRE_SINCE.. => Request::Inquire(report),
             _ => Request::Ping(report),
@@ -227,7 +227,7 @@ impl Peers {
     }
 
     /// Returns the address at which a member, possibly this voter, believes it is reachable.
-    pub(crate) fn told_address(&self, id: RaftId) -> Option<OwnAddress> {
+    pub(crate) fn introduced_address(&self, id: RaftId) -> Option<OwnAddress> {
         self.introduction_of(id)?.address
     }
 
@@ -441,7 +441,7 @@ pub(crate) fn check_identity(
     let is_known_disk = if is_founder(id) {
         view.voter_storage(name).is_none_or(|known| known == presented.storage)
     } else {
-        id == id_of_disk(presented.storage)
+        id == id_of_storage(presented.storage)
     };
     if is_known_disk { Ok(()) } else { Err(HelloRefusal::OtherStorage { name: name.to_owned() }) }
 }

@@ -58,7 +58,7 @@ impl StoppedVoter {
         let directory = VoterDirectory::open_stopped(path)?;
         let mut machine = StateMachine::open(directory.snapshots_path())?;
         let mut log = LogStore::open(&directory.log_path())?;
-        directory.expect_whole(&log, &machine)?;
+        directory.check_snapshot_covers_purge(&log, &machine)?;
         let last = log.get_log_state().await?.last_log_id;
         let (applied, _) = machine.applied_state().await?;
         let committed = log.read_committed().await?.max(applied);

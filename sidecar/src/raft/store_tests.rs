@@ -173,7 +173,7 @@ async fn the_log_is_kept_until_the_snapshot_that_replaces_it_is_on_disk() {
     let bytes = ahead.encode_now();
     let (meta, _) = snapshot::decode(&bytes).unwrap();
     let (log, mut machine) = open(&directory);
-    let mut log = log.purged_behind(&machine);
+    let mut log = log.with_purge_limit(&machine);
     log.blocking_append((0..5).map(entry)).await.unwrap();
 
     log.purge(id(9)).await.unwrap();

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::state::{AnyProposal, Outcome, StorageId};
 
 /// A member's id in the Raft group. A founder's id is its rank among the sorted names of the
-/// initial `--peers`, from 1. A member that was added later has [`id_of_disk`].
+/// initial `--peers`, from 1. A member that was added later has [`id_of_storage`].
 pub(crate) type RaftId = u64;
 
 /// Ids from this value up are derived from storage ids.
@@ -15,7 +15,7 @@ const DISK_IDS_FROM: RaftId = 1 << 63;
 
 /// Returns the Raft id of a member that joins a running group. Storage ids are random, so a Raft id
 /// is never reused, and the membership itself identifies the disk.
-pub(crate) fn id_of_disk(storage: StorageId) -> RaftId {
+pub(crate) fn id_of_storage(storage: StorageId) -> RaftId {
     let (high, low) = storage.0.as_u64_pair();
     (high ^ low) | DISK_IDS_FROM
 }

@@ -26,7 +26,7 @@ use super::membership::roster::Roster;
 use super::proposal_queue::ProposalQueue;
 use super::raft_node::RaftNode;
 use super::session_queue::SessionQueue;
-use crate::raft::{HelloRefusal, Member, PeerReport, Peers, VoterFacts};
+use crate::raft::{HelloRefusal, HostInfo, Member, PeerReport, Peers};
 use crate::state::{NodeId, Refusal};
 use crate::status::{Answer, VoterHint};
 
@@ -273,8 +273,8 @@ impl VoterContext {
     }
 
     /// Describes this voter's process and machine.
-    pub(crate) fn host_info(&self) -> VoterFacts {
-        VoterFacts {
+    pub(crate) fn host_info(&self) -> HostInfo {
+        HostInfo {
             version: concat!(env!("CARGO_PKG_VERSION"), "+", env!("PALISADE_BUILD")).to_owned(),
             failure_domain: self.config.failure_domain.clone(),
             clock_ms: host_info::wall_clock_ms(),

@@ -18,11 +18,11 @@ use super::session_queue::{SESSION_MAGIC, SessionConnection};
 use crate::descriptors::Descriptors;
 use crate::net::handshakes::{PendingHandshake, PendingHandshakes};
 use crate::raft::{
-    Account, FRAME_BYTES_MAX, FrameError, HelloAnswer, Request, Response, VOTER_MAGIC, read_frame,
-    read_hello, write_answer, write_frame,
+    FRAME_BYTES_MAX, FrameError, HelloAnswer, PingDetails, Request, Response, VOTER_MAGIC,
+    read_frame, read_hello, write_answer, write_frame,
 };
 use crate::rare_warning::RareWarning;
-use crate::wire::port::{Port, http_refusal, say_goodbye};
+use crate::wire::port::{Port, http_refusal, send_and_drain};
 use crate::wire::{WIRE_VERSION, data, frame, hello};
 
 /// The number of connections from voters that are served at once.
@@ -39,8 +39,8 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Accepts connections until the task is aborted.
 pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let mut strangers =
-        PendingHandshakes::new(Descriptors::of_process().for_strangers(PENDING_HANDSHAKES_MAX));
+    let mut handshakes =
+        PendingHandshakes::new(Descriptors::of_process().for_handshakes(PENDING_HANDSHAKES_MAX));
     let (mut connections, not_accepted) = (JoinSet::new(), RareWarning::default());
     loop {
         while connections.try_join_next().is_some() {}
@@ -55,8 +55,8 @@ pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener
             }
         };
         let (voter, slots) = (Arc::clone(&voter), Arc::clone(&slots));
-        strangers.serve(&mut connections, |unknown| async move {
-            if let Err(error) = serve(&voter, stream, from, unknown, &slots).await {
+        handshakes.serve(&mut connections, |handshake| async move {
+            if let Err(error) = serve(&voter, stream, from, handshake, &slots).await {
                 tracing::debug!(%from, %error, "a connection ended");
             }
         });
@@ -70,7 +70,7 @@ async fn serve(
     voter: &Arc<VoterContext>,
     mut stream: TcpStream,
     from: SocketAddr,
-    unknown: PendingHandshake,
+    handshake: PendingHandshake,
     slots: &Semaphore,
 ) -> Result<(), FrameError> {
     stream.set_nodelay(true)?;
@@ -86,7 +86,7 @@ async fn serve(
             voter.sessions.push(SessionConnection { stream, from });
             Ok(())
         }
-        VOTER_MAGIC => serve_voter(voter, stream, unknown, slots).await,
+        VOTER_MAGIC => serve_voter(voter, stream, handshake, slots).await,
         _ => reject_wrong_port(voter, stream, magic).await,
     }
 }
@@ -101,7 +101,7 @@ async fn reject_wrong_port(
     let reached = Port::Voter;
     match Port::wanted_by([a, b, c, d]) {
         Some(Port::Admin) => {
-            say_goodbye(stream, http_refusal(reached, &voter.admin_address).as_bytes()).await?;
+            send_and_drain(stream, http_refusal(reached, &voter.admin_address).as_bytes()).await?;
         }
         // A frame length followed by the wire version identifies a data client.
         None if version == WIRE_VERSION && u32::from_le_bytes([a, b, c, d]) < HELLO_BYTES_MAX => {
@@ -110,7 +110,7 @@ async fn reject_wrong_port(
             let mut word = Vec::new();
             let written = frame::write_frame(&mut word, &[data::head(0, &answer)]).await;
             written.map_err(std::io::Error::other)?;
-            say_goodbye(stream, &word).await?;
+            send_and_drain(stream, &word).await?;
         }
         _ => {}
     }
@@ -120,7 +120,7 @@ async fn reject_wrong_port(
 async fn serve_voter(
     voter: &Arc<VoterContext>,
     mut stream: TcpStream,
-    unknown: PendingHandshake,
+    handshake: PendingHandshake,
     slots: &Semaphore,
 ) -> Result<(), FrameError> {
     let Ok(hello) = timeout(HELLO_TIMEOUT, read_hello(&mut stream)).await else { return Ok(()) };
@@ -136,7 +136,7 @@ async fn serve_voter(
     if matches!(answer, HelloAnswer::Refused(_)) {
         return Ok(());
     }
-    drop(unknown);
+    drop(handshake);
     let Ok(_slot) = slots.try_acquire() else { return Ok(()) };
     loop {
         let request = read_frame(&mut stream, FRAME_BYTES_MAX).await?;
@@ -182,7 +182,7 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
             // Record this with every ping, because a voter that is catching up discards the
             // introductions of members that it does not know yet.
             voter.peers.note_introduction(id, introduction);
-            let account = Account {
+            let account = PingDetails {
                 history: voter.history(),
                 lost_index: voter.node.lost_by(id, introduction.map(|it| it.run)),
                 reaches_you: voter.peers.reached(id),

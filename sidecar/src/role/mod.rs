@@ -28,7 +28,7 @@ pub use config::{StartError, Timings, VoterConfig, VoterOptions};
 pub use diagnostics::examine::DRILL_MAX;
 pub(crate) use health::ClusterHealth;
 pub use health::{ReplicaState, ReplicaStatus};
-pub(crate) use membership::safety::{Seat, Seats};
+pub(crate) use membership::safety::{VoterState, VoterStates};
 pub use metadata_role::MetadataRole;
 pub use session_queue::{SESSION_MAGIC, SessionConnection};
 

@@ -253,8 +253,10 @@ fn open(
         true => StartError::Damaged { path, what: source.to_string() },
         false => StartError::Store { path, source: Box::new(source) },
     })?;
-    directory.expect_whole(&log, &machine).map_err(|error| directory_error(error, name))?;
-    let log = log.purged_behind(&machine);
+    directory
+        .check_snapshot_covers_purge(&log, &machine)
+        .map_err(|error| directory_error(error, name))?;
+    let log = log.with_purge_limit(&machine);
     Ok((directory, log, machine))
 }
 

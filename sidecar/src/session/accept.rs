@@ -73,8 +73,8 @@ pub(super) async fn run(
     mut connections: mpsc::Receiver<SessionConnection>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let mut strangers =
-        PendingHandshakes::new(Descriptors::of_process().for_strangers(PENDING_HANDSHAKES_MAX));
+    let mut handshakes =
+        PendingHandshakes::new(Descriptors::of_process().for_handshakes(PENDING_HANDSHAKES_MAX));
     let mut lanes = JoinSet::new();
     loop {
         let connection = tokio::select! {
@@ -84,9 +84,9 @@ pub(super) async fn run(
         };
         let Some(connection) = connection else { break };
         let context = context.clone();
-        strangers.serve(&mut lanes, |unknown| async move {
+        handshakes.serve(&mut lanes, |handshake| async move {
             let from = connection.from;
-            if let Err(error) = serve(&context, connection.stream, unknown).await {
+            if let Err(error) = serve(&context, connection.stream, handshake).await {
                 tracing::debug!(%from, %error, "a session connection ended");
             }
         });
@@ -99,7 +99,7 @@ pub(super) async fn run(
 async fn serve(
     context: &Arc<SessionContext>,
     mut stream: TcpStream,
-    unknown: PendingHandshake,
+    handshake: PendingHandshake,
 ) -> Result<(), WireError> {
     stream.set_nodelay(true)?;
     let hello: Hello = match within(HELLO_TIMEOUT, receive(&mut stream, HELLO_BYTES_MAX)).await {
@@ -121,7 +121,7 @@ async fn serve(
     }
     // Any client may open a look-up connection and leave it idle, so it stays evictable unless it
     // belongs to a node.
-    let _unknown = (hello.lane == Lane::Lookup && hello.node.is_none()).then_some(unknown);
+    let _handshake = (hello.lane == Lane::Lookup && hello.node.is_none()).then_some(handshake);
     let Ok(_slot) = context.slots.of(hello.lane).try_acquire() else {
         if context.slots.full.is_due() {
             tracing::warn!(

@@ -132,7 +132,7 @@ pub(crate) fn partitions_of(partitions: u64, names: &[String], streams: u64) -> 
 
 /// One observer's view of the majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub(crate) struct MajorityView {
     pub(crate) held: bool,
     pub(crate) live: usize,
     pub(crate) needed: usize,
@@ -143,7 +143,10 @@ pub(crate) struct Seen {
 }
 
 /// Returns the `continues` and `stops` lists of the status, as text for operators.
-pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String>, Vec<String>) {
+pub(crate) fn describe_impact(
+    seen: &MajorityView,
+    policies: &[PolicyShape],
+) -> (Vec<String>, Vec<String>) {
     let (mut continues, mut stops) = (Vec::new(), Vec::new());
     if seen.held {
         continues.push("changes of streams, nodes, partitions and settings are admitted".into());
@@ -195,7 +198,12 @@ pub(crate) fn what_goes_on(seen: &Seen, policies: &[PolicyShape]) -> (Vec<String
 }
 
 /// Describes the partitions of one policy that have an owner.
-fn serving(seen: &Seen, shape: &PolicyShape, continues: &mut Vec<String>, stops: &mut Vec<String>) {
+fn serving(
+    seen: &MajorityView,
+    shape: &PolicyShape,
+    continues: &mut Vec<String>,
+    stops: &mut Vec<String>,
+) {
     let partitions = shape.named(shape.partitions);
     if seen.held {
         continues.push(format!("appends and reads: {partitions}"));
@@ -243,16 +251,16 @@ mod tests {
         }
     }
 
-    fn lost(age_ms: u64) -> Seen {
+    fn lost(age_ms: u64) -> MajorityView {
         let (age, lease) = (Duration::from_millis(age_ms), Duration::from_secs(4));
-        Seen { held: false, live: 1, needed: 2, age, lease }
+        MajorityView { held: false, live: 1, needed: 2, age, lease }
     }
 
     #[test]
     fn nothing_stops_with_a_majority_and_an_owner_for_every_partition() {
-        let held = Seen { held: true, live: 3, ..lost(0) };
+        let held = MajorityView { held: true, live: 3, ..lost(0) };
 
-        let (continues, stops) = what_goes_on(&held, &[shape(Policy::ServeSettled, 6, 0)]);
+        let (continues, stops) = describe_impact(&held, &[shape(Policy::ServeSettled, 6, 0)]);
 
         assert!(continues.iter().any(|line| line.contains("6 partitions of a, b, c and 2 more")));
         assert_eq!(stops, Vec::<String>::new());
@@ -260,10 +268,10 @@ mod tests {
 
     #[test]
     fn failover_is_claimed_only_for_replaceable_owners() {
-        let held = Seen { held: true, live: 3, ..lost(0) };
+        let held = MajorityView { held: true, live: 3, ..lost(0) };
         let told = |replaceable| {
             let shape = PolicyShape { replaceable, ..shape(Policy::ServeSettled, 6, 0) };
-            what_goes_on(&held, &[shape]).0.join("\n")
+            describe_impact(&held, &[shape]).0.join("\n")
         };
 
         assert!(told(6).contains("owners that fail are replaced\n"), "{}", told(6));
@@ -273,9 +281,9 @@ mod tests {
 
     #[test]
     fn partitions_without_an_owner_are_stopped_even_while_the_majority_is_held() {
-        let held = Seen { held: true, live: 3, ..lost(0) };
+        let held = MajorityView { held: true, live: 3, ..lost(0) };
 
-        let (_, stops) = what_goes_on(&held, &[shape(Policy::ServeSettled, 0, 1)]);
+        let (_, stops) = describe_impact(&held, &[shape(Policy::ServeSettled, 0, 1)]);
 
         assert_eq!(stops.len(), 1);
         assert!(stops[0].contains("1 partition of"), "{stops:?}");
@@ -286,18 +294,18 @@ mod tests {
         let shapes = [shape(Policy::FailClosed, 2, 0)];
         let is_fail_closed = |line: &String| line.contains("fail-closed");
 
-        let (continues, stops) = what_goes_on(&lost(1500), &shapes);
+        let (continues, stops) = describe_impact(&lost(1500), &shapes);
         assert!(continues.iter().any(|line| is_fail_closed(line) && line.contains("2.5 s")));
         assert!(!stops.iter().any(is_fail_closed));
 
-        let (continues, stops) = what_goes_on(&lost(4000), &shapes);
+        let (continues, stops) = describe_impact(&lost(4000), &shapes);
         assert!(!continues.iter().any(is_fail_closed));
         assert!(stops.iter().any(is_fail_closed));
     }
 
     #[test]
     fn a_lost_majority_names_policies_that_are_in_use_only() {
-        let (continues, stops) = what_goes_on(&lost(0), &[shape(Policy::SelfElect, 2, 0)]);
+        let (continues, stops) = describe_impact(&lost(0), &[shape(Policy::SelfElect, 2, 0)]);
 
         let all = [continues, stops].concat().join("\n");
         assert!(all.contains("successor") && all.contains("1 of 2 voters needed"), "{all}");

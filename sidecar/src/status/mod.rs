@@ -15,7 +15,7 @@ mod voter_change;
 pub use answer::{Answer, Confirmed, NotLeading, VoterHint};
 pub use finding::Finding;
 pub use impact::PolicyShape;
-pub(crate) use impact::{Seen, partitions_of, what_goes_on};
+pub(crate) use impact::{MajorityView, describe_impact, partitions_of};
 pub use load::{DataLoad, Job, Load, MetadataLoad, NodeLoad, STRAIN_PERCENT};
 pub(crate) use load::{LeaderLoad, percent};
 pub use quorum::{Majority, Membership, QuorumStatus, VoterStatus};

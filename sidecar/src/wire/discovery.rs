@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of addresses in one message. A client needs only one that works.
-pub(crate) const TOLD_NODES_MAX: usize = 32;
+pub(crate) const ADVERTISED_NODES_MAX: usize = 32;
 
 /// A discovery message from a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -71,7 +71,7 @@ pub(crate) fn http_refusal(reached: Port, admin: &str) -> String {
 
 /// Sends a final message and drains the connection. Closing a socket with unread input resets it,
 /// and the peer could lose the message.
-pub(crate) async fn say_goodbye(mut stream: TcpStream, message: &[u8]) -> std::io::Result<()> {
+pub(crate) async fn send_and_drain(mut stream: TcpStream, message: &[u8]) -> std::io::Result<()> {
     stream.write_all(message).await?;
     stream.shutdown().await?;
     let mut rest = stream.take(DRAIN_BYTES_MAX);

@@ -53,7 +53,7 @@ pub(crate) struct Admitted {
 impl DataConnections {
     pub(crate) fn new(descriptors: Descriptors) -> DataConnections {
         let connections = DataConnections {
-            handshakes: ConnectionLimit::new(descriptors.for_strangers(HANDSHAKES_MAX)),
+            handshakes: ConnectionLimit::new(descriptors.for_handshakes(HANDSHAKES_MAX)),
             clients: ConnectionLimit::new(CONNECTIONS_MAX),
             activity: AtomicU64::new(0),
             evicted: AtomicU64::new(0),

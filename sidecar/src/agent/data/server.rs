@@ -33,7 +33,7 @@ use crate::agent::session::state::SessionState;
 use crate::rare_warning::RareWarning;
 use crate::stop_flag::raised;
 use crate::wire::data::{AppendRequest, DataError, ReadRequest, Request, Response, head, split};
-use crate::wire::discovery::{FromClient, TOLD_NODES_MAX, ToClient};
+use crate::wire::discovery::{ADVERTISED_NODES_MAX, FromClient, ToClient};
 use crate::wire::frame::HELLO_BYTES_MAX;
 use crate::wire::hello::{HelloAnswer, HelloRefusal, Lane, Welcome};
 use crate::wire::port::Port;
@@ -293,7 +293,12 @@ async fn send_node_lists<C: Connection>(
         let addresses: Vec<String> = {
             let peers = peers.borrow_and_update();
             // The newest nodes are the least likely to have been retired.
-            peers.values().rev().take(TOLD_NODES_MAX).map(|peer| peer.address.clone()).collect()
+            peers
+                .values()
+                .rev()
+                .take(ADVERTISED_NODES_MAX)
+                .map(|peer| peer.address.clone())
+                .collect()
         };
         if addresses != sent {
             sent.clone_from(&addresses);

@@ -7,7 +7,7 @@ use palisade_engine::io::clock::ClockReading;
 
 use crate::agent::sync::lock;
 use crate::state::FailedCopies;
-use crate::status::{Load, Majority, Membership, QuorumStatus, Seen, what_goes_on};
+use crate::status::{Load, Majority, MajorityView, Membership, QuorumStatus, describe_impact};
 
 /// The last known state of the majority. While no voter answers, the majority counts as lost.
 #[derive(Debug, Default)]
@@ -113,8 +113,8 @@ fn mark_majority_lost(status: &mut QuorumStatus, leader_since_ms: u64, lease: Du
         voter.leads = false;
     }
     let age = Duration::from_millis(status.age_ms);
-    let seen = Seen { held: false, live: 0, needed, age, lease };
-    (status.continues, status.stops) = what_goes_on(&seen, &status.policies);
+    let seen = MajorityView { held: false, live: 0, needed, age, lease };
+    (status.continues, status.stops) = describe_impact(&seen, &status.policies);
 }
 
 /// Returns the status before any voter has answered. The configured addresses serve as names.

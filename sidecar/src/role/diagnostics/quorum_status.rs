@@ -6,8 +6,8 @@ use crate::raft::Member;
 use crate::role::context::{VoterContext, millis};
 use crate::role::membership::members::Quorum;
 use crate::status::{
-    Load, Majority, Membership, MetadataLoad, PolicyShape, QuorumStatus, Seen, VoterStatus,
-    what_goes_on,
+    Load, Majority, MajorityView, Membership, MetadataLoad, PolicyShape, QuorumStatus, VoterStatus,
+    describe_impact,
 };
 
 impl VoterContext {
@@ -24,8 +24,8 @@ impl VoterContext {
         let admitted = self.leadership.last_admitted();
         let age = now.saturating_duration_since(self.leadership.last_led());
         let (policies, counted) = self.counts_by_policy();
-        let seen = Seen { held, live, needed, age, lease: self.config.timings.lease };
-        let (continues, mut stops) = what_goes_on(&seen, &policies);
+        let seen = MajorityView { held, live, needed, age, lease: self.config.timings.lease };
+        let (continues, mut stops) = describe_impact(&seen, &policies);
         stops.extend(self.peer_findings().into_iter().map(|finding| finding.what));
         QuorumStatus {
             majority: Majority {

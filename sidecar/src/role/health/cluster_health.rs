@@ -155,7 +155,7 @@ impl ClusterHealth {
     }
 
     /// Returns whether a node is gone although the cluster still depends on it.
-    pub(crate) fn is_missed(&self, node: &Node) -> bool {
+    pub(crate) fn is_missing(&self, node: &Node) -> bool {
         node.gone && (node.duty == Duty::Serving || self.view.replica_count(node.id) > 0)
     }
 

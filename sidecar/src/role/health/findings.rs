@@ -36,7 +36,7 @@ pub(super) fn check_voter_clock(name: &str, ahead_ms: Option<i64>) -> Option<Fin
 
 fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
     let name = &node.name;
-    if health.is_missed(node) {
+    if health.is_missing(node) {
         let replicas = health.view().replica_count(node.id);
         let what = format!("node {name} is gone; replicas on it: {replicas}");
         let advice = format!(

@@ -12,7 +12,7 @@ use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::members::Members;
-use super::safety::{Seat, Seats};
+use super::safety::{VoterState, VoterStates};
 use crate::raft::{
     Connection, Member, ProposeAnswer, RaftId, VoterNode, check_identity, is_founder,
 };
@@ -167,7 +167,7 @@ impl VoterContext {
                     return Ok(Step::RemoveLearner(member.id));
                 }
                 expect_settled(&members)?;
-                self.seats().may_remove(name, *force)?;
+                self.voter_states().may_remove(name, *force)?;
                 if member.id != self.node.id() {
                     return Ok(Step::RemoveVoter(member.id));
                 }
@@ -189,7 +189,7 @@ impl VoterContext {
             }
             VoterChange::Maintain { name, on } => {
                 if *on {
-                    self.seats().may_stop(name)?;
+                    self.voter_states().may_stop(name)?;
                 }
                 let (mut names, version) = self.maintenance();
                 let is_changed = if *on { names.insert(name.clone()) } else { names.remove(name) };
@@ -256,7 +256,7 @@ impl VoterContext {
     /// Returns the updated membership entry of a member that advertises a new address and has been
     /// reached there.
     fn new_address_of(&self, member: &Member) -> Option<(RaftId, VoterNode)> {
-        let address = self.peers.told_address(member.id)?.address;
+        let address = self.peers.introduced_address(member.id)?.address;
         (address != member.address && self.is_reached_at(member, &address))
             .then(|| (member.id, VoterNode { name: member.name.clone(), address }))
     }
@@ -327,8 +327,8 @@ impl VoterContext {
 
     /// Picks the voter that should lead in place of this one.
     pub(crate) fn successor(&self) -> Result<String, Refusal> {
-        let seats = self.seats();
-        let successor = seats.successor_of(self.name()).map(str::to_owned);
+        let voter_states = self.voter_states();
+        let successor = voter_states.successor_of(self.name()).map(str::to_owned);
         successor.ok_or(Refusal::CannotKnow { what: "which voter could lead instead".into() })
     }
 
@@ -343,22 +343,24 @@ impl VoterContext {
     }
 
     /// Returns the state of each voter as input for the safety checks.
-    pub(crate) fn seats(&self) -> Seats {
+    pub(crate) fn voter_states(&self) -> VoterStates {
         let silent = self.config.timings.voter_silent;
         let (maintenance, _) = self.maintenance();
-        let seat = |name: &str| {
+        let state_of = |name: &str| {
             let in_maintenance = maintenance.contains(name);
             let name = name.to_owned();
             if name == self.name() {
                 let applied_index = self.node.view().index;
-                return Seat { name, live: Some(true), applied_index, in_maintenance };
+                return VoterState { name, live: Some(true), applied_index, in_maintenance };
             }
             let contact = self.contacts.get(&name).unwrap_or_default();
             let live = contact.is_tried().then(|| contact.is_live(silent));
             let applied_index = contact.report.applied_index;
-            Seat { name, live, applied_index, in_maintenance }
+            VoterState { name, live, applied_index, in_maintenance }
         };
-        Seats(self.members().voters().into_iter().map(|member| seat(&member.name)).collect())
+        VoterStates(
+            self.members().voters().into_iter().map(|member| state_of(&member.name)).collect(),
+        )
     }
 }
 

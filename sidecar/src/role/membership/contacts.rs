@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::raft::{Account, Greeting, HelloRefusal, PeerReport};
+use crate::raft::{Greeting, HelloRefusal, PeerReport, PingDetails};
 
 /// The round-trip time is the minimum over this many pings, because the slower ones may have waited
 /// for a busy machine.
@@ -33,7 +33,7 @@ pub(crate) struct Contact {
     pub(crate) run: Option<Uuid>,
     /// The part of its latest answer that concerns this voter. It is empty from a voter of protocol
     /// version 6.
-    pub(crate) account: Account,
+    pub(crate) account: PingDetails,
     /// An index at which its metadata differs from this voter's.
     pub(crate) differs_at: Option<u64>,
     /// An index that it acknowledged to this voter as the leader, and no longer has.
@@ -95,7 +95,7 @@ impl Contact {
 #[derive(Debug)]
 pub(crate) struct Pong {
     pub(crate) report: PeerReport,
-    pub(crate) account: Account,
+    pub(crate) account: PingDetails,
     pub(crate) greeting: Greeting,
     pub(crate) run: Option<Uuid>,
     pub(crate) round_trip: Duration,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::raft::{
-    Greeting, Hello, HelloAnswer, HelloRefusal, Introduction, check_identity, id_of_disk,
+    Greeting, Hello, HelloAnswer, HelloRefusal, Introduction, check_identity, id_of_storage,
 };
 use crate::role::context::VoterContext;
 
@@ -82,7 +82,7 @@ fn may_be_new_member(voter: &VoterContext, theirs: &Greeting, refusal: &HelloRef
         && ours.cluster.is_some()
         && (ours.cluster, ours.lineage) == (theirs.cluster, theirs.lineage)
         && theirs.membership > ours.membership
-        && theirs.id == id_of_disk(theirs.storage)
+        && theirs.id == id_of_storage(theirs.storage)
 }
 
 /// Returns the lineage of a caller from the same cluster if it is newer than this voter's. That

@@ -53,7 +53,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::raft::{Account, Greeting, PeerReport};
+    use crate::raft::{Greeting, PeerReport, PingDetails};
     use crate::role::membership::contacts::{Contacts, Pong};
     use crate::state::StorageId;
 
@@ -68,7 +68,7 @@ mod tests {
         let storage = StorageId(Uuid::nil());
         Pong {
             report: PeerReport::default(),
-            account: Account::default(),
+            account: PingDetails::default(),
             greeting: Greeting {
                 id: 2,
                 storage,
