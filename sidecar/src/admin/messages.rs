@@ -68,6 +68,7 @@ impl AdminAnswer {
 
     /// Builds a refusal with the voter counts of `majority`.
     #[must_use]
+    #[doc(hidden)]
     pub fn refused(reason: &Refusal, majority: &Majority, retry_after_ms: u64) -> AdminAnswer {
         AdminAnswer::Refused {
             reason: reason.code().to_owned(),
@@ -164,6 +165,7 @@ impl Default for CreateStreamRequest {
 impl CreateStreamRequest {
     /// Returns the metadata command for this request.
     #[must_use]
+    #[doc(hidden)]
     pub fn command(&self) -> Command {
         Command::CreateStream(CreateStream {
             name: self.name.clone(),
@@ -218,6 +220,7 @@ pub struct StatusReport {
 impl StatusReport {
     /// Combines a quorum status and a node list.
     #[must_use]
+    #[doc(hidden)]
     pub fn new(seen_by: &str, quorum: QuorumStatus, nodes: Vec<NodeEntry>) -> StatusReport {
         StatusReport {
             majority: quorum.majority,
@@ -276,6 +279,7 @@ pub struct NodeEntry {
 impl NodeEntry {
     /// All nodes of a view.
     #[must_use]
+    #[doc(hidden)]
     pub fn all(view: &View) -> Vec<NodeEntry> {
         view.nodes().map(|node| NodeEntry::of(view, node)).collect()
     }
@@ -467,6 +471,7 @@ pub struct ConfigEntry {
 impl ConfigEntry {
     /// Lists all settings with their values in `view`. `canary` is the default canary interval.
     #[must_use]
+    #[doc(hidden)]
     pub fn all(view: &View, canary: Duration) -> Vec<ConfigEntry> {
         let set: std::collections::BTreeMap<_, _> = view.config().collect();
         let entry = |setting: &Setting| {

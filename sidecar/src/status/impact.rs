@@ -38,6 +38,7 @@ impl PolicyShape {
     /// Summarizes each policy in use, strictest first. When no leader has kept the metadata
     /// current, `heard` gives the live nodes and their incarnations.
     #[must_use]
+    #[doc(hidden)]
     pub fn all(view: &View, heard: Option<&BTreeMap<NodeId, u64>>) -> Vec<PolicyShape> {
         PolicyShape::count(view, heard, |id, _, node| view.serves(node, id), |_| false)
     }

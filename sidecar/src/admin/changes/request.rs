@@ -140,6 +140,7 @@ impl AdminChange {
     ///
     /// [`Refusal`]: a value is invalid, or a name does not exist in `view`. A newer view may have
     /// it.
+    #[doc(hidden)]
     pub fn command(&self, view: &View) -> Result<Command, Refusal> {
         Ok(match self {
             AdminChange::Voters(_) => {
