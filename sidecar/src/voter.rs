@@ -151,7 +151,7 @@ fn raise_open_files() {
     if limit.current != limit.maximum
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
-        tracing::warn!(%error, ?limit.current, "could not raise the limit on open files");
+        tracing::warn!(%error, ?limit.current, "cannot raise the limit on open files");
     }
 }
 

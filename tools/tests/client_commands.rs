@@ -194,7 +194,7 @@ fn resend_and_reuse_a_producer_id(cluster: &Cluster) {
     let mistaken = cluster.run(&["produce", "named", "--producer", "8"], &lines(6));
     assert_ne!(mistaken.status.code(), Some(0));
     let printed = String::from_utf8_lossy(&mistaken.stderr).into_owned();
-    assert!(printed.contains("run 0 of this producer"), "{printed}");
+    assert!(printed.contains("epoch 0 of this producer"), "{printed}");
 }
 
 /// A record that does not fit the current batch goes into a batch of its own. A record that fits no

@@ -159,8 +159,8 @@ fn describe_effects(
     }
 }
 
-/// Returns the effect on one partition (`docs/FENCING.md`). `serves` says whether a node's replica
-/// is available.
+/// Returns the effect on one partition (`docs/OPERATIONS.md`, "When the majority is lost").
+/// `serves` says whether a node's replica is available.
 fn fate(
     partition: &Partition,
     policy: Policy,

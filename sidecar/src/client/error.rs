@@ -69,8 +69,8 @@ pub enum ClientError {
     /// the log has different batches from it. Check the log, then continue with a later producer
     /// epoch.
     #[error(
-        "run {run} of this producer cannot continue: the log has different batches from it, or an \
-         earlier append has an unknown outcome; use another producer id or a later run"
+        "epoch {run} of this producer cannot continue: the log has different batches from it, or \
+         an earlier append has an unknown outcome; use another producer id or a later epoch"
     )]
     RunOver {
         /// The producer epoch.

@@ -92,7 +92,7 @@ impl fmt::Display for LogPoint {
     }
 }
 
-/// The configuration that is fixed when a term is committed (`PROTOCOL.md` 1.2).
+/// The configuration that is fixed when a term is committed (`PROTOCOL.md` 2).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Descriptor {
     /// The term.

@@ -1,5 +1,5 @@
 //! Describes which operations continue and which are stopped right now. This applies the table in
-//! `docs/FENCING.md` to one cluster, and does no I/O.
+//! `docs/OPERATIONS.md` ("When the majority is lost") to one cluster, and does no I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -307,7 +307,7 @@ pub enum DataError {
     Stopping,
     /// Earlier batches of the producer are missing. If `got` is below `expected`, the log instead
     /// has a different batch with that sequence number, and `expected` is only a lower bound.
-    #[error("expected the producer's sequence {expected}, not {got}")]
+    #[error("expected producer sequence {expected}, but got {got}")]
     OutOfOrder {
         /// The expected sequence number, or 0 if the log has no state for the producer.
         expected: u64,
@@ -315,13 +315,13 @@ pub enum DataError {
         got: u64,
     },
     /// A later epoch of the producer has appended.
-    #[error("the producer is fenced by its later epoch {epoch}")]
+    #[error("the producer is fenced: producer epoch {epoch} has started")]
     ProducerFenced {
         /// The later producer epoch.
         epoch: u32,
     },
     /// The batch is in the log, but was appended too long ago for its offset to be known.
-    #[error("sequence {got} was appended before; the oldest one remembered is {oldest}")]
+    #[error("sequence {got} was already appended; the oldest one remembered is {oldest}")]
     AlreadyAppended {
         /// The oldest sequence number whose offset is known.
         oldest: u64,
@@ -331,8 +331,8 @@ pub enum DataError {
     /// The log has evicted the state of some producers, possibly this one. This attempt was not
     /// appended, but an earlier attempt may have been.
     #[error(
-        "the log has forgotten producers that appended below {below}; this batch may already be \
-         in the log"
+        "the log has evicted producers that appended below offset {below}, so this batch may be a \
+         duplicate"
     )]
     ProducerForgotten {
         /// The evicted producers last appended below this offset.

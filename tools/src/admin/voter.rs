@@ -76,7 +76,7 @@ fn state_of(voter: &VoterStatus) -> String {
         state += ", in maintenance";
     }
     if let Some(why) = &voter.refused {
-        state += &format!(", kept out: {why}");
+        state += &format!(", rejected: {why}");
     }
     state
 }
