@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use palisade_engine::engine::{CloseReport, Engine, EngineMetrics};
-
 use tokio::sync::{mpsc, oneshot};
 
 use super::addresses::Addresses;
@@ -111,6 +111,22 @@ impl NodeAgent {
     ///
     /// As [`start`](Self::start). [`NodeError::Config`]: an advertised address is not `host:port`.
     pub async fn start_with(
+        config: NodeConfig,
+        options: NodeOptions,
+    ) -> Result<NodeAgent, NodeError> {
+        NodeAgent::start_boxed(config, options).await
+    }
+
+    /// Boxes the future, so that it is compiled here and not in every crate that polls it.
+    #[inline(never)]
+    fn start_boxed(
+        config: NodeConfig,
+        options: NodeOptions,
+    ) -> BoxFuture<'static, Result<NodeAgent, NodeError>> {
+        Box::pin(NodeAgent::start_threads(config, options))
+    }
+
+    async fn start_threads(
         config: NodeConfig,
         options: NodeOptions,
     ) -> Result<NodeAgent, NodeError> {

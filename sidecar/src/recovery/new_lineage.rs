@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::liveness::check_no_majority;
@@ -160,7 +161,13 @@ impl Plan {
 ///
 /// As for [`probe`](super::probe), or [`RecoveryError::Superseded`].
 pub async fn plan(data_dir: &Path) -> Result<Plan, RecoveryError> {
-    Ok(open(data_dir).await?.1)
+    plan_boxed(data_dir).await
+}
+
+/// Boxes the future, so that it is compiled here and not in every crate that polls it.
+#[inline(never)]
+fn plan_boxed(data_dir: &Path) -> BoxFuture<'_, Result<Plan, RecoveryError>> {
+    Box::pin(async move { Ok(open(data_dir).await?.1) })
 }
 
 async fn open(data_dir: &Path) -> Result<(StoppedVoter, Plan), RecoveryError> {
@@ -184,6 +191,16 @@ async fn open(data_dir: &Path) -> Result<(StoppedVoter, Plan), RecoveryError> {
 ///
 /// [`RecoveryError`]. Nothing was changed.
 pub async fn apply(data_dir: &Path, id: &str) -> Result<Plan, RecoveryError> {
+    apply_boxed(data_dir, id).await
+}
+
+/// Boxes the future, so that it is compiled here and not in every crate that polls it.
+#[inline(never)]
+fn apply_boxed<'a>(data_dir: &'a Path, id: &'a str) -> BoxFuture<'a, Result<Plan, RecoveryError>> {
+    Box::pin(apply_plan(data_dir, id))
+}
+
+async fn apply_plan(data_dir: &Path, id: &str) -> Result<Plan, RecoveryError> {
     let (stopped, plan) = open(data_dir).await?;
     if plan.id != id {
         return Err(RecoveryError::OtherPlan { given: id.to_owned(), found: plan.id });

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -83,6 +84,19 @@ pub struct RestoreTarget {
 /// [`RecoveryError`] if the file or the directory is unusable, or the cluster is running. Nothing
 /// was changed.
 pub async fn restore(file: &Path, target: &RestoreTarget) -> Result<u64, RecoveryError> {
+    restore_boxed(file, target).await
+}
+
+/// Boxes the future, so that it is compiled here and not in every crate that polls it.
+#[inline(never)]
+fn restore_boxed<'a>(
+    file: &'a Path,
+    target: &'a RestoreTarget,
+) -> BoxFuture<'a, Result<u64, RecoveryError>> {
+    Box::pin(restore_directory(file, target))
+}
+
+async fn restore_directory(file: &Path, target: &RestoreTarget) -> Result<u64, RecoveryError> {
     let (summary, view, meta) = read(file)?;
     let path = &target.data_dir;
     if summary.cluster.is_none() {

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -70,6 +71,16 @@ impl Survivor {
 ///
 /// [`RecoveryError`] if the voter is running, its files are damaged, or it holds no metadata.
 pub async fn probe(data_dir: &Path) -> Result<Survivor, RecoveryError> {
+    probe_boxed(data_dir).await
+}
+
+/// Boxes the future, so that it is compiled here and not in every crate that polls it.
+#[inline(never)]
+fn probe_boxed(data_dir: &Path) -> BoxFuture<'_, Result<Survivor, RecoveryError>> {
+    Box::pin(read_survivor(data_dir))
+}
+
+async fn read_survivor(data_dir: &Path) -> Result<Survivor, RecoveryError> {
     let stopped = StoppedVoter::open(data_dir).await;
     let stopped = stopped.map_err(|source| RecoveryError::unreadable(data_dir, source))?;
     Survivor::of(data_dir, &stopped)
