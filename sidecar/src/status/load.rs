@@ -70,6 +70,7 @@ pub struct DataLoad {
 
 impl DataLoad {
     /// Sums the reports of the nodes. Returns `None` if there are none.
+    #[doc(hidden)]
     pub fn of<'a>(nodes: impl Iterator<Item = (String, &'a NodeLoad)>) -> Option<DataLoad> {
         let mut sum = DataLoad::default();
         for (name, node) in nodes {
