@@ -28,7 +28,10 @@ pub(super) struct Lock {
 /// Closing the file is not enough: a child process holds a duplicate of the descriptor between
 /// `fork` and `exec`, which would keep the lock.
 #[derive(Debug)]
-pub(crate) struct LockedFile(pub(crate) File);
+pub struct LockedFile(
+    /// The file that holds the lock.
+    pub File,
+);
 
 impl Drop for LockedFile {
     fn drop(&mut self) {

@@ -36,7 +36,9 @@ pub use crate::shard::{CloseError, CreateError, PartitionOpened};
 pub use append_future::Append;
 pub use builder::EngineBuilder;
 pub use config::{ARENA_BYTES_MIN, Coordinator, EngineConfig, IoChoice, SHARDS_MAX};
-pub(crate) use directory::{IDENTITY, LockedFile};
+pub(crate) use directory::IDENTITY;
+#[doc(hidden)]
+pub use directory::LockedFile;
 pub use gate::{Gate, GateEvents, GateStatus, Lease};
 pub use mapped::MappedSegment;
 pub use metrics::{EngineMetrics, PartitionStatus, ShardMetrics};
