@@ -148,7 +148,8 @@ pub(crate) async fn maintain_connection<T: Transport>(
                     let ended =
                         serve(&connection, runtime.as_ref(), &remote, storage, &owner).await;
                     connection.close();
-                    tracing::debug!(node = %remote.node, ?ended, "the connection to a replica ended");
+                    tracing::debug!(node = %remote.node, ?ended,
+                        "the connection to a replica ended");
                 }
                 Err(error) => {
                     tracing::debug!(node = %remote.node, %error, "a replica cannot be reached");

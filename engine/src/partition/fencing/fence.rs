@@ -170,9 +170,8 @@ mod tests {
     fn only_messages_of_the_promised_epoch_pass() {
         let fence = promised(2);
 
-        assert!(
-            matches!(fence.check_message(epoch(1)), Err(Body::Refused { promised, .. }) if promised == epoch(2))
-        );
+        let stale = fence.check_message(epoch(1));
+        assert!(matches!(stale, Err(Body::Refused { promised, .. }) if promised == epoch(2)));
         assert!(fence.check_message(epoch(2)).is_ok());
         assert!(matches!(fence.check_message(epoch(3)), Err(Body::Unable(Unable::NotBegun))));
     }

@@ -225,7 +225,8 @@ impl<D: Disk> PartitionLog<D> {
             let _changing = log.changing.lock().await;
             let is_open = log.state.borrow().lifecycle.check_open().is_ok();
             if is_open && let Err(error) = log.persist_state().await {
-                tracing::warn!(partition = %log.id, %error, "the state after a revocation was not saved");
+                tracing::warn!(partition = %log.id, %error,
+                    "the state after a revocation was not saved");
             }
             // The caller may have timed out.
             let _ = written.send(());

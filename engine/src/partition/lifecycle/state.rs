@@ -251,9 +251,8 @@ mod tests {
         assert!(!lifecycle.stop(&disk_error()));
         lifecycle.close();
 
-        assert!(
-            matches!(lifecycle.check_open(), Err(Ended::Stopped(error)) if Arc::ptr_eq(&error, &first))
-        );
+        let ended = lifecycle.check_open();
+        assert!(matches!(ended, Err(Ended::Stopped(error)) if Arc::ptr_eq(&error, &first)));
     }
 
     #[test]

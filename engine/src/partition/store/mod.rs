@@ -9,7 +9,7 @@
 //! | buffer an entry | `LogStore::{open_buffer, push, push_entry, push_marker}` |
 //! | write what is buffered | `submit` |
 //! | read | `LogStore::cache`, `read_from_disk`, `read_for_replica`, `offset_at`, `map_source` |
-//! | make its state durable | `persist_state`, `persist_promise`, `persist_start`, `persist_close` |
+//! | make its state durable | `persist_{state, promise, start, close}` |
 //! | drop records | `roll_locked`, `persist_{trim, truncation, reset}`, then `free` |
 //! | start and end | `create`, `open`, `open_store`, `stop_store`, `close_files`, `delete_files` |
 //!
