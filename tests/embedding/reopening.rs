@@ -111,7 +111,7 @@ fn stopped_partition_is_reopened_with_its_journal_only_records() {
     for seed in 0..24 {
         let _name = FailureContext::new(format!("seed {seed}"));
         let world = SimulatedWorld::new(seed);
-        let engine = world.open();
+        let engine = open_with_short_journal(&world);
         let mut served = Served::with_journal(&world, &engine);
         let kind = if seed & 4 == 0 { FaultKind::Io } else { FaultKind::CacheLost };
         served.fail(&world, if seed & 1 == 0 { "journal" } else { "segment" }, kind);
@@ -129,6 +129,35 @@ fn stopped_partition_is_reopened_with_its_journal_only_records() {
             0 => world.close(engine),
             _ => world.crash(Crash::Mixed),
         }
+        let engine = world.open();
+        let mut recoveries = engine.report().partitions.iter().flat_map(|it| &it.recovery);
+        assert!(recoveries.all(|it| it.lost.is_empty()), "{:?}", engine.report());
+        served.open(&world, &engine);
+        served.check(&world);
+    }
+}
+
+/// A failed flush may drop the unsynced writes of every file, and their own fsync then succeeds.
+/// Fails each fsync in turn while four partitions replay the journal, preallocate and roll.
+#[test]
+fn failed_fsync_of_one_partition_loses_nothing_that_another_is_writing() {
+    for spared in 0..60 {
+        let _name = FailureContext::new(format!("{spared} fsyncs succeed"));
+        let world = SimulatedWorld::new(spared);
+        let engine = open_with_short_journal(&world);
+        let mut served = Served::with_journal(&world, &engine);
+        served.fail(&world, "journal", FaultKind::Io);
+        world.storage().inject(Fault::new(DiskOperation::Sync, FaultKind::CacheLost).after(spared));
+
+        let ids = served.partitions.iter().map(Partition::id);
+        let reopened = world.run(join_all(ids.map(|id| engine.reopen_partition(id))));
+        if reopened.iter().all(Result::is_ok) {
+            served.open(&world, &engine);
+            (0..4).take_while(|_| served.append(&world, 40_000)).for_each(drop);
+        }
+        world.storage().clear_faults();
+        world.crash(Crash::Mixed);
+
         let engine = world.open();
         let mut recoveries = engine.report().partitions.iter().flat_map(|it| &it.recovery);
         assert!(recoveries.all(|it| it.lost.is_empty()), "{:?}", engine.report());

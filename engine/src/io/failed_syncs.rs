@@ -3,10 +3,14 @@
 //! A sync flushes the device's write cache for all files. If the flush fails, any unsynced write
 //! may be lost, and the next sync of any file finds nothing to do and succeeds.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use super::disk::{DiskError, DiskOperation, WriteMode};
+
+/// How often data is written before the failed syncs of other files count as its own failure.
+const ATTEMPTS_MAX: usize = 3;
 
 /// The failed syncs of all threads that share this value through
 /// [`ThreadOptions`](super::ThreadOptions).
@@ -29,6 +33,37 @@ impl FailedSyncs {
     #[must_use]
     pub fn count(&self) -> u64 {
         self.count.load(Ordering::Acquire)
+    }
+
+    /// Runs `write_and_sync`, and repeats it if any sync failed in the meantime: that failure may have
+    /// dropped these writes, and their own sync then proves nothing.
+    pub(crate) async fn repeat_if_any_fails<T, E: From<DiskError>>(
+        &self,
+        path: &Path,
+        write_and_sync: impl AsyncFn() -> Result<T, E>,
+    ) -> Result<T, E> {
+        let mut attempts = 1;
+        loop {
+            let before = self.count();
+            let written = write_and_sync().await?;
+            match self.check_since(before, path) {
+                Ok(()) => return Ok(written),
+                Err(error) if attempts == ATTEMPTS_MAX => return Err(error.into()),
+                Err(_) => attempts += 1,
+            }
+        }
+    }
+
+    /// Fails if a sync has failed since [`count`](Self::count) returned `before`. Writers that cannot
+    /// repeat their writes to `path` call this after their sync.
+    pub(crate) fn check_since(&self, before: u64, path: &Path) -> Result<(), DiskError> {
+        if self.count() == before {
+            return Ok(());
+        }
+        let source = std::io::Error::other(
+            "the sync of another file failed and may have dropped these writes",
+        );
+        Err(DiskError::new(DiskOperation::Sync, path, None, source))
     }
 
     /// Records `error` if it comes from a sync, and returns it.
@@ -73,6 +108,27 @@ mod tests {
             failed.note_write(WriteMode::Durable, error);
         }
         failed.first().is_some()
+    }
+
+    #[test]
+    fn write_is_repeated_after_a_failed_sync_but_not_for_ever() {
+        let attempts_with = |failures: usize| {
+            let (failed, attempts) = (FailedSyncs::default(), std::cell::Cell::new(0));
+            let write = async || {
+                if attempts.replace(attempts.get() + 1) < failures {
+                    failed.note(DiskError::new(
+                        DiskOperation::Sync,
+                        "g".as_ref(),
+                        None,
+                        Errno::IO.into(),
+                    ));
+                }
+                Ok::<_, DiskError>(attempts.get())
+            };
+            futures_executor::block_on(failed.repeat_if_any_fails("f".as_ref(), write)).ok()
+        };
+
+        assert_eq!([0, 1, ATTEMPTS_MAX].map(attempts_with), [Some(1), Some(2), None]);
     }
 
     // A thin-provisioned device that is out of space fails write-backs with ENOSPC.

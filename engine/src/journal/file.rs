@@ -232,8 +232,7 @@ async fn fill<D: Disk>(
         }
     };
     header.write(block.as_mut_slice());
-    file.write(block.freeze(), Position::ZERO, WriteMode::Written).await?;
-    file.sync().await
+    file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await
 }
 
 #[cfg(test)]

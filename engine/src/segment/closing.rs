@@ -40,10 +40,14 @@ pub async fn write_footer<D: Disk>(
 ) -> Result<Position, CloseSegmentError> {
     let encoded = footer.encode();
     let bytes = encoded.len();
-    let mut extent = disk.arena().allocate(bytes).ok_or(CloseSegmentError::ArenaFull { bytes })?;
-    extent.as_mut_slice().copy_from_slice(&encoded);
-    file.write(extent.freeze(), footer.end_position, WriteMode::Written).await?;
-    sync(file).await?;
+    let write = async || {
+        let mut extent =
+            disk.arena().allocate(bytes).ok_or(CloseSegmentError::ArenaFull { bytes })?;
+        extent.as_mut_slice().copy_from_slice(&encoded);
+        file.write(extent.freeze(), footer.end_position, WriteMode::Written).await?;
+        Ok::<_, CloseSegmentError>(sync(file).await?)
+    };
+    disk.failed_syncs().repeat_if_any_fails(file.path(), write).await?;
     Ok(footer.end_position.plus(bytes as u64))
 }
 

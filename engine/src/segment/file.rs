@@ -153,7 +153,7 @@ pub(crate) async fn make_segment_throttled<D: Disk>(
     let path = segment_path(directory, header.segment);
     let file = disk.open(&path, OpenMode::CreateNew).await?;
     let filled = match fill(disk, &file, header, BLOCK_BYTES as u64, throttle).await {
-        Ok(()) => sync(&file).await.map_err(MakeError::from),
+        Ok(()) => write_header(disk, &file, header, sync).await,
         Err(error) => Err(error),
     };
     if let Err(error) = filled {
@@ -206,7 +206,7 @@ async fn rewrite<D: Disk>(disk: &D, from: &Path, header: &SegmentHeader) -> Resu
     let file = disk.open(from, OpenMode::Write).await?;
     let length = file.length().await?.next_multiple_of(BLOCK_BYTES as u64);
     fill(disk, &file, header, length, async |_| FillStep::ALL).await?;
-    Ok(file.sync().await?)
+    write_header(disk, &file, header, async |file| file.sync().await).await
 }
 
 /// Opens a segment file and checks that its header matches the partition and the segment id.
@@ -258,7 +258,23 @@ async fn fill<D: Disk>(
             chunk = throttle(filled_bytes).await;
         }
     }
-    let mut block = disk.arena().allocate(bytes).ok_or(MakeError::ArenaFull { bytes })?;
-    header.write(block.as_mut_slice());
-    Ok(file.write(block.freeze(), Position::ZERO, WriteMode::Written).await?)
+    Ok(())
+}
+
+/// Writes the header and syncs the file. Zeros that a failed sync drops are not written again,
+/// because the groups of other segments are never taken for this one's.
+async fn write_header<D: Disk>(
+    disk: &D,
+    file: &D::File,
+    header: &SegmentHeader,
+    sync: impl AsyncFn(&D::File) -> Result<(), DiskError>,
+) -> Result<(), MakeError> {
+    let write = async || {
+        let bytes = BLOCK_BYTES;
+        let mut block = disk.arena().allocate(bytes).ok_or(MakeError::ArenaFull { bytes })?;
+        header.write(block.as_mut_slice());
+        file.write(block.freeze(), Position::ZERO, WriteMode::Written).await?;
+        Ok(sync(file).await?)
+    };
+    disk.failed_syncs().repeat_if_any_fails(file.path(), write).await
 }

@@ -212,16 +212,11 @@ pub(crate) async fn replace_file<D: Disk, L: ShardMember>(
     }
     let open = async || disk.open(&aside, OpenMode::CreateNew).await;
     let file = context.with_descriptor(open).await?;
-    let failed_syncs = || disk.failed_syncs().count();
-    let before = failed_syncs();
-    write_chunks(context, &file, bytes).await?;
-    context.store.syncs.sync_file(&file).await?;
-    if failed_syncs() != before {
-        // Another fsync failed meanwhile and may have dropped the dirty pages, so the successful
-        // one proves nothing. Write them again.
+    let write = async || {
         write_chunks(context, &file, bytes).await?;
-        file.sync().await?;
-    }
+        context.store.syncs.sync_file(&file).await
+    };
+    disk.failed_syncs().repeat_if_any_fails(&aside, write).await?;
     // Frees a descriptor for the directory fsync.
     drop(file);
     disk.rename(&aside, path).await?;

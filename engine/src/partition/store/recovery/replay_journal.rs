@@ -251,14 +251,20 @@ async fn write_segment<D: Disk>(
     let path = segment_path(directory, header.segment);
     let file =
         context.with_descriptor(async || disk.open(&path, OpenMode::CreateNew).await).await?;
-    let mut writer = ClosedWriter::begin(context, file, &header, base_offset, before).await?;
-    for content in contents {
-        match content {
-            Content::Group(group) => writer.push(group).await?,
-            Content::LostUntil(until) => writer.leave_hole(*until),
+    let write = async || {
+        let mut writer =
+            ClosedWriter::begin(context, file.clone(), &header, base_offset, before).await?;
+        for content in contents {
+            match content {
+                Content::Group(group) => writer.push(group).await?,
+                Content::LostUntil(until) => writer.leave_hole(*until),
+            }
         }
-    }
-    let written = writer.close(None).await?;
+        writer.close(None).await
+    };
+    let written = disk.failed_syncs().repeat_if_any_fails(&path, write).await?;
+    // The directory fsync may need the descriptor.
+    drop(file);
     let sync = async || disk.sync_directory(directory).await;
     context.store.syncs.sync_new(&path, async || context.with_descriptor(sync).await).await?;
     Ok(written)

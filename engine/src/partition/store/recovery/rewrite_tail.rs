@@ -32,7 +32,7 @@ pub(crate) async fn rewrite_tail_groups<D: Disk>(
     context: &LogContext<D>,
     file: &D::File,
     segment: SegmentId,
-    in_flight: impl Iterator<Item = &GroupHeader>,
+    in_flight: impl Iterator<Item = &GroupHeader> + Clone,
 ) -> Result<(), DiskError> {
     let rewrite = async |header: &GroupHeader| {
         if let Some(mut group) = read_checked(context, file, segment, header).await? {
@@ -41,8 +41,13 @@ pub(crate) async fn rewrite_tail_groups<D: Disk>(
         }
         Ok(())
     };
-    iter(in_flight.map(Ok)).try_for_each_concurrent(REWRITTEN_AT_ONCE, rewrite).await?;
-    context.store.syncs.sync_file(file).await
+    let write = async || {
+        iter(in_flight.clone().map(Ok))
+            .try_for_each_concurrent(REWRITTEN_AT_ONCE, &rewrite)
+            .await?;
+        context.store.syncs.sync_file(file).await
+    };
+    context.disk.failed_syncs().repeat_if_any_fails(file.path(), write).await
 }
 
 async fn read_checked<D: Disk>(

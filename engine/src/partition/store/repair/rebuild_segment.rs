@@ -112,6 +112,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         let open = async || self.context.disk.open(path, OpenMode::CreateNew).await;
         let file = self.context.with_descriptor(open).await?;
+        let failed_syncs = self.context.disk.failed_syncs().count();
         let mut writer =
             ClosedWriter::begin(&self.context, file, &header, base_offset, before).await?;
         let mut group = vec![0; GROUP_HEADER_BYTES];
@@ -137,6 +138,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         // The following segment is chained to the old one, so keep its chain value.
         let (closed, _) = writer.close(Some(old.last_chain)).await?;
+        self.context.disk.failed_syncs().check_since(failed_syncs, path)?;
         Ok((closed, rebuild.restored))
     }
 

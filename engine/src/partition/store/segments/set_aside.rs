@@ -185,6 +185,8 @@ struct SavedRecordsWriter<'a, D: Disk> {
     position: Position,
     /// The unwritten bytes, which belong at `position`.
     pending: Vec<u8>,
+    /// The count of failed syncs before the first write.
+    failed_syncs: u64,
 }
 
 impl<'a, D: Disk> SavedRecordsWriter<'a, D> {
@@ -195,7 +197,8 @@ impl<'a, D: Disk> SavedRecordsWriter<'a, D> {
         let open = async || disk.open(&unfinished, OpenMode::CreateNew).await;
         let file = context.with_descriptor(open).await?;
         let (path, position) = (path.to_owned(), Position::ZERO);
-        Ok(SavedRecordsWriter { context, path, file, position, pending: Vec::new() })
+        let failed_syncs = disk.failed_syncs().count();
+        Ok(SavedRecordsWriter { context, path, file, position, pending: Vec::new(), failed_syncs })
     }
 
     async fn write_whole_blocks(&mut self) -> Result<(), DiskError> {
@@ -214,6 +217,7 @@ impl<'a, D: Disk> SavedRecordsWriter<'a, D> {
         self.pending.resize(self.pending.len().next_multiple_of(BLOCK_BYTES), 0);
         self.write_whole_blocks().await?;
         self.file.sync().await?;
+        self.context.disk.failed_syncs().check_since(self.failed_syncs, &self.path)?;
         let SavedRecordsWriter { context, path, file, .. } = self;
         drop(file);
         context.disk.rename(&path.with_extension("new"), &path).await?;
