@@ -35,8 +35,8 @@ impl FailedSyncs {
         self.count.load(Ordering::Acquire)
     }
 
-    /// Runs `write_and_sync`, and repeats it if any sync failed in the meantime: that failure may have
-    /// dropped these writes, and their own sync then proves nothing.
+    /// Runs `write_and_sync`, and repeats it if any sync failed in the meantime: that failure may
+    /// have dropped these writes, and their own sync then proves nothing.
     pub(crate) async fn repeat_if_any_fails<T, E: From<DiskError>>(
         &self,
         path: &Path,
@@ -54,8 +54,8 @@ impl FailedSyncs {
         }
     }
 
-    /// Fails if a sync has failed since [`count`](Self::count) returned `before`. Writers that cannot
-    /// repeat their writes to `path` call this after their sync.
+    /// Fails if a sync has failed since [`count`](Self::count) returned `before`. Writers that
+    /// cannot repeat their writes to `path` call this after their sync.
     pub(crate) fn check_since(&self, before: u64, path: &Path) -> Result<(), DiskError> {
         if self.count() == before {
             return Ok(());

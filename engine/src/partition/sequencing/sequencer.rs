@@ -225,8 +225,8 @@ impl Sequencer {
         } else {
             self.epochs.truncate(to);
             self.durable_epoch = self.epochs.last().map_or(Epoch::NONE, |last| last.epoch);
-            self.committed_epoch = self.committed_epoch.min(self.durable_epoch);
         }
+        self.committed_epoch = self.committed_epoch.min(self.durable_epoch);
     }
 
     pub(crate) fn save_epochs(&self) -> SavedEpochs {
@@ -353,6 +353,17 @@ mod tests {
         assert_eq!(sequencer.points().last(), end);
         assert_eq!((sequencer.durable_point(), sequencer.committed_point()), (end, end));
         assert_eq!(sequencer.truncations(), 1);
+    }
+
+    /// This happens after an unclean election. A committed point beyond the log would halt the
+    /// replica at its next truncation.
+    #[test]
+    fn truncation_to_a_point_below_the_committed_epoch_lowers_that_epoch() {
+        let (mut sequencer, end) = (two_terms(), LogPoint::new(epoch(1), Offset(4)));
+
+        sequencer.truncate(end.end, Some(end), no_producers);
+
+        assert_eq!(sequencer.committed_point(), end);
     }
 
     #[test]
