@@ -56,7 +56,7 @@ impl<D: Disk> PartitionLog<D> {
             // Show the epoch as lacking a quorum until its marker is committed, which may never
             // happen.
             self.status.set_lost_quorum(epoch);
-            let nodes = leader.unreached_nodes();
+            let nodes = leader.unreached().iter().map(|member| member.node).collect();
             state.role.lead(leader);
             nodes
         };
@@ -93,11 +93,13 @@ impl<D: Disk> PartitionLog<D> {
             leader.set_learners(&learners);
             (
                 leader.progress().replicas.iter().map(ReplicaProgress::status).collect(),
-                leader.unreached_nodes(),
+                leader.unreached(),
             )
         };
-        for node in unreached {
-            if let Some(storage) = self.context.connection(node).storage() {
+        for Member { node, storage } in unreached {
+            // A node with a new disk is listed twice. Its old storage never answers, and must not restart the
+            // learner on the new one.
+            if self.context.connection(node).storage() == Some(storage) {
                 self.peer_connected(node, storage);
             }
         }

@@ -80,11 +80,11 @@ impl Leader {
         self.progress.replicas.iter_mut().filter(|replica| replica.stage == Stage::Following)
     }
 
-    /// The nodes of the followers that have not been asked to begin the epoch.
-    pub(crate) fn unreached_nodes(&self) -> Vec<NodeId> {
+    /// The followers that have not been asked to begin the epoch.
+    pub(crate) fn unreached(&self) -> Vec<Member> {
         let unreached =
             self.progress.replicas.iter().filter(|replica| replica.stage == Stage::Unreachable);
-        unreached.map(|replica| replica.member.node).collect()
+        unreached.map(|replica| replica.member).collect()
     }
 
     pub(crate) fn set_learners(&mut self, learners: &[Member]) {
