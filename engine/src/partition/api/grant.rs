@@ -211,6 +211,7 @@ impl From<GrantError> for SelfElectError {
             GrantError::Stopped { error } => SelfElectError::Stopped { error },
             GrantError::Fenced { promised } => SelfElectError::Fenced { promised },
             GrantError::LogUnknown => SelfElectError::LogUnknown,
+            GrantError::Busy { retry_after } => SelfElectError::Busy { retry_after },
             _ => SelfElectError::Closed,
         }
     }

@@ -257,7 +257,26 @@ impl<D: Disk> PartitionLog<D> {
 pub(crate) fn grant_error(error: ChangeError) -> GrantError {
     match error {
         ChangeError::DiskFull { .. } => GrantError::DiskFull,
+        ChangeError::TooFewFiles { .. } => GrantError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER },
         ChangeError::Stopped { error } => GrantError::Stopped { error: Arc::clone(&error) },
         _ => GrantError::Closed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::disk::DiskOperation;
+    use crate::partition::SelfElectError;
+
+    #[test]
+    fn lack_of_file_descriptors_is_retryable_for_a_grant_and_a_self_election() {
+        let source = rustix::io::Errno::MFILE.into();
+        let error = Arc::new(DiskError::new(DiskOperation::Open, "f".as_ref(), None, source));
+
+        let error = grant_error(ChangeError::TooFewFiles { error });
+
+        assert!(matches!(error, GrantError::Busy { .. }));
+        assert!(matches!(error.into(), SelfElectError::Busy { .. }));
     }
 }

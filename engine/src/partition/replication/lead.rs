@@ -97,8 +97,8 @@ impl<D: Disk> PartitionLog<D> {
             )
         };
         for Member { node, storage } in unreached {
-            // A node with a new disk is listed twice. Its old storage never answers, and must not restart the
-            // learner on the new one.
+            // A node with a new disk is listed twice. Its old storage never answers, and must not
+            // restart the learner on the new one.
             if self.context.connection(node).storage() == Some(storage) {
                 self.peer_connected(node, storage);
             }
