@@ -187,7 +187,7 @@ impl Report {
 }
 
 impl Quantiles {
-    fn to_text(&self) -> String {
+    fn to_text(self) -> String {
         let Quantiles { p50, p99, p999, max } = self;
         format!("p50 {p50:.0} us, p99 {p99:.0} us, p99.9 {p999:.0} us, max {max:.0} us")
     }

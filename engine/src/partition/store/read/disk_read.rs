@@ -13,6 +13,7 @@ use crate::id::{Offset, SegmentId};
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::read::{Read, ReadAnswer, ReadError, UncheckedAnswer};
 use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::sequencing::sequencer::Sequencer;
 use crate::partition::sequencing::watermarks::Watermarks;
 use crate::partition::store::segments::open_segment::WritableSegment;
 use crate::resources::{DESCRIPTOR_RETRY_AFTER, LIMIT_RETRY_AFTER, ReadPriority, SegmentPin};
@@ -94,6 +95,13 @@ pub(crate) enum ScanStep {
     NeedsDisk(Option<Scan>),
 }
 
+impl ReadStep {
+    /// Returns whether the log was truncated, or trimmed past this step, since the read began.
+    fn has_raced(&self, sequencer: &Sequencer) -> bool {
+        sequencer.truncations() != self.truncations || self.from < sequencer.watermarks().log_start
+    }
+}
+
 impl<D: Disk> PartitionLog<D> {
     /// Reads batches from the segments, and continues in the tail cache if the read reaches it.
     pub(crate) async fn read_from_disk(
@@ -116,9 +124,7 @@ impl<D: Disk> PartitionLog<D> {
         loop {
             let in_memory = {
                 let state = self.state.borrow();
-                if state.sequencer.truncations() != truncations
-                    || step.from < state.sequencer.watermarks().log_start
-                {
+                if step.has_raced(&state.sequencer) {
                     return raced(&state, read);
                 }
                 if step.from >= state.sequencer.watermarks().committed {
@@ -142,8 +148,7 @@ impl<D: Disk> PartitionLog<D> {
                     Err(error) => {
                         let state = self.state.borrow();
                         // A concurrent truncation or trim may have deleted the file.
-                        let has_raced = state.sequencer.truncations() != truncations
-                            || step.from < state.sequencer.watermarks().log_start;
+                        let has_raced = step.has_raced(&state.sequencer);
                         return if has_raced { raced(&state, read) } else { Err(error) };
                     }
                 },

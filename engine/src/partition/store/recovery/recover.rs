@@ -93,10 +93,7 @@ pub(crate) async fn recover<D: Disk>(
     if is_shared {
         mark_lost_tail(&recovery, &mut checkpoint, end);
     }
-    checkpoint.journal = None;
-    checkpoint.boot = None;
-    checkpoint.active = None;
-    checkpoint.next = None;
+    checkpoint = Checkpoint { journal: None, boot: None, active: None, next: None, ..checkpoint };
     checkpoint.clean = true;
     checkpoint.sequence = store.next_sequence();
     checkpoint.epochs = epochs_up_to(end, &checkpoint.epochs, &epochs, context.is_standalone());
