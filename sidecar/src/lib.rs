@@ -97,7 +97,6 @@ mod controller;
 mod descriptors;
 #[cfg(test)]
 mod golden;
-mod locked_file;
 mod net;
 mod raft;
 mod rare_warning;

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use palisade_engine::engine::{Coordinator, Engine, ShardIndex};
 use palisade_engine::id::{NodeId, StorageId};
+use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
 use palisade_engine::io::clock::Clock;
+use palisade_engine::io::ring::{RingDisk, RingTransport};
 use palisade_engine::partition::ShardLimits;
 use tokio::sync::oneshot;
 
@@ -78,7 +80,12 @@ impl EngineStarter {
         let failed = |reason: String| NodeError::Listen { address, reason };
         let (started, listening) = oneshot::channel();
         let port = DataPort::new(self.data_service.clone(), engine.clone(), started);
-        engine.spawn_main(ShardIndex(0), port).map_err(|error| failed(error.to_string()))?;
+        // `spawn_main` would also compile the port for the simulated disk.
+        let spawned = match engine.report().is_ring {
+            true => engine.spawn_main_as::<RingDisk, RingTransport>(ShardIndex(0), port),
+            false => engine.spawn_main_as::<BlockingDisk, TokioTransport>(ShardIndex(0), port),
+        };
+        spawned.map_err(|error| failed(error.to_string()))?;
         match listening.await {
             Ok(Ok(address)) => {
                 self.context.addresses().set_bound_data(address);

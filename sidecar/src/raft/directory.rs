@@ -13,6 +13,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use palisade_engine::engine::LockedFile;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -21,7 +22,6 @@ use super::halt::Halt;
 use super::log_store::LogStore;
 use super::state_machine::StateMachine;
 use super::types::{RaftId, id_of_storage};
-use crate::locked_file::LockedFile;
 use crate::state::StorageId;
 
 const MAGIC: [u8; 8] = *b"PALVOTER";

@@ -9,12 +9,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use palisade_engine::engine::Engine;
+use palisade_engine::engine::LockedFile;
 use palisade_engine::id::StorageId;
 use serde::{Deserialize, Serialize};
 
 use super::state_file;
 use crate::agent::config::NodeError;
-use crate::locked_file::LockedFile;
 use crate::wire::{WireError, decode_as, encode_as};
 
 const MAGIC: &[u8; 8] = b"PALNODE1";
