@@ -340,7 +340,7 @@ fn show_limits(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
 fn compare_disk_trait(table: &mut RatioTable, raw: &mut Raw) {
     let work = durable(GROUP_BYTES, 16, scaled(2_048));
     let comparison = Comparison {
-        work: "durable 64 KiB writes, 16 in flight, through the Disk seam alone".into(),
+        work: "durable 64 KiB writes, 16 in flight, through the Disk trait alone".into(),
         unit: "MB/s",
         beside: "raw ring",
         relation: Relation::Ratio,

@@ -69,9 +69,9 @@ pub mod io;
 pub mod offline;
 pub mod status;
 
-// The implementation. Imports point down: engine > shard > partition > replica, segment > format,
-// io. Most of these modules are public because the sidecar, the tools and the tests use them, and
-// because every released path must keep compiling.
+// The implementation. Imports point down: engine > shard > partition > resources > replica,
+// segment, journal > format, io. Most of these modules are public because the sidecar, the tools
+// and the tests use them, and because every released path must keep compiling.
 #[doc(hidden)]
 pub mod engine;
 #[doc(hidden)]

@@ -77,7 +77,7 @@ fn latency(table: &mut RatioTable, trio: &Trio) {
         quantile(&mut all, 0.5).as_secs_f64() * 1e6
     };
     let comparison = Comparison {
-        work: "lone append of 1 KiB, acknowledged by 2 of 3 copies: p50".into(),
+        work: "lone append of 1 KiB, acknowledged by 2 of 3 replicas: p50".into(),
         unit: "us",
         beside: "synced here",
         relation: Relation::Difference,
@@ -89,7 +89,7 @@ fn latency(table: &mut RatioTable, trio: &Trio) {
 /// Measures the throughput with three replicas on one device.
 fn throughput(table: &mut RatioTable, trio: &Trio, scratch: &Path) {
     let comparison = Comparison {
-        work: "durable, 64 KiB groups, three copies on one device".into(),
+        work: "durable, 64 KiB groups, three replicas on one device".into(),
         unit: "MB/s",
         beside: "a third of the raw ring's",
         relation: Relation::Ratio,
@@ -140,7 +140,7 @@ fn leave_behind(trio: &mut Trio) -> ScanWork {
 fn show_limit_of_catching_up(table: &mut RatioTable, scratch: &Path) {
     const BLOCK_BYTES: usize = 512 << 10;
     let comparison = Comparison {
-        work: "limit of a copy that was away: a ring that only writes, durably".into(),
+        work: "limit of a replica that was down: a ring that only writes, durably".into(),
         unit: "MB/s",
         beside: "the ring reading it",
         relation: Relation::Ratio,
@@ -162,7 +162,7 @@ fn show_limit_of_catching_up(table: &mut RatioTable, scratch: &Path) {
 
 /// Measures how fast a restarted replica catches up, and how that affects appends.
 fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
-    let work = "a copy that was away catches up";
+    let work = "a replica that was down catches up";
     if !is_wanted(work) {
         return;
     }
@@ -283,7 +283,7 @@ fn main() {
     }
     let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
     let mut table = RatioTable::new("replicas", env!("CARGO_TARGET_TMPDIR"));
-    if ["lone append", "durable", "a copy that"].into_iter().any(is_wanted_part) {
+    if ["lone append", "durable", "a replica that"].into_iter().any(is_wanted_part) {
         let mut trio = Trio::open(&scratch.join("trio"), settings());
         latency(&mut table, &trio);
         throughput(&mut table, &trio, scratch.path());

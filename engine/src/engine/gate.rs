@@ -1,7 +1,7 @@
 //! The gate: the interface through which a coordinator grants, renews and revokes ownership.
 //!
 //! Promises fence writes and are durable. The lease bounds ownership in time and is kept in
-//! atomics. The append path pays only a few atomic loads for the gate (invariant I11).
+//! atomics. The append path pays only a few atomic loads for the gate.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

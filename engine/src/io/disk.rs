@@ -101,7 +101,7 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
     /// Returns the arena whose buffers this disk reads into and writes from.
     fn arena(&self) -> &Arena;
 
-    /// Returns the record of failed syncs, which the disks of all threads in this process share.
+    /// Returns the record of failed syncs, which the disks of all shards of an engine share.
     fn failed_syncs(&self) -> &FailedSyncs;
 
     /// Returns the machine's boot id if, within one boot, a write that does not fail is

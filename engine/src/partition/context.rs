@@ -159,7 +159,7 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
 
     /// Runs an operation that opens a file, and retries it until a timeout while the process has no
     /// free descriptor. For background work only.
-    pub(crate) async fn with_descriptor<T>(
+    pub(crate) async fn with_file_descriptor<T>(
         &self,
         operation: impl AsyncFn() -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {

@@ -227,7 +227,7 @@ impl<D: Disk> Shard<D> {
         }
         let (disk, directory) = (&self.context.disk, &self.context.directory);
         let remove = async || remove_stream(disk, directory, id.stream).await;
-        if is_stream_unused && let Err(error) = self.context.with_descriptor(remove).await {
+        if is_stream_unused && let Err(error) = self.context.with_file_descriptor(remove).await {
             tracing::warn!(%error,
                 "cannot remove a deleted stream's directory; the next open will retry");
         }

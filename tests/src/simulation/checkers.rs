@@ -1,7 +1,5 @@
 //! The invariants of docs/FENCING.md as pure functions over a history. Each checker reports the
 //! violations that it finds.
-//!
-//! I11 concerns cost and is measured elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

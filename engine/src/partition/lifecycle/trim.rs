@@ -28,7 +28,8 @@ impl<D: Disk> PartitionLog<D> {
         self.trim_to(to).await
     }
 
-    /// Confirms with an ack quorum that this node is still the owner.
+    /// Confirms with an ack quorum that this node is still the owner. If the round times out, it is
+    /// enough that a quorum is connected.
     ///
     /// Followers repeat the owner's trims. Without this check, an owner that does not know it was
     /// replaced could delete records on other replicas, for example by outdated retention limits.

@@ -1,7 +1,8 @@
 //! Admission control: decides whether an append is admitted, queued or rejected.
 //!
 //! All checks run before the batch gets an offset: the gate (which rejects a stale owner), the
-//! backpressure limits, producer idempotence and the expected offset.
+//! backpressure limits, producer idempotence and the expected offset. `admit` in `append.rs` asks
+//! the sequencer for the last two.
 
 use std::rc::Rc;
 use std::time::Duration;

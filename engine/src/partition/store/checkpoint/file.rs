@@ -159,7 +159,7 @@ impl CheckpointStore {
         match place_checkpoint(checkpoint, self.file_bytes) {
             SlotWrite::InPlace { slots } => {
                 let open = async || context.disk.open(&path, OpenMode::Write).await;
-                let file = context.with_descriptor(open).await?;
+                let file = context.with_file_descriptor(open).await?;
                 for PlacedSlot { position, bytes } in slots {
                     let mut extent = context.memory.allocate_waiting(bytes.len()).await;
                     extent.as_mut_slice().copy_from_slice(&bytes);
@@ -211,7 +211,7 @@ pub(crate) async fn replace_file<D: Disk, L: ShardMember>(
         _ => {}
     }
     let open = async || disk.open(&aside, OpenMode::CreateNew).await;
-    let file = context.with_descriptor(open).await?;
+    let file = context.with_file_descriptor(open).await?;
     let write = async || {
         write_chunks(context, &file, bytes).await?;
         context.store.syncs.sync_file(&file).await
@@ -222,7 +222,7 @@ pub(crate) async fn replace_file<D: Disk, L: ShardMember>(
     disk.rename(&aside, path).await?;
     let directory = path.parent().expect("a file has a parent directory");
     let sync = async || disk.sync_directory(directory).await;
-    context.store.syncs.sync_new(path, async || context.with_descriptor(sync).await).await
+    context.store.syncs.sync_new(path, async || context.with_file_descriptor(sync).await).await
 }
 
 /// Converts an I/O error on one partition: that partition goes offline and the others open. A lack

@@ -112,7 +112,7 @@ impl<D: Disk> PartitionLog<D> {
         let _changing = self.changing.lock().await;
         self.wait_for_rolls().await;
         let delete = async || delete_partition_directory(&self.context.disk, &self.directory).await;
-        if let Err(error) = self.context.with_descriptor(delete).await {
+        if let Err(error) = self.context.with_file_descriptor(delete).await {
             return Err(self.failed(error).await);
         }
         Ok(())

@@ -82,7 +82,8 @@ async fn scan_after_late_writes<D: Disk>(
     let active = checkpoint.active.map(|active| active.segment);
     for segment in active.into_iter().chain(checkpoint.next.map(|next| next.segment)) {
         let path = segment_path(directory, segment);
-        match context.with_descriptor(async || context.disk.wait_for_writes(&path).await).await {
+        match context.with_file_descriptor(async || context.disk.wait_for_writes(&path).await).await
+        {
             Err(error) if !error.is_missing() => return Err(failed(directory, error)),
             _ => {}
         }
@@ -117,7 +118,7 @@ async fn scan_segments<D: Disk>(
         };
         Ok((file, next))
     };
-    let opened = context.with_descriptor(open_both).await;
+    let opened = context.with_file_descriptor(open_both).await;
     let (file, next) = opened.map_err(|error| failed(directory, error))?;
     let length = file.length().await.map_err(|error| failed(directory, error))?;
     let is_truncated = length < active.durable.position.0;

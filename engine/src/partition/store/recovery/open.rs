@@ -175,7 +175,7 @@ async fn inspect_directories<D: Disk>(
     let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
     let inspection =
         async || require_descriptors(context.disk.look_into(paths.clone(), CHECKPOINT).await?);
-    let inspections = context.with_descriptor(inspection).await?;
+    let inspections = context.with_file_descriptor(inspection).await?;
     let mut found = Vec::with_capacity(inspections.len());
     for (directory, DirectoryLook { entries, content }) in directories.iter().zip(inspections) {
         let PartitionDirectory { id, path, is_link } = directory;
@@ -252,9 +252,9 @@ impl FoundDirectory {
         }
         let checkpoint = self.path.join(CHECKPOINT);
         let open = async || context.disk.open(&checkpoint, OpenMode::Read).await;
-        context.with_descriptor(open).await?.sync().await?;
+        context.with_file_descriptor(open).await?.sync().await?;
         let sync = async || context.disk.sync_directory(&self.path).await;
-        context.with_descriptor(sync).await
+        context.with_file_descriptor(sync).await
     }
 
     /// Deletes the files in the recycling pool, because the previous incarnation may still have
@@ -320,7 +320,7 @@ impl<D: Disk> PartitionLog<D> {
         // Fsync from the inside out: an entry is durable only if all its parent entries are.
         let sync = async || {
             for changed in [&stream, &streams, &context.directory] {
-                context.with_descriptor(async || disk.sync_directory(changed).await).await?;
+                context.with_file_descriptor(async || disk.sync_directory(changed).await).await?;
             }
             Ok(())
         };

@@ -199,7 +199,7 @@ async fn is_end_damaged<D: Disk>(
     if let Some(mark) = checkpoint.journal {
         is_damaged |= context.replay(mark.journal).await?.has_broken_end(partition);
         let ask = async || has_failed(&context.disk, &context.directory, mark.journal).await;
-        is_damaged = is_damaged && !context.with_descriptor(ask).await?;
+        is_damaged = is_damaged && !context.with_file_descriptor(ask).await?;
     }
     if is_damaged {
         tracing::error!(%partition,
@@ -310,7 +310,8 @@ async fn clean_up<D: Disk>(
     checkpoint: &Checkpoint,
 ) -> Result<Vec<SetAside>, OpenLogError> {
     let list = async || context.disk.list(directory).await;
-    let entries = context.with_descriptor(list).await.map_err(|error| failed(directory, error))?;
+    let entries =
+        context.with_file_descriptor(list).await.map_err(|error| failed(directory, error))?;
     let mut set_aside = Vec::new();
     for entry in entries {
         let Some(segment) = segment_id_of_name(&entry.name) else { continue };

@@ -250,7 +250,7 @@ async fn write_segment<D: Disk>(
     let disk = &context.disk;
     let path = segment_path(directory, header.segment);
     let file =
-        context.with_descriptor(async || disk.open(&path, OpenMode::CreateNew).await).await?;
+        context.with_file_descriptor(async || disk.open(&path, OpenMode::CreateNew).await).await?;
     let write = async || {
         let mut writer =
             ClosedWriter::begin(context, file.clone(), &header, base_offset, before).await?;
@@ -266,6 +266,6 @@ async fn write_segment<D: Disk>(
     // The directory fsync may need the descriptor.
     drop(file);
     let sync = async || disk.sync_directory(directory).await;
-    context.store.syncs.sync_new(&path, async || context.with_descriptor(sync).await).await?;
+    context.store.syncs.sync_new(&path, async || context.with_file_descriptor(sync).await).await?;
     Ok(written)
 }

@@ -111,7 +111,7 @@ impl<D: Disk> PartitionLog<D> {
             created: self.context.clock.wall(),
         };
         let open = async || self.context.disk.open(path, OpenMode::CreateNew).await;
-        let file = self.context.with_descriptor(open).await?;
+        let file = self.context.with_file_descriptor(open).await?;
         let failed_syncs = self.context.disk.failed_syncs().count();
         let mut writer =
             ClosedWriter::begin(&self.context, file, &header, base_offset, before).await?;
@@ -164,7 +164,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         let path = segment_path(&self.directory, old.segment);
         let open = async || self.context.disk.open(&path, OpenMode::Read).await;
-        let reader = match self.context.with_descriptor(open).await {
+        let reader = match self.context.with_file_descriptor(open).await {
             Ok(file) => Some(SegmentReader::new(self.context.disk.clone(), file, old.segment)),
             Err(error) if error.is_missing() => None,
             Err(error) => return Err(error.into()),

@@ -76,7 +76,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         let path = segment_path(&self.directory, closed.segment);
         let open = async || self.context.disk.open(&path, OpenMode::Read).await;
-        let file = match self.context.with_descriptor(open).await {
+        let file = match self.context.with_file_descriptor(open).await {
             Ok(file) => file,
             Err(error) => {
                 return error.is_missing()

@@ -33,7 +33,7 @@ impl<D: Disk> PartitionLog<D> {
         if let Some(segment) = active {
             let path = segment_path(&self.directory, segment);
             let open = async || self.context.disk.open(&path, OpenMode::Write).await;
-            let file = self.context.with_descriptor(open).await?;
+            let file = self.context.with_file_descriptor(open).await?;
             // The file may have been truncated after its last group since it was created.
             let length = file.length().await?;
             self.state.borrow_mut().store.segments.open_active(file, allocated_end_of(length));

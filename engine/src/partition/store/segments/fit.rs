@@ -40,7 +40,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let path = segment_path(&self.directory, segment);
         let open = async || disk.open(&path, OpenMode::Write).await;
-        let file = self.context.with_descriptor(open).await?;
+        let file = self.context.with_file_descriptor(open).await?;
         let zeros = loop {
             match zeros(disk.arena(), missing_bytes) {
                 Some(zeros) => break zeros,

@@ -51,7 +51,7 @@ pub(crate) async fn remove_or_set_aside<D: Disk>(
     disk.create_directory(&aside).await?;
     let kept = aside.join(format!("{}-{}-{segment}.segment", partition.stream, partition.index));
     disk.rename(&path, &kept).await?;
-    context.with_descriptor(async || disk.sync_directory(&aside).await).await?;
+    context.with_file_descriptor(async || disk.sync_directory(&aside).await).await?;
     tracing::error!(from = %path.display(), to = %kept.display(), ?reason,
         "an orphaned segment file was set aside");
     Ok(Some(SetAside { path: kept, partition: None, reason }))
@@ -59,7 +59,7 @@ pub(crate) async fn remove_or_set_aside<D: Disk>(
 
 async fn read_head<D: Disk>(context: &LogContext<D>, path: &Path) -> Result<Extent, DiskError> {
     let open = async || context.disk.open(path, OpenMode::Read).await;
-    let file = context.with_descriptor(open).await?;
+    let file = context.with_file_descriptor(open).await?;
     let two_blocks = context.memory.allocate_waiting(2 * BLOCK_BYTES).await;
     file.read(two_blocks, Position::ZERO).await
 }

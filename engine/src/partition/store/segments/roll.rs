@@ -95,7 +95,7 @@ impl<D: Disk> PartitionLog<D> {
         self.context.runtime.spawn(Box::pin(async move {
             let path = segment_path(&log.directory, segment);
             let open = async || log.context.disk.open(&path, OpenMode::Write).await;
-            match log.context.with_descriptor(open).await {
+            match log.context.with_file_descriptor(open).await {
                 Ok(file) => log.state.borrow_mut().store.segments.open_next(file),
                 // The next submit retries.
                 Err(error) if log.context.is_shortage(&error) => log.fail_for_descriptors(error),

@@ -195,7 +195,7 @@ impl<'a, D: Disk> SavedRecordsWriter<'a, D> {
         disk.create_directory(&context.directory.join(SET_ASIDE)).await?;
         remove_if_there(disk, &unfinished).await?;
         let open = async || disk.open(&unfinished, OpenMode::CreateNew).await;
-        let file = context.with_descriptor(open).await?;
+        let file = context.with_file_descriptor(open).await?;
         let (path, position) = (path.to_owned(), Position::ZERO);
         let failed_syncs = disk.failed_syncs().count();
         Ok(SavedRecordsWriter { context, path, file, position, pending: Vec::new(), failed_syncs })
@@ -223,7 +223,9 @@ impl<'a, D: Disk> SavedRecordsWriter<'a, D> {
         context.disk.rename(&path.with_extension("new"), &path).await?;
         // Fsync the file's directory entry, and that of its directory, which may be new.
         for directory in path.ancestors().skip(1).take(2) {
-            context.with_descriptor(async || context.disk.sync_directory(directory).await).await?;
+            context
+                .with_file_descriptor(async || context.disk.sync_directory(directory).await)
+                .await?;
         }
         Ok(())
     }

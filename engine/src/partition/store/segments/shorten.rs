@@ -141,7 +141,7 @@ impl<D: Disk> PartitionLog<D> {
         let path = segment_path(&self.directory, closed.segment);
         let disk = &self.context.disk;
         let open = async || disk.open(&path, OpenMode::Read).await;
-        let file = match self.context.with_descriptor(open).await {
+        let file = match self.context.with_file_descriptor(open).await {
             Ok(file) => file,
             Err(error) => return Err(self.failed(error).await),
         };
