@@ -15,7 +15,7 @@ use palisade_engine::status::CopyFault;
 use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Offset, Partition, PartitionId, WallTime, offline,
 };
-use palisade_tests::simulated::DIRECTORY;
+use palisade_tests::simulated::{DIRECTORY, open_simulated};
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
     RealWorld, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,
@@ -337,7 +337,7 @@ fn open_shards(world: &SimulatedWorld, shards: usize, run: u64) -> Result<Engine
     (config.seed, config.settings) = (Some(run), small_segments());
     config.limits.journal_bytes = 256 << 10;
     let environments = (0..shards).map(|_| world.machine().environment(4 << 20)).collect();
-    world.run(Engine::open_on(environments, config))
+    world.run(open_simulated(environments, config))
 }
 
 /// Counts the journal reads of an open after a kill. It finds the number of reads that must succeed

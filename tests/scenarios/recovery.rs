@@ -8,7 +8,7 @@ use palisade_engine::format::{Checkpoint, believe_slots};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Engine, EngineConfig, Offset};
-use palisade_tests::simulated::DIRECTORY;
+use palisade_tests::simulated::{DIRECTORY, open_simulated};
 use palisade_tests::{
     Crash, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,
     segment_files,
@@ -193,7 +193,7 @@ fn group_larger_than_the_arena_keeps_its_partition_offline_until_memory_grows() 
     let mut config = EngineConfig::new(DIRECTORY);
     config.seed = Some(1);
     let little = vec![world.machine().environment(1 << 20)];
-    let engine = world.run(Engine::open_on(little, config)).expect("the engine opens");
+    let engine = world.run(open_simulated(little, config)).expect("the engine opens");
     let set_aside = &engine.report().set_aside;
     assert_eq!(set_aside.len(), 1, "{set_aside:?}");
     let reason = set_aside[0].reason.to_string();

@@ -12,6 +12,7 @@ use futures_util::future::{Either, select};
 use palisade_engine::error::{OpenError, ReadError};
 use palisade_engine::io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_engine::{Engine, EngineConfig, Offset, Partition, PartitionId, PartitionName, Read};
+use palisade_tests::simulated::open_simulated;
 
 use crate::model::{Found, FoundBatch, Model};
 
@@ -128,7 +129,7 @@ impl World {
     async fn open_engine(&self) -> Result<Engine, OpenError> {
         let environments =
             (0..self.shards).map(|_| self.machine.environment(ARENA_BYTES)).collect();
-        Engine::open_on(environments, self.config()).await
+        open_simulated(environments, self.config()).await
     }
 
     /// Crashes the run.

@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
 use palisade_engine::error::OpenError;
 use palisade_engine::id::Position;
+use palisade_engine::io::Environment;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{
-    PowerLoss, SimulatedMachine, SimulatedRuntime, SimulatedStorage,
+    PowerLoss, SimulatedDisk, SimulatedMachine, SimulatedRuntime, SimulatedStorage,
+    SimulatedTransport,
 };
 use palisade_engine::{Engine, EngineConfig};
 
@@ -19,6 +21,17 @@ use crate::world::{World, small_segments};
 
 /// The data directory on every simulated machine.
 pub const DIRECTORY: &str = "/data";
+
+/// [`Engine::open_on`] for simulated machines. The future is boxed, so that the simulated engine is
+/// compiled here and not again in each test binary.
+#[inline(never)]
+#[must_use]
+pub fn open_simulated(
+    environments: Vec<Environment<SimulatedDisk, SimulatedTransport>>,
+    config: EngineConfig,
+) -> LocalBoxFuture<'static, Result<Engine, OpenError>> {
+    Box::pin(Engine::open_on(environments, config))
+}
 
 const ARENA_BYTES: usize = 8 << 20;
 
@@ -82,7 +95,7 @@ impl SimulatedWorld {
     pub async fn run_open(&self) -> Engine {
         let config = self.next_config();
         let environment = self.machine.environment(config.arena_bytes);
-        Engine::open_on(vec![environment], config).await.expect("the engine opens")
+        open_simulated(vec![environment], config).await.expect("the engine opens")
     }
 
     fn next_config(&self) -> EngineConfig {
@@ -130,7 +143,7 @@ impl World for SimulatedWorld {
     fn open_as(&self, change: impl FnOnce(&mut EngineConfig)) -> Result<Engine, OpenError> {
         let mut config = self.next_config();
         change(&mut config);
-        self.run(Engine::open_on(vec![self.machine.environment(config.arena_bytes)], config))
+        self.run(open_simulated(vec![self.machine.environment(config.arena_bytes)], config))
     }
 
     fn run<F: Future>(&self, work: F) -> F::Output {

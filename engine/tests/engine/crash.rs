@@ -4,7 +4,6 @@
 //! After each crash the log must hold every acknowledged record at its offset, and otherwise only
 //! records that were appended at their offsets. A record that was read once must stay. Every
 //! failure prints its seed.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

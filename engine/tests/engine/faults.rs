@@ -1,5 +1,4 @@
 //! Runs the whole engine on a simulated machine whose device fails, fills up or stalls.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::time::Duration;
 
