@@ -31,6 +31,9 @@ pub(crate) struct SharedSyncs<D> {
     /// Held during a shared sync. The lock is fair, so every covered file sees the result before
     /// the next sync starts.
     running: Mutex<()>,
+    /// A shared sync has failed at the device. Every further failure would make all files that are
+    /// being written start again, so files are synced individually from then on.
+    has_failed: Cell<bool>,
 }
 
 impl<D: Disk> SharedSyncs<D> {
@@ -42,6 +45,7 @@ impl<D: Disk> SharedSyncs<D> {
             joined: Cell::new(0),
             last: Cell::default(),
             running: Mutex::default(),
+            has_failed: Cell::new(false),
         }
     }
 
@@ -57,7 +61,7 @@ impl<D: Disk> SharedSyncs<D> {
         file: &Path,
         alone: impl AsyncFnOnce() -> Result<(), DiskError>,
     ) -> Result<(), DiskError> {
-        if !self.is_quiet() && self.join_shared_sync(file).await {
+        if !self.has_failed.get() && !self.is_quiet() && self.join_shared_sync(file).await {
             return Ok(());
         }
         let _counted = self.alone.enter();
@@ -84,14 +88,19 @@ impl<D: Disk> SharedSyncs<D> {
         // one is cancelled.
         let files = self.waiting.borrow().clone();
         let (count, until) = (files.len(), self.joined.get());
-        let synced = self.disk.sync_all(files).await;
-        if let Err(error) = &synced
-            && !error.is_declined_sync()
-        {
+        let is_synced = !self.has_failed.get() && self.sync_all(files).await;
+        self.waiting.borrow_mut().drain(..count);
+        self.last.set((until, is_synced));
+        is_synced
+    }
+
+    async fn sync_all(&self, files: Vec<PathBuf>) -> bool {
+        let (count, failures) = (files.len(), self.disk.failed_syncs().count());
+        let Err(error) = self.disk.sync_all(files).await else { return true };
+        self.has_failed.set(self.disk.failed_syncs().count() != failures);
+        if !error.is_declined_sync() {
             tracing::warn!(%error, count, "the shared sync failed; syncing new files individually");
         }
-        self.waiting.borrow_mut().drain(..count);
-        self.last.set((until, synced.is_ok()));
-        synced.is_ok()
+        false
     }
 }
