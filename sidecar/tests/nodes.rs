@@ -424,7 +424,7 @@ async fn a_node_that_looks_for_voters_at_another_port_says_so() {
     let admin = cluster.nodes[0].admin_address();
 
     for (position, (wrong, said)) in
-        (1..).zip([(data, "it takes a voter's port"), (admin, "this is an admin API")])
+        (1..).zip([(data, "a voter's port"), (admin, "this is an admin API")])
     {
         let mut config = cluster.node_config(position);
         config.sidecars = vec![wrong.to_string()];
