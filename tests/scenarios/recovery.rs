@@ -7,7 +7,7 @@ use std::time::Duration;
 use palisade_engine::format::{Checkpoint, believe_slots};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::{AppendOptions, Engine, EngineConfig, Offset};
+use palisade_engine::{AppendOptions, EngineConfig, Offset};
 use palisade_tests::simulated::{DIRECTORY, open_simulated};
 use palisade_tests::{
     Crash, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,
