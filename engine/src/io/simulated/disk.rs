@@ -57,8 +57,8 @@ impl Disk for SimulatedDisk {
         Some(self.storage.boot())
     }
 
-    async fn wait_for_writes(&self, _path: &Path) -> Result<(), DiskError> {
-        // A simulated write may land late, but it lands atomically.
+    async fn wait_for_writes(&self, path: &Path) -> Result<(), DiskError> {
+        self.storage.land_late_writes(path);
         Ok(())
     }
 

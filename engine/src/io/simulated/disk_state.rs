@@ -279,6 +279,18 @@ impl DiskState {
         landings
     }
 
+    /// Returns the writes to `path` that killed processes left in flight and that will land.
+    pub(super) fn late_writes(&self, path: &Path) -> Vec<u64> {
+        let Ok(entry) = self.names.find(path) else { return Vec::new() };
+        let is_late = |submitted: &Submitted| {
+            submitted.process != self.process
+                && submitted.fault != Some(FaultKind::Hang)
+                && matches!(&submitted.request,
+                    Request::Write { file, .. } if file.inode == entry.inode)
+        };
+        self.submitted.iter().filter(|(_, it)| is_late(it)).map(|(number, _)| *number).collect()
+    }
+
     /// Cuts the power. `loss` decides which unsynced changes survive, and no request stays in
     /// flight.
     pub(super) fn lose_power(&mut self, loss: PowerLoss) {

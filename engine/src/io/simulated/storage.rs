@@ -78,6 +78,17 @@ impl SimulatedStorage {
         self.shared.state.borrow_mut().lose_power(loss);
     }
 
+    /// Completes the writes to `path` that killed processes left in flight, as waiting for them
+    /// would. Until then a read may see only some of their sectors.
+    pub(super) fn land_late_writes(&self, path: &Path) {
+        let late = self.shared.state.borrow().late_writes(path);
+        for number in late {
+            // The process that submitted the write is gone, so its answer has no receiver.
+            let answered = self.shared.state.borrow_mut().complete(number);
+            drop(answered);
+        }
+    }
+
     pub(super) fn boot(&self) -> BootId {
         self.shared.state.borrow().boot
     }

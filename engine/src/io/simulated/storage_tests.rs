@@ -317,6 +317,27 @@ fn killed_process_leaves_writes_that_land_in_time_late_or_never() {
     assert_eq!(seen, BTreeSet::from(expected));
 }
 
+/// Otherwise recovery takes a late write for damage, and a healthy replica becomes suspect.
+#[test]
+fn no_write_of_a_killed_process_is_half_done_after_waiting_for_writes() {
+    let seen = outcomes(|fixture| {
+        let (disk, file) = fixture.durable_file("/file", 1, 1);
+        fixture.start_write(&disk, &file, 2, 0);
+        fixture.storage.kill_process();
+        let (disk, path) = (fixture.disk(), Path::new("/file"));
+
+        let block = fixture.runtime.block_on(async {
+            let file = disk.open(path, OpenMode::Read).await.unwrap();
+            disk.wait_for_writes(path).await.unwrap();
+            file.read(disk.arena().allocate(BLOCK_BYTES).unwrap(), Position::ZERO).await.unwrap()
+        });
+
+        block.as_slice().iter().copied().collect::<BTreeSet<u8>>()
+    });
+
+    assert_eq!(seen, BTreeSet::from([BTreeSet::from([1]), BTreeSet::from([2])]));
+}
+
 #[test]
 fn killed_process_loses_nothing_it_had_written() {
     let seen = outcomes(|fixture| {
