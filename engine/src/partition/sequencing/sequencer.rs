@@ -94,6 +94,7 @@ impl Sequencer {
 
     /// Checks the producer and the expected offset of a batch. Returns the earlier attempt if the
     /// batch is a retry that the log already has.
+    #[inline]
     pub(crate) fn check_batch(
         &self,
         records: u32,
@@ -132,6 +133,7 @@ impl Sequencer {
 
     /// Assigns offsets and an append time to a batch that passed
     /// [`check_batch`](Self::check_batch).
+    #[inline]
     pub(crate) fn assign(
         &mut self,
         epoch: Epoch,
@@ -182,6 +184,7 @@ impl Sequencer {
         }
     }
 
+    #[inline]
     fn push_records(&mut self, stamp: &BatchStamp, records: u32) {
         let BatchStamp { producer, base_offset, append_time, epoch, .. } = *stamp;
         self.producers.note(ProducerEntry { producer, base_offset, records, append_time, epoch });

@@ -93,6 +93,7 @@ impl WritePipeline {
     }
 
     /// Queues the acknowledgement of the append at the log end.
+    #[inline]
     pub(crate) fn push_ack(&mut self, at: AckAt, ack: PendingAck) {
         let acks = &mut self.acks[at as usize];
         debug_assert!(acks.back().is_none_or(|last| last.end <= ack.end), "ordered by offset");
@@ -106,6 +107,7 @@ impl WritePipeline {
     }
 
     /// Takes the oldest acknowledgement if its append ends at or below `reached`.
+    #[inline]
     pub(crate) fn pop_ack(&mut self, at: AckAt, reached: Offset) -> Option<PendingAck> {
         self.acks[at as usize].pop_front_if(|ack| ack.end <= reached)
     }
