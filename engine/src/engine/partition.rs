@@ -365,7 +365,8 @@ impl Partition {
 
     /// Deletes the records below `to`, and returns the new log start.
     ///
-    /// Disk space is freed in whole segments.
+    /// Disk space is freed in whole segments. Reads return whole batches, so if `to` lies inside a
+    /// batch, a read from `to` also returns that batch's earlier records.
     ///
     /// # Errors
     ///

@@ -203,7 +203,8 @@ impl IdentityFile {
         tracing::error!(
             directory = %self.directory.display(),
             "the data directory is an old copy, and now has a new storage id; its replicas count \
-             again once they have caught up; `palisade doctor` names partitions that cannot"
+             again once they have caught up; `palisade doctor` lists any partition that \
+             needs `partition recover`"
         );
         Ok(())
     }
