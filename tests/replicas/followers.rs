@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::join;
 use palisade_engine::cluster::GateEvent;
 use palisade_engine::error::ReadError;
@@ -215,6 +216,28 @@ fn learner_catches_up_and_becomes_a_member() {
 
         cluster.committed_on(&[0, 1, 3], 210).await;
         check_log(&cluster, 3, 0..210).await;
+    });
+}
+
+/// A restored directory can hold a promise above the owner's epoch, such as the ballot of a failed
+/// self-election. Only a new term lets that learner catch up.
+#[test]
+fn owner_reports_a_learner_that_refuses_it() {
+    let cluster = Cluster::new(29, 4);
+    cluster.run(async {
+        let epoch = cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
+        let alone = cluster.set(&[3], 1);
+        let higher = cluster.ask(3, &alone).await.expect("the term is new").epoch;
+        let gate = cluster.engine(0).gate();
+
+        gate.set_learners(PARTITION, epoch, alone.members).await.expect("it is the owner");
+        cluster.sleep(Duration::from_secs(1)).await;
+
+        let event = gate.events().next().now_or_never().flatten();
+        let is_reported =
+            matches!(event, Some(GateEvent::Refused { promised, .. }) if promised == higher);
+        assert!(is_reported, "{event:?}");
+        append_all(&cluster.replica(0), 0..10).await;
     });
 }
 

@@ -252,10 +252,11 @@ impl Progress {
         there >= self.ack_quorum
     }
 
-    /// Returns the higher epoch that a member has promised, if any member rejected this epoch.
+    /// Returns the higher epoch that a replica has promised, if any rejected this epoch. Learners
+    /// count too: without a new term, such a learner can never catch up and join.
     pub(crate) fn refused_by(&self) -> Option<Epoch> {
         self.replicas.iter().find_map(|replica| match replica.stage {
-            Stage::Refused(promised) if replica.is_voter => Some(promised),
+            Stage::Refused(promised) => Some(promised),
             _ => None,
         })
     }

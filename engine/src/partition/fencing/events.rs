@@ -56,8 +56,9 @@ pub enum GateEvent {
         /// The I/O error that stopped the partition.
         reason: String,
     },
-    /// A member has promised a higher epoch and rejects this node's. The epoch continues as long as
-    /// an ack quorum accepts it. Start a new term to bring the member back (`PROTOCOL.md` 11).
+    /// A member or a learner has promised a higher epoch and rejects this node's. The epoch
+    /// continues as long as an ack quorum accepts it. Start a new term to bring the replica back
+    /// (`PROTOCOL.md` 11).
     Refused {
         /// The partition.
         partition: PartitionId,

@@ -235,7 +235,7 @@ impl<D: Disk> PartitionLog<D> {
         self.context.schedule_watermarks(self);
     }
 
-    /// Reports a rejecting member again after a delay, because the `Ready` event replaces the
+    /// Reports a rejecting replica again after a delay, because the `Ready` event replaces the
     /// earlier `Refused` event.
     fn post_refused_later(self: &Rc<Self>, epoch: Epoch) {
         let log = self.clone();

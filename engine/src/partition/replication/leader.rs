@@ -32,7 +32,7 @@ pub(crate) enum Received {
     Ignored,
     /// The follower's progress has changed.
     Progress,
-    /// A member of the replica set has promised this higher epoch.
+    /// A member or a learner has promised this higher epoch.
     Refused(Epoch),
     /// The follower must be asked again to begin the epoch.
     Retry,
@@ -153,9 +153,7 @@ impl Leader {
             }
             Body::Refused { promised, .. } => {
                 replica.stage = Stage::Refused(promised);
-                if replica.is_voter {
-                    return Received::Refused(promised);
-                }
+                return Received::Refused(promised);
             }
             Body::Unable(Unable::NotBegun | Unable::Busy) => {
                 replica.stage = Stage::Unreachable;
