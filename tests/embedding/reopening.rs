@@ -1,5 +1,7 @@
 //! A closed or stopped partition is reopened in a running engine, with every acknowledged record.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
 use palisade_engine::cluster::{
@@ -10,7 +12,8 @@ use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{
-    AppendOptions, Engine, Epoch, IoChoice, Partition, PartitionId, PartitionSpec,
+    AppendOptions, Durability, Engine, Epoch, IoChoice, Partition, PartitionId, PartitionSettings,
+    PartitionSpec,
 };
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
@@ -164,6 +167,55 @@ fn failed_fsync_of_one_partition_loses_nothing_that_another_is_writing() {
         served.open(&world, &engine);
         served.check(&world);
     }
+}
+
+/// A killed process leaves unsynced groups, which recovery accepts and rewrites. Fails each fsync
+/// of that recovery in turn, so that one partition's failure drops the groups of the others.
+#[test]
+fn recovery_does_not_serve_groups_that_a_failed_fsync_has_dropped() {
+    let mut dropped = 0;
+    for seed in 0..24 {
+        let (world, spared) = (SimulatedWorld::new(seed), seed % 4);
+        let _name = FailureContext::new(format!("{spared} fsyncs succeed"));
+        let engine = world.open_as(|config| {
+            config.limits.journal_bytes = 256 << 10;
+            config.settings = PartitionSettings::default();
+        });
+        let engine = engine.expect("the engine opens");
+        let mut served = Served::with_journal(&world, &engine);
+        // A group that follows journaled ones is written synchronously.
+        assert!(served.append(&world, 40_000));
+        let hang = Fault::new(DiskOperation::Sync, FaultKind::Hang);
+        world.storage().inject(hang.with_extension("segment").for_ever());
+        for partition in &served.partitions {
+            let unsynced = batch(&[served.workload.record(70_000)]);
+            let options = AppendOptions { durability: Durability::Accepted, ..Default::default() };
+            let append = partition.append(unsynced, options);
+            world.run(append).expect("there is room");
+        }
+        world.runtime().run_for(Duration::from_millis(50));
+        served.partitions.clear();
+        world.kill(engine);
+        world.storage().clear_faults();
+        let lost = Fault::new(DiskOperation::Sync, FaultKind::CacheLost);
+        world.storage().inject(lost.with_extension("segment").after(spared));
+
+        let engine = world.open();
+
+        let reasons = engine.report().set_aside.iter().map(|it| format!("{:?}", it.reason));
+        dropped += reasons.filter(|reason| reason.contains("no longer readable")).count();
+        for status in engine.partitions() {
+            let partition = engine.partition(&status.id).expect("it is listed");
+            let read = world.run(read_log(&partition));
+            assert!(read.is_ok() || partition.stopped().is_some(), "{read:?}");
+        }
+        world.storage().clear_faults();
+        world.kill(engine);
+        let engine = world.open();
+        served.open(&world, &engine);
+        served.check(&world);
+    }
+    assert!(dropped > 0, "no run dropped an accepted group");
 }
 
 #[test]

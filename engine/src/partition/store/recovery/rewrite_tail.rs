@@ -13,7 +13,7 @@ use futures_util::stream::iter;
 use crate::format::GroupHeader;
 use crate::id::SegmentId;
 use crate::io::arena::Extent;
-use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
+use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, WriteMode};
 use crate::partition::log::LogContext;
 use crate::segment::group_walk::{check_group, find_group};
 
@@ -35,11 +35,9 @@ pub(crate) async fn rewrite_tail_groups<D: Disk>(
     in_flight: impl Iterator<Item = &GroupHeader> + Clone,
 ) -> Result<(), DiskError> {
     let rewrite = async |header: &GroupHeader| {
-        if let Some(mut group) = read_checked(context, file, segment, header).await? {
-            group.as_mut_slice()[header.length_bytes as usize..].fill(0);
-            file.write(group.freeze(), header.position, WriteMode::Written).await?;
-        }
-        Ok(())
+        let mut group = read_checked(context, file, segment, header).await?;
+        group.as_mut_slice()[header.length_bytes as usize..].fill(0);
+        file.write(group.freeze(), header.position, WriteMode::Written).await.map(drop)
     };
     let write = async || {
         iter(in_flight.clone().map(Ok))
@@ -50,12 +48,14 @@ pub(crate) async fn rewrite_tail_groups<D: Disk>(
     context.disk.failed_syncs().repeat_if_any_fails(file.path(), write).await
 }
 
+/// Reads a group that the scan has accepted. Fails if the group is no longer valid, which happens
+/// when a failed fsync drops it. The recovered log would otherwise end after a hole.
 async fn read_checked<D: Disk>(
     context: &LogContext<D>,
     file: &D::File,
     segment: SegmentId,
     header: &GroupHeader,
-) -> Result<Option<Extent>, DiskError> {
+) -> Result<Extent, DiskError> {
     let (position, bytes) = (header.position, header.padded_bytes());
     for _ in 0..READS_MAX {
         let extent = context.memory.allocate_waiting(bytes).await;
@@ -65,10 +65,11 @@ async fn read_checked<D: Disk>(
             && found.header == *header
             && check_group(extent.as_slice(), &found, |_| {}).is_ok()
         {
-            return Ok(Some(extent));
+            return Ok(extent);
         }
         drop(extent);
         context.runtime.sleep(READ_AGAIN_AFTER).await;
     }
-    Ok(None)
+    let source = std::io::Error::other("a group that recovery has accepted is no longer readable");
+    Err(DiskError::new(DiskOperation::Read, file.path(), Some(position), source))
 }
