@@ -20,7 +20,7 @@ use super::backups::Backups;
 use super::grants;
 use super::history::Event;
 use super::metadata::RULES;
-use super::node::Node;
+use super::node::{Node, Running};
 use super::world::Cluster;
 
 /// The maximum number of task polls before a fault that is injected within an instant.
@@ -90,21 +90,25 @@ impl Faults<'_> {
             if node.is_paused.replace(false) {
                 node.machine().group().resume();
             }
-            let running = node.running();
             // A node that is still opening may already have hit an error.
-            let has_stopped = running.is_none_or(|running| {
-                let is_stopped = |status: &PartitionStatus| status.stopped.is_some();
-                // A partition that failed to open stays offline until the next start.
-                running.engine.partitions().iter().any(is_stopped)
-                    || !running.engine.report().set_aside.is_empty()
-            });
-            if has_stopped && node.is_up.get() {
-                kill(&self.cluster, &node);
-            }
-            if !node.is_up.get() {
-                self.start(&node);
+            if node.running().is_none_or(|running| has_stopped(&running)) {
+                self.restart(&node);
             }
         }
+        // An operation that was already in flight can still report its injected error.
+        self.runtime.run_for(OPERATOR_PAUSE);
+        for node in self.cluster.nodes.clone() {
+            if node.running().is_some_and(|running| has_stopped(&running)) {
+                self.restart(&node);
+            }
+        }
+    }
+
+    fn restart(&mut self, node: &Rc<Node>) {
+        if node.is_up.get() {
+            kill(&self.cluster, node);
+        }
+        self.start(node);
     }
 
     fn count(&mut self, fault: &'static str, what: String) {
@@ -398,6 +402,13 @@ impl Faults<'_> {
             self.cluster.push_to_all();
         }
     }
+}
+
+/// Whether a partition has stopped or failed to open. It stays offline until the next start.
+fn has_stopped(running: &Running) -> bool {
+    let is_stopped = |status: &PartitionStatus| status.stopped.is_some();
+    running.engine.partitions().iter().any(is_stopped)
+        || !running.engine.report().set_aside.is_empty()
 }
 
 /// Whether every current or pending replica set can still seal and commit without this node.
