@@ -24,6 +24,7 @@ use crate::partition::store::shard_store::ShardStore;
 use crate::resources::{
     Connections, DESCRIPTOR_RETRY_AFTER, DescriptorWait, FileBudget, Gauge, LogCounters, Members,
     MemoryBudget, ReadQueue, ReadQueueLimits, ResourceWaits, RunQueue, ShardLimits, ShardMember,
+    WatchLists,
 };
 
 /// The environment and the resources that the partitions of one shard share. `L` is the type of a
@@ -44,9 +45,10 @@ pub(crate) struct ShardContext<D: Disk, L> {
     pub(crate) connections: Connections<L>,
     pub(crate) run_queue: RunQueue<L>,
     pub(crate) store: ShardStore<D, L>,
-    pub(crate) retention: RetentionScheduler,
+    pub(crate) retention: RetentionScheduler<L>,
     pub(crate) waits: ResourceWaits,
     pub(crate) members: Members<L>,
+    pub(crate) watched: WatchLists<L>,
     random: RefCell<fastrand::Rng>,
 }
 
@@ -95,6 +97,7 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
             retention: RetentionScheduler::default(),
             waits: ResourceWaits::default(),
             members: Members::default(),
+            watched: WatchLists::default(),
             load: ShardLoad::default(),
             admission_clock: AdmissionClock::new(clock.clone()),
             random: RefCell::new(random),

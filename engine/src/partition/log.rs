@@ -4,11 +4,10 @@
 //! A component never awaits. The workflows in the folders beside this file borrow the state only
 //! between awaits. A workflow that changes the log across awaits holds `changing`.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::{Mutex, Notify};
 
@@ -21,6 +20,7 @@ use crate::partition::api::status::SharedStatus;
 use crate::partition::fencing::authority::{Ownership, Standing};
 use crate::partition::fencing::fence::Fence;
 use crate::partition::fencing::role::Role;
+use crate::partition::lifecycle::retention_scheduler::ExpiryTimer;
 use crate::partition::lifecycle::state::Lifecycle;
 use crate::partition::lifecycle::task_flags::{Task, TaskFlags};
 use crate::partition::replication::follower::Follower;
@@ -29,7 +29,7 @@ use crate::partition::store::files::StoreFiles;
 use crate::partition::store::log_store::LogStore;
 use crate::partition::write::pipeline::WritePipeline;
 use crate::replica::LogPoint;
-use crate::resources::ShardMember;
+use crate::resources::{Listing, ShardMember};
 
 /// The resources of the shard that a partition lives on.
 pub(crate) type LogContext<D> = ShardContext<D, PartitionLog<D>>;
@@ -55,6 +55,9 @@ pub(crate) struct PartitionLog<D: Disk> {
     pub(super) state: RefCell<LogState<D>>,
     pub(super) files: StoreFiles<D>,
     pub(super) tasks: TaskFlags,
+    listing: Listing<PartitionLog<D>>,
+    /// Fires when the oldest record exceeds the retention age.
+    pub(super) expiry: Cell<Option<ExpiryTimer>>,
     /// Held by a workflow that changes the log across awaits: a grant, truncation, trim or close.
     pub(super) changing: Mutex<()>,
     /// Notified when a write completes, a peer replies, the store has space again, or the log
@@ -73,7 +76,7 @@ impl<D: Disk> PartitionLog<D> {
         state: LogState<D>,
         files: StoreFiles<D>,
     ) -> Rc<PartitionLog<D>> {
-        let log = Rc::new(PartitionLog {
+        let log = Rc::new_cyclic(|log| PartitionLog {
             context,
             id,
             name,
@@ -82,6 +85,8 @@ impl<D: Disk> PartitionLog<D> {
             state: RefCell::new(state),
             files,
             tasks: TaskFlags::default(),
+            listing: Listing::new(log.clone()),
+            expiry: Cell::new(None),
             changing: Mutex::new(()),
             progress: Notify::new(),
             tail_moved: Notify::new(),
@@ -112,13 +117,6 @@ impl<D: Disk> PartitionLog<D> {
         &self.status
     }
 
-    /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME. Returns `None` for a
-    /// stopped log, whose failed write stays at the front of the queue.
-    pub(crate) fn oldest_write(&self) -> Option<Duration> {
-        let state = self.state.borrow();
-        state.store.oldest_write().filter(|_| !state.lifecycle.is_stopped())
-    }
-
     /// Returns whether the log is closed or has stopped.
     pub(crate) fn has_ended(&self) -> bool {
         self.state.borrow().lifecycle.has_ended()
@@ -132,6 +130,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Publishes the watermarks and epochs to other threads.
     pub(crate) fn publish(&self, state: &LogState<D>) {
+        self.note_changed();
         self.status.watermarks.publish(state.sequencer.watermarks());
         if self.status.promised() != state.fence.promised() {
             let election = state.fence.descriptor().filter(|d| d.policy == Policy::SelfElect);
@@ -155,6 +154,19 @@ impl<D: Disk> PartitionLog<D> {
         if self.tasks.claim(Task::Submit) {
             self.context.run_queue.push(self.clone());
         }
+    }
+}
+
+impl<D: Disk> AsRef<Listing<PartitionLog<D>>> for PartitionLog<D> {
+    fn as_ref(&self) -> &Listing<PartitionLog<D>> {
+        &self.listing
+    }
+}
+
+impl<D: Disk> Drop for PartitionLog<D> {
+    fn drop(&mut self) {
+        self.context.retention.cancel(self.expiry.take());
+        self.forget_preallocated();
     }
 }
 

@@ -22,6 +22,7 @@ mod run_queue;
 mod segment_pin;
 mod shared_sync;
 mod task_pool;
+mod watch_lists;
 
 pub(crate) use connections::Connections;
 pub(crate) use counters::{Counter, LogCounters};
@@ -40,3 +41,4 @@ pub(crate) use run_queue::RunQueue;
 pub(crate) use segment_pin::SegmentPin;
 pub(crate) use shared_sync::SharedSyncs;
 pub(crate) use task_pool::TaskPool;
+pub(crate) use watch_lists::{Duty, Listing, WatchLists};

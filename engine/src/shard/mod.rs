@@ -15,6 +15,7 @@ mod report;
 mod request;
 #[expect(clippy::module_inception, reason = "the folder's main type is its namesake")]
 mod shard;
+mod watchdog;
 
 pub(crate) use counters::ShardCounters;
 pub(crate) use local::{ShardKey, find as find_local};

@@ -10,7 +10,6 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use tokio::sync::{Semaphore, oneshot};
@@ -24,6 +23,7 @@ use super::record::{PartitionRecord, Slot};
 use super::replica_list::{FoundReplicas, ReplicaList};
 use super::report::{PartitionOpened, ShardReport};
 use super::request::{Change, Reply, Request};
+use super::watchdog::Watchdog;
 use crate::format::Identity;
 use crate::id::{JournalId, Offset, PartitionId};
 use crate::io::Environment;
@@ -41,18 +41,6 @@ const CLOSED_AT_ONCE: usize = 64;
 /// The number of partitions that are created concurrently. They share fsyncs, and each keeps a file
 /// open.
 pub(super) const CREATED_AT_ONCE: usize = 256;
-
-/// How often the watchdog sends a no-op through the ring.
-const WATCHDOG_EVERY: Duration = Duration::from_millis(100);
-
-/// Watchdog rounds between two samples of replica lag: 0.5 s.
-const LAG_EVERY: u32 = 5;
-
-/// Watchdog rounds between two checks for damaged segments: 1 s.
-const REPAIR_EVERY: u32 = 10;
-
-/// Watchdog rounds between two retention passes: 10 s.
-const RETENTION_EVERY: u32 = 100;
 
 /// Returns the shard that a partition belongs to. The partitions of one stream are spread evenly.
 pub(crate) fn shard_of(id: &PartitionId, shards: usize) -> usize {
@@ -235,20 +223,8 @@ impl<D: Disk> Shard<D> {
         self.context.save_committed_in_background();
         self.context.start_recovered_in_background(self.setup.shards);
         let runtime = self.context.runtime.clone();
-        let watched = Rc::downgrade(&self);
-        runtime.spawn(Box::pin(async move {
-            let mut round = 0;
-            while let Some(shard) = watched.upgrade() {
-                if shard.is_closing.get() {
-                    return;
-                }
-                shard.watch(round).await;
-                round += 1;
-                let runtime = shard.context.runtime.clone();
-                drop(shard);
-                runtime.rest(WATCHDOG_EVERY).await;
-            }
-        }));
+        let watchdog = Watchdog::new(&self.context, self.setup.counters.clone());
+        runtime.spawn(Box::pin(watchdog.run()));
         loop {
             let is_last = self.setup.mailbox.is_close_asked();
             self.run_iteration(is_last);
@@ -310,41 +286,6 @@ impl<D: Disk> Shard<D> {
             if is_idle { Poll::Pending } else { Poll::Ready(()) }
         })
         .await;
-    }
-
-    /// Runs one watchdog round: times a no-op through the ring, updates gauges, and periodically
-    /// samples lag and starts repairs and retention.
-    async fn watch(&self, round: u32) {
-        let clock = &self.context.clock;
-        let before = clock.now();
-        self.context.runtime.turn().await;
-        // Count the round as an iteration. Otherwise a parked shard would look like a stalled one.
-        self.setup.counters.turns.add(1);
-        self.setup.counters.note_turn(before, clock.now());
-        self.context.memory.age_tail();
-        let logs = self.logs();
-        self.publish_oldest_write(&logs);
-        self.context.publish_preallocated(logs.iter());
-        if round.is_multiple_of(LAG_EVERY) {
-            let now = clock.now().boottime;
-            logs.iter().for_each(|log| log.sample_lag(now));
-        }
-        if round.is_multiple_of(REPAIR_EVERY) {
-            logs.iter().for_each(|log| log.repair_if_due());
-        }
-        if round % RETENTION_EVERY == RETENTION_EVERY - 1 {
-            logs.iter().for_each(|log| log.apply_retention_in_background());
-        }
-    }
-
-    /// Publishes when the oldest write in flight was submitted. Lease renewals report a stalled
-    /// disk by it.
-    fn publish_oldest_write(&self, logs: &[Rc<PartitionLog<D>>]) {
-        let oldest = logs.iter().filter_map(|log| log.oldest_write());
-        let oldest = oldest.chain(self.context.store.oldest_write()).min();
-        let micros =
-            oldest.map_or(0, |at| u64::try_from(at.as_micros()).unwrap_or(u64::MAX).max(1));
-        self.context.counters.oldest_write_us.set(micros);
     }
 
     /// Rejects further requests, then drains every partition and marks it clean.

@@ -18,6 +18,7 @@ impl<D: Disk> PartitionLog<D> {
             ended
         };
         if was_leader {
+            self.status.set_lagging(Vec::new());
             self.context.connections.unsubscribe(self.id);
             let reason = match cause {
                 StepDown::Failed(error) => UnknownReason::Device(error.clone()),

@@ -13,3 +13,4 @@ pub(crate) mod state;
 pub(crate) mod task_flags;
 pub(crate) mod trim;
 pub(crate) mod truncate;
+mod watch;

@@ -27,6 +27,18 @@ pub struct RetentionLimits {
     pub age_max: Option<Duration>,
 }
 
+impl RetentionLimits {
+    pub(crate) fn is_limited(self) -> bool {
+        self.bytes_max.is_some() || self.age_max.is_some()
+    }
+
+    /// The last time at which a record that was appended at `time` is retained, if it ever expires.
+    pub(crate) fn expiry_of(self, time: WallTime) -> Option<WallTime> {
+        let age_max = self.age_max.filter(|_| time != WallTime::UNKNOWN)?;
+        time.0.checked_add(u64::try_from(age_max.as_micros()).ok()?).map(WallTime)
+    }
+}
+
 /// The facts about a closed segment that retention needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentSpan {
@@ -79,11 +91,7 @@ pub fn must_roll_for_age(limits: RetentionLimits, first_time: WallTime, now: Wal
 }
 
 fn is_older(last_time: WallTime, limits: RetentionLimits, now: WallTime) -> bool {
-    let Some(age_max) = limits.age_max else { return false };
-    if last_time == WallTime::UNKNOWN || now == WallTime::UNKNOWN {
-        return false;
-    }
-    u128::from(now.0.saturating_sub(last_time.0)) > age_max.as_micros()
+    now != WallTime::UNKNOWN && limits.expiry_of(last_time).is_some_and(|expiry| now > expiry)
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
-//! The retention state that a shard's partitions share: the clock, and the limit on concurrent
-//! retention passes.
+//! The retention state that a shard's partitions share: the clock, the expiry timers, and the limit
+//! on concurrent retention passes.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -12,20 +14,56 @@ use crate::io::clock::{Clock, WallTime};
 /// together expire together, and each pauses its appends for a moment.
 const RETAINED_AT_ONCE: usize = 4;
 
-/// The retention state of one shard.
+/// The time at which a partition's oldest record expires, and a number that makes it unique.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ExpiryTimer(WallTime, u64);
+
+/// The retention state of one shard. `L` is the type of a partition's log.
 #[derive(Debug)]
-pub(crate) struct RetentionScheduler {
+pub(crate) struct RetentionScheduler<L> {
     clock: Cell<RetentionClock>,
     permits: Semaphore,
+    timers: RefCell<BTreeMap<ExpiryTimer, Weak<L>>>,
+    timers_started: Cell<u64>,
 }
 
-impl Default for RetentionScheduler {
+impl<L> Default for RetentionScheduler<L> {
     fn default() -> Self {
-        RetentionScheduler { clock: Cell::default(), permits: Semaphore::new(RETAINED_AT_ONCE) }
+        RetentionScheduler {
+            clock: Cell::default(),
+            permits: Semaphore::new(RETAINED_AT_ONCE),
+            timers: RefCell::default(),
+            timers_started: Cell::new(0),
+        }
     }
 }
 
-impl RetentionScheduler {
+impl<L> RetentionScheduler<L> {
+    /// Starts a timer for a partition whose oldest record expires after `at`.
+    pub(crate) fn start_timer(&self, at: WallTime, log: &Rc<L>) -> ExpiryTimer {
+        let timer = ExpiryTimer(at, self.timers_started.replace(self.timers_started.get() + 1));
+        self.timers.borrow_mut().insert(timer, Rc::downgrade(log));
+        timer
+    }
+
+    /// Cancels a timer, unless it has fired.
+    pub(crate) fn cancel(&self, timer: Option<ExpiryTimer>) {
+        if let Some(timer) = timer {
+            self.timers.borrow_mut().remove(&timer);
+        }
+    }
+
+    pub(crate) fn has_timers(&self) -> bool {
+        !self.timers.borrow().is_empty()
+    }
+
+    /// Fires the earliest timer if `now` has passed it. A log cancels its timer when it is dropped.
+    pub(crate) fn pop_expired(&self, now: WallTime) -> Option<Rc<L>> {
+        let mut timers = self.timers.borrow_mut();
+        let earliest = timers.first_entry().filter(|timer| timer.key().0 < now)?;
+        earliest.remove().upgrade()
+    }
+
     /// Waits until retention may handle one more partition.
     pub(crate) async fn acquire(&self) -> SemaphorePermit<'_> {
         self.permits.acquire().await.expect("the semaphore is never closed")
@@ -55,5 +93,25 @@ impl RetentionScheduler {
         }
         self.clock.set(clock);
         time
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timers_fire_in_order_once_their_time_has_passed() {
+        let scheduler = RetentionScheduler::default();
+        let logs = ["late", "early", "cancelled"].map(Rc::new);
+        scheduler.start_timer(WallTime(20), &logs[0]);
+        scheduler.start_timer(WallTime(10), &logs[1]);
+        scheduler.cancel(Some(scheduler.start_timer(WallTime(10), &logs[2])));
+
+        let fired = [WallTime::UNKNOWN, WallTime(10), WallTime(20), WallTime(20), WallTime(21)]
+            .map(|now| scheduler.pop_expired(now).map(|log| *log));
+
+        assert_eq!(fired, [None, None, Some("early"), None, Some("late")]);
+        assert!(!scheduler.has_timers());
     }
 }

@@ -11,8 +11,9 @@ use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::ReadError;
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::partition::read::read_index::ROUND_RETRY_AFTER;
+use crate::resources::Duty;
 
 impl<D: Disk> PartitionLog<D> {
     /// Drops the records below `to` and returns the new log start. Segments entirely below it are
@@ -89,18 +90,7 @@ impl<D: Disk> PartitionLog<D> {
         self.check_change(&self.state.borrow())?;
         self.roll_expired().await?;
         let now = self.context.retention_time();
-        let start = {
-            let state = self.state.borrow();
-            let (spans, active_bytes) = state.store.retention_spans();
-            let limits = state.settings.retention;
-            retained_start(
-                limits,
-                &spans,
-                active_bytes,
-                state.sequencer.watermarks().committed,
-                now,
-            )
-        };
+        let start = self.state.borrow().retained_start(now);
         match start {
             Some(start) => self.trim_locked(start).await,
             None => Ok(self.state.borrow().sequencer.watermarks().log_start),
@@ -111,30 +101,49 @@ impl<D: Disk> PartitionLog<D> {
     /// closed segments. The caller holds `changing`.
     pub(crate) async fn roll_expired(self: &Rc<Self>) -> Result<(), ChangeError> {
         let now = self.context.retention_time();
-        let must_roll = {
-            let state = self.state.borrow();
-            let limits = state.settings.retention;
-            state.store.unrolled_times().any(|time| must_roll_for_age(limits, time, now))
-        };
+        let must_roll = self.must_roll_for_age(&self.state.borrow(), now);
         if must_roll {
             self.roll_locked().await?;
         }
         Ok(())
     }
 
-    /// Starts a background retention pass, if the log has retention limits, this node owns it, and
-    /// no pass is running.
-    pub(crate) fn apply_retention_in_background(self: &Rc<Self>) {
-        {
-            let state = self.state.borrow();
-            let limits = state.settings.retention;
-            let has_limits = limits.bytes_max.is_some() || limits.age_max.is_some();
-            if !has_limits
-                || self.check_change(&state).is_err()
-                || !self.tasks.claim(Task::Retention)
-            {
-                return;
-            }
+    fn must_roll_for_age(&self, state: &LogState<D>, now: WallTime) -> bool {
+        let limits = state.settings.retention;
+        state.store.unrolled_times().any(|time| must_roll_for_age(limits, time, now))
+    }
+
+    /// Starts a retention pass in the background if records have expired and this node owns the
+    /// log. Otherwise sets a timer for the oldest record.
+    pub(crate) fn apply_retention_if_due(self: &Rc<Self>) {
+        self.context.retention.cancel(self.expiry.take());
+        let state = self.state.borrow();
+        let limits = state.settings.retention;
+        match self.check_change(&state) {
+            Ok(()) if limits.is_limited() => {}
+            // A lease is renewed without a change to the partition.
+            Err(ChangeError::LeaseExpired) => return self.watch(Duty::Retention),
+            _ => return,
+        }
+        let now = self.context.retention_time();
+        let is_due = self.must_roll_for_age(&state, now) || state.retained_start(now).is_some();
+        let watermarks = state.sequencer.watermarks();
+        // A pass may fail, and a commit may let a segment expire.
+        if is_due || watermarks.committed < watermarks.log_end {
+            self.watch(Duty::Retention);
+        }
+        if is_due {
+            return self.apply_retention_in_background();
+        }
+        let oldest =
+            state.store.oldest_closed_time().into_iter().chain(state.store.unrolled_times());
+        let expiry = oldest.filter_map(|time| limits.expiry_of(time)).min();
+        self.expiry.set(expiry.map(|at| self.context.retention.start_timer(at, self)));
+    }
+
+    fn apply_retention_in_background(self: &Rc<Self>) {
+        if !self.tasks.claim(Task::Retention) {
+            return;
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
@@ -149,6 +158,15 @@ impl<D: Disk> PartitionLog<D> {
             }
             log.tasks.finish(Task::Retention);
         }));
+    }
+}
+
+impl<D: Disk> LogState<D> {
+    /// The end of the last closed segment that has expired, if any has.
+    fn retained_start(&self, now: WallTime) -> Option<Offset> {
+        let (spans, active_bytes) = self.store.retention_spans();
+        let committed = self.sequencer.watermarks().committed;
+        retained_start(self.settings.retention, &spans, active_bytes, committed, now)
     }
 }
 

@@ -253,6 +253,7 @@ impl<D: Disk> PartitionLog<D> {
             }
         }
         state.sequencer.commit(committed);
+        self.note_changed();
         let start = log_start.min(state.sequencer.watermarks().committed);
         if start > state.sequencer.watermarks().log_start && self.tasks.claim(Task::Trim) {
             self.trim_in_background(start);

@@ -45,13 +45,28 @@ pub(crate) struct LagMeter {
     began_at: Duration,
     /// In the order of the members in [`Progress`], which is fixed for an epoch.
     followers: Vec<FollowerSample>,
+    /// Every follower had the whole log at the last sample.
+    is_at_rest: bool,
 }
 
 impl LagMeter {
     pub(crate) fn new(progress: &Progress, marker: LogPoint, now: Duration) -> LagMeter {
         let follower =
             FollowerSample { target: marker, target_sampled_at: now, caught_up_at: None };
-        LagMeter { marker, began_at: now, followers: vec![follower; members(progress).count()] }
+        let followers = vec![follower; members(progress).count()];
+        LagMeter { marker, began_at: now, followers, is_at_rest: false }
+    }
+
+    pub(crate) fn is_at_rest(&self) -> bool {
+        self.is_at_rest
+    }
+
+    /// Accounts for the samples up to `time` that were skipped because the meter was at rest.
+    pub(crate) fn skip_to(&mut self, time: Duration) {
+        for follower in self.followers.iter_mut().filter(|_| self.is_at_rest) {
+            follower.target_sampled_at = follower.target_sampled_at.max(time);
+            follower.caught_up_at = Some(follower.target_sampled_at);
+        }
     }
 
     /// Takes a sample against the owner's durable point, and returns the replicas that are not in
@@ -64,9 +79,11 @@ impl LagMeter {
     ) -> Vec<ReplicaLag> {
         let durable = durable.max(self.marker);
         let mut lagging = Vec::new();
+        self.is_at_rest = true;
         for (follower, replica) in self.followers.iter_mut().zip(members(progress)) {
             let is_reached =
                 matches!(replica.stage, Stage::Following | Stage::CatchingUp | Stage::Resetting);
+            self.is_at_rest &= is_reached && replica.matched >= durable;
             if is_reached && replica.matched >= follower.target.min(durable) {
                 let at = if replica.matched >= durable { now } else { follower.target_sampled_at };
                 *follower = FollowerSample {
@@ -107,14 +124,19 @@ mod tests {
         LogPoint::new(Epoch::named(1, NodeId::STANDALONE), Offset(end))
     }
 
-    /// Samples once a second, with (the replica's end, the owner's end); returns the lag in
-    /// seconds at each sample.
-    fn lags(samples: &[(Option<u64>, u64)]) -> Vec<Option<u64>> {
+    fn with_one_follower() -> (Progress, LagMeter) {
         let member = |id| Member { node: NodeId::new(id).unwrap(), storage: StorageId(id.into()) };
         let set = ReplicaSet { members: vec![member(1), member(2)], ack_quorum: 1 };
         let mut progress = Progress::new(at(0).epoch, &set, StorageId(1), Rules::default());
         progress.replicas[0].stage = Stage::Following;
-        let mut meter = LagMeter::new(&progress, at(0), Duration::ZERO);
+        let meter = LagMeter::new(&progress, at(0), Duration::ZERO);
+        (progress, meter)
+    }
+
+    /// Samples once a second, with (the replica's end, the owner's end); returns the lag in
+    /// seconds at each sample.
+    fn lags(samples: &[(Option<u64>, u64)]) -> Vec<Option<u64>> {
+        let (mut progress, mut meter) = with_one_follower();
         let sample = |(second, &(matched, durable)): (u64, &(Option<u64>, u64))| {
             progress.replicas[0].matched = matched.map_or(LogPoint::START, at);
             let lagging = meter.sample(&progress, at(durable), Duration::from_secs(second));
@@ -137,6 +159,21 @@ mod tests {
         let lags = lags(&samples.collect::<Vec<_>>());
 
         assert_eq!(lags, [None, None, None, Some(3), Some(3), Some(4)]);
+    }
+
+    #[test]
+    fn time_at_rest_does_not_count_as_lag() {
+        let (mut progress, mut meter) = with_one_follower();
+        let mut sample = |matched, durable, second| {
+            progress.replicas[0].matched = at(matched);
+            meter.skip_to(Duration::from_secs(second - 1));
+            let lagging = meter.sample(&progress, at(durable), Duration::from_secs(second));
+            (lagging.first().map(|lag| lag.duration.as_secs()), meter.is_at_rest())
+        };
+
+        let samples = [sample(5, 5, 1), sample(5, 9, 100), sample(5, 9, 104), sample(9, 9, 105)];
+
+        assert_eq!(samples, [(None, true), (None, false), (Some(5), false), (None, true)]);
     }
 
     #[test]

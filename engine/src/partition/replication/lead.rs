@@ -17,6 +17,7 @@ use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::replica::LogPoint;
 use crate::replica::message::{Begin, Body, Entries, Message};
 use crate::replica::progress::{CopyStatus, Progress, ReplicaProgress};
+use crate::resources::Duty;
 
 /// The most entry bytes in one message, unless a single group is larger.
 const SEND_BYTES: usize = 512 << 10;
@@ -52,7 +53,8 @@ impl<D: Disk> PartitionLog<D> {
             let now = self.context.clock.now().boottime;
             let mut leader =
                 Leader::new(LogPoint::new(epoch, start), elected_itself, progress, now);
-            self.status.set_lagging(leader.sample_lag(state.sequencer.durable_point(), now));
+            self.status.set_lagging(leader.sample_lag(state.sequencer.durable_point(), now, now));
+            self.note_changed();
             // Show the epoch as lacking a quorum until its marker is committed, which may never
             // happen.
             self.status.set_lost_quorum(epoch);
@@ -68,13 +70,16 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Samples replica lag and publishes the replicas that are not in sync. `now` is on
-    /// CLOCK_BOOTTIME.
-    pub(crate) fn sample_lag(&self, now: Duration) {
+    /// Samples replica lag and publishes the replicas that are not in sync. The shard's previous
+    /// round of samples was at `before`. Both times are on CLOCK_BOOTTIME.
+    pub(crate) fn sample_lag(&self, before: Duration, now: Duration) {
         let mut state = self.state.borrow_mut();
         let durable = state.sequencer.durable_point();
-        let lagging = state.role.leader_mut().map(|leader| leader.sample_lag(durable, now));
-        self.status.set_lagging(lagging.unwrap_or_default());
+        let Some(leader) = state.role.leader_mut() else { return };
+        self.status.set_lagging(leader.sample_lag(durable, before, now));
+        if !leader.is_at_rest() {
+            self.watch(Duty::SampleLag);
+        }
     }
 
     /// Sets the learners, which receive the log but do not count for the quorum. Returns the
@@ -111,6 +116,7 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) fn peer_connected(self: &Rc<Self>, node: NodeId, storage: StorageId) {
         // Wake tasks that are waiting for a source to fetch entries from.
         self.progress.notify_waiters();
+        self.note_changed();
         self.request_promise(node, storage);
         let begin = {
             let mut state = self.state.borrow_mut();
@@ -128,6 +134,7 @@ impl<D: Disk> PartitionLog<D> {
 
     pub(crate) fn peer_disconnected(self: &Rc<Self>, node: NodeId) {
         self.progress.notify_waiters();
+        self.note_changed();
         let mut state = self.state.borrow_mut();
         let Some(leader) = state.role.leader_mut() else { return };
         if leader.disconnect(node) {
@@ -212,6 +219,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Advances the high watermark to the point that is durable on an ack quorum. The first advance
     /// makes the epoch ready.
     pub(crate) fn commit_by_quorum(self: &Rc<Self>, state: &mut LogState<D>) {
+        self.note_changed();
         let durable = state.sequencer.durable_point();
         let Some(leader) = state.role.leader() else { return };
         let Some(point) = leader.progress().committed(durable) else { return };

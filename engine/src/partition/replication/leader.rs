@@ -96,9 +96,21 @@ impl Leader {
         self.progress.begin_confirmation()
     }
 
-    /// Returns the followers that are not in sync.
-    pub(crate) fn sample_lag(&mut self, durable: LogPoint, now: Duration) -> Vec<ReplicaLag> {
+    /// Returns the followers that are not in sync. The previous sample was due at `before`.
+    pub(crate) fn sample_lag(
+        &mut self,
+        durable: LogPoint,
+        before: Duration,
+        now: Duration,
+    ) -> Vec<ReplicaLag> {
+        self.lag.skip_to(before);
         self.lag.sample(&self.progress, durable, now)
+    }
+
+    /// Returns whether every follower had the whole log at the last sample. No sample is needed
+    /// until the partition changes.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        self.lag.is_at_rest()
     }
 
     /// Records that the marker is on the ack quorum. Returns `true` the first time.

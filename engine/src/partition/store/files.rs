@@ -11,6 +11,7 @@ use crate::io::disk::{Disk, DiskError};
 use crate::partition::store::checkpoint::file::CheckpointStore;
 use crate::partition::store::read::open_segments::ReadSegments;
 use crate::partition::store::repair::state::Repairs;
+use crate::partition::store::segments::allocator::Preallocated;
 use crate::partition::store::segments::recycled_files::RecycledFiles;
 use crate::resources::{FileBudget, FilePermit};
 
@@ -21,6 +22,8 @@ pub(crate) struct StoreFiles<D: Disk> {
     pub(super) read_segments: ReadSegments<D>,
     pub(super) recycled: RecycledFiles,
     pub(super) repairs: Repairs,
+    /// The partition's share of the shard's preallocated space.
+    pub(super) preallocated: Cell<Preallocated>,
     /// The checkpoint on disk is marked clean, so the next open reads no segment.
     is_clean: Cell<bool>,
     /// The highest promise that is durable in a promise batch but not yet in the checkpoint.
@@ -43,6 +46,7 @@ impl<D: Disk> StoreFiles<D> {
             read_segments: ReadSegments::new(open_segments_max),
             recycled: RecycledFiles::default(),
             repairs: Repairs::default(),
+            preallocated: Cell::default(),
             is_clean: Cell::new(is_clean),
             batched_promise: Cell::new(None),
             frame_wait_bytes: Cell::new(None),

@@ -195,6 +195,11 @@ impl<D: Disk> LogStore<D> {
         (spans.collect(), self.segments.written_bytes())
     }
 
+    /// The last append time in the oldest closed segment, by which that segment expires.
+    pub(crate) fn oldest_closed_time(&self) -> Option<WallTime> {
+        self.segments.closed().first().map(|closed| closed.last_time)
+    }
+
     /// The first append times of the records that retention can free only after a roll.
     pub(crate) fn unrolled_times(&self) -> impl Iterator<Item = WallTime> {
         let writer = self.segments.active().map(|active| &active.writer);

@@ -13,6 +13,7 @@ use super::snapshot::CheckpointIntent;
 use crate::id::{Offset, PartitionId};
 use crate::io::disk::Disk;
 use crate::partition::log::{LogContext, PartitionLog};
+use crate::resources::Duty;
 
 /// The time between two rounds. An idle partition is saved in the second round that sees it.
 const ROUND_PAUSE: Duration = Duration::from_millis(750);
@@ -71,9 +72,14 @@ impl<D: Disk> LogContext<D> {
     }
 
     fn due_logs(&self, schedule: &mut Schedule) -> Vec<Weak<PartitionLog<D>>> {
-        let logs = self.members.all();
+        let logs: Vec<_> = self.watched.take(Duty::SaveCommitted).collect();
         let unsaved = logs.iter().filter_map(|log| Some((log.id, log.unsaved_committed()?)));
         let due = schedule.round(unsaved);
+        for log in &logs {
+            if log.files.is_persisting() || log.unsaved_committed().is_some() {
+                log.watch(Duty::SaveCommitted);
+            }
+        }
         logs.iter().filter(|log| due.contains(&log.id)).map(Rc::downgrade).collect()
     }
 }

@@ -98,6 +98,7 @@ impl<D: Disk> PartitionLog<D> {
         let count = segments.closed().len() + segments.written().count();
         self.status.set_segments(count, closed + segments.written_bytes());
         self.publish_damage(state);
+        self.note_changed();
     }
 
     fn snapshot(&self, state: &LogState<D>, sequence: u64, intent: CheckpointIntent) -> Checkpoint {

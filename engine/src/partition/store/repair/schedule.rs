@@ -15,6 +15,7 @@ use crate::partition::fencing::events::GateEvent;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
 use crate::partition::store::segments::drop_plan::Replacement;
+use crate::resources::Duty;
 use crate::segment::{recycled_path, segment_path};
 
 impl<D: Disk> PartitionLog<D> {
@@ -36,13 +37,16 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Starts the repair of the next damaged segment, if there is one and the partition has other
-    /// replicas. Called periodically.
+    /// replicas. The watchdog calls this again for as long as there is damage.
     pub(crate) fn repair_if_due(self: &Rc<Self>) {
         let repairs = &self.files.repairs;
         let next = {
             let state = self.state.borrow();
-            let is_healthy = state.store.segments.quarantined().is_empty() && !repairs.has_damage();
-            if is_healthy || state.lifecycle.has_ended() || self.sources(&state).is_empty() {
+            if !self.has_damage(&state) || state.lifecycle.has_ended() {
+                return;
+            }
+            self.watch(Duty::Repair);
+            if self.sources(&state).is_empty() {
                 return;
             }
             repairs.begin(&self.damaged(&state), self.context.clock.now().boottime)
@@ -53,6 +57,10 @@ impl<D: Disk> PartitionLog<D> {
             let restored = log.repair(segment).await;
             log.end_repair(segment, restored);
         }));
+    }
+
+    pub(crate) fn has_damage(&self, state: &LogState<D>) -> bool {
+        !state.store.segments.quarantined().is_empty() || self.files.repairs.has_damage()
     }
 
     fn end_repair(self: &Rc<Self>, segment: SegmentId, restored: Result<Restored, RepairError>) {

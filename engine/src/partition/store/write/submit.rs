@@ -24,6 +24,7 @@ impl<D: Disk> PartitionLog<D> {
     /// the end of a loop iteration, after appends and completions.
     pub(crate) fn submit(self: &Rc<Self>) {
         self.tasks.finish(Task::Submit);
+        self.note_changed();
         loop {
             let write = self.next_write(&mut self.state.borrow_mut());
             let Some(write) = write else { break };

@@ -1,0 +1,75 @@
+//! The periodic task of a shard. It proves that the shard runs, updates its gauges, and starts the
+//! duties that depend on time: lag samples, repairs and retention.
+
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::counters::ShardCounters;
+use crate::io::disk::Disk;
+use crate::partition::LogContext;
+
+/// The pause between two rounds.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+/// Rounds between two samples of replica lag: 0.5 s.
+const LAG_EVERY: u64 = 5;
+
+/// Rounds between two attempts to repair damaged segments: 1 s.
+const REPAIR_EVERY: u64 = 10;
+
+/// Rounds between two retention passes: 10 s.
+const RETENTION_EVERY: u64 = 100;
+
+/// The watchdog of one shard. It does not keep the shard alive.
+pub(super) struct Watchdog<D: Disk> {
+    context: Weak<LogContext<D>>,
+    counters: Arc<ShardCounters>,
+    round: u64,
+    /// When replica lag was last sampled, on CLOCK_BOOTTIME.
+    lag_sampled_at: Duration,
+}
+
+impl<D: Disk> Watchdog<D> {
+    pub(super) fn new(context: &Rc<LogContext<D>>, counters: Arc<ShardCounters>) -> Watchdog<D> {
+        let context = Rc::downgrade(context);
+        Watchdog { context, counters, round: 0, lag_sampled_at: Duration::ZERO }
+    }
+
+    /// Runs rounds until the shard closes.
+    pub(super) async fn run(mut self) {
+        while let Some(context) = self.context.upgrade().filter(|it| !it.is_closing()) {
+            self.time_no_op(&context).await;
+            self.do_duties(&context);
+            let runtime = context.runtime.clone();
+            drop(context);
+            runtime.rest(ROUND_PAUSE).await;
+        }
+    }
+
+    /// Sends a no-op through the ring. It counts as a loop iteration, or a parked shard would look
+    /// like a stalled one.
+    async fn time_no_op(&self, context: &LogContext<D>) {
+        let before = context.clock.now();
+        context.runtime.turn().await;
+        self.counters.turns.add(1);
+        self.counters.note_turn(before, context.clock.now());
+    }
+
+    fn do_duties(&mut self, context: &LogContext<D>) {
+        context.memory.age_tail();
+        // The inspection comes first, because it lists partitions for the other duties.
+        context.inspect_changed();
+        if self.round.is_multiple_of(LAG_EVERY) {
+            let now = context.clock.now().boottime;
+            context.sample_lag(std::mem::replace(&mut self.lag_sampled_at, now), now);
+        }
+        if self.round.is_multiple_of(REPAIR_EVERY) {
+            context.start_repairs();
+        }
+        self.round += 1;
+        if self.round.is_multiple_of(RETENTION_EVERY) {
+            context.start_retention();
+        }
+    }
+}
