@@ -1,4 +1,4 @@
-//! Builds a journal frame directly in the buffer that is written to the device.
+//! The open frame: batches are written directly into the buffer that goes to the device.
 
 use std::ops::Range;
 
@@ -6,77 +6,91 @@ use crate::format::{FRAME_ENTRY_BYTES, FRAME_HEADER_BYTES, FrameEntry, FrameHead
 use crate::id::{BLOCK_BYTES, Offset, PartitionId};
 use crate::io::arena::Extent;
 
-/// One partition's batches in a frame: their table entry, their byte range, and the caller's data
-/// `O`.
-#[derive(Debug)]
-pub(crate) struct FrameChunk<O> {
-    entry: FrameEntry,
-    pub(crate) range: Range<usize>,
-    pub(crate) owner: O,
+/// Collects the batches of many partitions for the next frame.
+#[derive(Debug, Default)]
+pub(super) struct OpenFrame {
+    /// `None` until there is something to write. Its length is whole blocks.
+    buffer: Option<Extent>,
+    batches_bytes: usize,
+    table: Vec<FrameEntry>,
 }
 
-/// Collects the groups of many partitions into one frame.
-#[derive(Debug)]
-pub(crate) struct FrameBuilder<O> {
-    extent: Extent,
-    filled_bytes: usize,
-    chunks: Vec<FrameChunk<O>>,
-}
-
-impl<O> FrameBuilder<O> {
-    /// Starts a frame in `extent`, whose length must be whole blocks. `chunks` must be empty; it is
-    /// passed in to reuse an earlier frame's allocation.
-    pub(crate) fn new(extent: Extent, chunks: Vec<FrameChunk<O>>) -> FrameBuilder<O> {
-        assert!(extent.len().is_multiple_of(BLOCK_BYTES) && !extent.is_empty());
-        assert!(chunks.is_empty(), "a new frame must be empty");
-        FrameBuilder { extent, filled_bytes: FRAME_HEADER_BYTES, chunks }
+impl OpenFrame {
+    pub(super) fn entries(&self) -> usize {
+        self.table.len()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.chunks.is_empty()
+    /// The size of the header, the batches and the table.
+    pub(super) fn used_bytes(&self) -> usize {
+        FRAME_HEADER_BYTES + self.batches_bytes + self.table.len() * FRAME_ENTRY_BYTES
+    }
+
+    pub(super) fn capacity_bytes(&self) -> usize {
+        self.buffer.as_ref().map_or(0, Extent::len)
     }
 
     /// Returns whether batches of that size and their table entry still fit.
-    pub(crate) fn fits(&self, batches_bytes: usize) -> bool {
-        let table_bytes = (self.chunks.len() + 1) * FRAME_ENTRY_BYTES;
-        self.filled_bytes + batches_bytes + table_bytes <= self.extent.len()
+    pub(super) fn fits(&self, batches_bytes: usize) -> bool {
+        self.used_bytes() + batches_bytes + FRAME_ENTRY_BYTES <= self.capacity_bytes()
     }
 
-    /// Appends a copy of whole batches, which must fit.
-    pub(crate) fn push(
+    /// Moves the frame into a larger buffer.
+    pub(super) fn grow(&mut self, mut buffer: Extent) {
+        assert!(buffer.len().is_multiple_of(BLOCK_BYTES), "a frame is whole blocks");
+        assert!(buffer.len() > self.capacity_bytes(), "a frame only grows");
+        if let Some(old) = &self.buffer {
+            let batches = FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + self.batches_bytes;
+            buffer.as_mut_slice()[batches.clone()].copy_from_slice(&old.as_slice()[batches]);
+        }
+        self.buffer = Some(buffer);
+    }
+
+    /// Adds an entry, which must fit, and lets `write` fill in its batches. Returns their position.
+    pub(super) fn push(
         &mut self,
         partition: PartitionId,
         base_offset: Offset,
-        batches: &[u8],
-        owner: O,
-    ) {
-        assert!(self.fits(batches.len()));
-        let range = self.filled_bytes..self.filled_bytes + batches.len();
-        self.extent.as_mut_slice()[range.clone()].copy_from_slice(batches);
-        self.filled_bytes = range.end;
-        let batches_bytes = u32::try_from(batches.len()).expect("shorter than a frame");
-        let entry = FrameEntry { partition, batches_bytes, base_offset };
-        self.chunks.push(FrameChunk { entry, range, owner });
+        bytes: usize,
+        write: impl FnOnce(&mut [u8]),
+    ) -> Range<u32> {
+        assert!(self.fits(bytes), "the caller has made room");
+        let start = FRAME_HEADER_BYTES + self.batches_bytes;
+        let buffer = self.buffer.as_mut().expect("a frame with room has a buffer");
+        write(&mut buffer.as_mut_slice()[start..start + bytes]);
+        self.batches_bytes += bytes;
+        let (start, batches_bytes) = (within_frame(start), within_frame(bytes));
+        self.table.push(FrameEntry { partition, batches_bytes, base_offset });
+        start..start + batches_bytes
     }
 
-    /// Returns the frame's size in the file: header, batches, table and padding.
-    pub(super) fn padded_bytes(&self) -> usize {
-        (self.filled_bytes + self.chunks.len() * FRAME_ENTRY_BYTES).next_multiple_of(BLOCK_BYTES)
+    pub(super) fn as_slice(&self) -> &[u8] {
+        self.buffer.as_ref().map_or(&[], Extent::as_slice)
     }
 
-    /// Fills in the entry count and table position of `header`, then writes the header, table and
-    /// padding.
-    pub(super) fn finish(mut self, header: FrameHeader) -> (Extent, Vec<FrameChunk<O>>) {
+    /// Fills in the entry count and table position of `header`, and writes the header, table and
+    /// padding. Returns the frame, and leaves this one empty.
+    pub(super) fn finish(&mut self, header: FrameHeader) -> Extent {
         let header = FrameHeader {
-            entries: u32::try_from(self.chunks.len()).expect("fewer than blocks in a frame"),
-            table_at: u32::try_from(self.filled_bytes).expect("shorter than a frame"),
+            entries: within_frame(self.table.len()),
+            table_at: within_frame(FRAME_HEADER_BYTES + self.batches_bytes),
             ..header
         };
-        let padded_bytes = self.padded_bytes();
-        let frame = self.extent.as_mut_slice();
-        header.write(frame, self.chunks.iter().map(|chunk| chunk.entry));
-        frame[header.length_bytes()..padded_bytes].fill(0);
-        self.extent.truncate(padded_bytes);
-        (self.extent, self.chunks)
+        let mut frame = self.buffer.take().expect("a frame with entries has a buffer");
+        header.write(frame.as_mut_slice(), self.table.iter().copied());
+        frame.as_mut_slice()[header.length_bytes()..header.padded_bytes()].fill(0);
+        frame.truncate(header.padded_bytes());
+        self.clear();
+        frame
     }
+
+    /// Discards the entries and frees the buffer.
+    pub(super) fn clear(&mut self) {
+        self.buffer = None;
+        self.batches_bytes = 0;
+        self.table.clear();
+    }
+}
+
+fn within_frame(value: usize) -> u32 {
+    u32::try_from(value).expect("a frame is shorter than 4 GiB")
 }

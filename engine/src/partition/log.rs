@@ -4,7 +4,7 @@
 //! A component never awaits. The workflows in the folders beside this file borrow the state only
 //! between awaits. A workflow that changes the log across awaits holds `changing`.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -27,6 +27,7 @@ use crate::partition::replication::follower::Follower;
 use crate::partition::sequencing::sequencer::Sequencer;
 use crate::partition::store::files::StoreFiles;
 use crate::partition::store::log_store::LogStore;
+use crate::partition::store::tail_cache::TailCache;
 use crate::partition::write::pipeline::WritePipeline;
 use crate::replica::LogPoint;
 use crate::resources::{Listing, ShardMember};
@@ -147,6 +148,11 @@ impl<D: Disk> PartitionLog<D> {
             // Wake the tail readers, which must move to the new owner.
             self.tail_moved.notify_waiters();
         }
+    }
+
+    /// The latest entries, which are still in memory.
+    pub(super) fn cache<'a>(&self, state: &'a LogState<D>) -> Ref<'a, TailCache> {
+        state.store.cache(&self.context, state.sequencer.watermarks().log_end)
     }
 
     /// Schedules the partition to submit its writes at the end of this loop iteration.

@@ -6,30 +6,18 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use super::linger::Linger;
-use crate::id::{Epoch, Offset};
-use crate::io::arena::Extent;
+use crate::format::FrameSequence;
 use crate::io::disk::Disk;
-use crate::journal::{FrameBuilder, FrameChunk, FrameNumber, Journal};
-
-/// The offsets that one partition has in a frame.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct FrameEntry {
-    pub(crate) base_offset: Offset,
-    pub(crate) next_offset: Offset,
-    pub(crate) epoch: Epoch,
-}
-
-/// An entry of a frame, with its partition.
-pub(crate) type FrameContent<L> = (Weak<L>, FrameEntry);
+use crate::journal::{EntrySpan, Journal};
 
 /// The journal of one shard. Its lists are reused, so that a frame allocates nothing in steady
 /// state.
 pub(crate) struct JournalWriter<D: Disk, L> {
     journal: RefCell<Journal<D, Weak<L>>>,
     linger: Cell<Linger>,
-    chunks: Cell<Vec<FrameChunk<FrameContent<L>>>>,
+    /// The leaders with an entry in the open frame. They can send it once the frame is sealed.
+    leaders: RefCell<Vec<Weak<L>>>,
     visited: Cell<Vec<Rc<L>>>,
-    owners: Cell<Vec<Weak<L>>>,
 }
 
 impl<D: Disk, L> JournalWriter<D, L> {
@@ -37,9 +25,8 @@ impl<D: Disk, L> JournalWriter<D, L> {
         JournalWriter {
             journal: RefCell::new(journal),
             linger: Cell::default(),
-            chunks: Cell::default(),
+            leaders: RefCell::default(),
             visited: Cell::default(),
-            owners: Cell::default(),
         }
     }
 
@@ -56,9 +43,9 @@ impl<D: Disk, L> JournalWriter<D, L> {
     pub(crate) fn lingers(&self, target_bytes: usize, now: impl FnOnce() -> Duration) -> bool {
         let journal = self.journal.borrow();
         let mut linger = self.linger.get();
-        let lingers = journal.frames_in_flight() == 0
-            && journal.waiting_bytes() < target_bytes
-            && linger.should_linger(journal.waiting(), now);
+        let lingers = journal.frames.in_flight() == 0
+            && journal.pending_bytes() < target_bytes
+            && linger.should_linger(journal.pending(), now);
         if lingers {
             linger.note_iteration();
             self.linger.set(linger);
@@ -66,17 +53,19 @@ impl<D: Disk, L> JournalWriter<D, L> {
         lingers
     }
 
-    /// Starts a frame in `extent`. Also returns an empty list for the partitions that fill it.
-    pub(crate) fn begin_frame(
-        &self,
-        extent: Extent,
-    ) -> (FrameBuilder<FrameContent<L>>, Vec<Rc<L>>) {
-        (FrameBuilder::new(extent, self.chunks.take()), self.visited.take())
+    pub(crate) fn add_leader(&self, log: &Rc<L>) {
+        self.leaders.borrow_mut().push(Rc::downgrade(log));
     }
 
-    pub(crate) fn reuse_chunks(&self, chunks: Vec<FrameChunk<FrameContent<L>>>) {
-        assert!(chunks.is_empty(), "a reused list must be empty");
-        self.chunks.set(chunks);
+    /// Passes each leader of the frame that was just sealed to `send`.
+    pub(crate) fn take_leaders(&self, send: impl Fn(&Rc<L>)) {
+        let mut leaders = self.leaders.borrow_mut();
+        leaders.drain(..).filter_map(|log| log.upgrade()).for_each(|log| send(&log));
+    }
+
+    /// Returns an empty list for the partitions that fill a frame.
+    pub(crate) fn take_visited(&self) -> Vec<Rc<L>> {
+        self.visited.take()
     }
 
     pub(crate) fn reuse_visited(&self, visited: Vec<Rc<L>>) {
@@ -84,18 +73,29 @@ impl<D: Disk, L> JournalWriter<D, L> {
         self.visited.set(visited);
     }
 
-    /// Records that a frame is durable, and calls `advance` for each partition whose durable end
-    /// may have moved.
-    pub(crate) fn complete(&self, number: FrameNumber, now: Duration, advance: impl Fn(&Rc<L>)) {
-        let submitted = self.journal.borrow().oldest_submitted().unwrap_or(now);
-        let mut owners = self.owners.take();
-        self.journal.borrow_mut().complete(number, &mut owners);
-        let mut linger = self.linger.get();
-        linger.record_acknowledged(owners.len(), now, now.saturating_sub(submitted));
-        self.linger.set(linger);
-        for log in owners.drain(..).filter_map(|owner| owner.upgrade()) {
-            advance(&log);
+    /// Records that a frame is written, and calls `advance` for each entry that has become durable.
+    /// An entry whose write-back has started is skipped: its log may have been truncated since.
+    pub(crate) fn complete(
+        &self,
+        sequence: FrameSequence,
+        now: Duration,
+        advance: impl Fn(&Rc<L>, EntrySpan),
+    ) {
+        let submitted = self.borrow().oldest_submitted().unwrap_or(now);
+        let durable = self.borrow_mut().complete(sequence);
+        let (mut id, mut count) = (durable.start, 0);
+        while id < durable.end {
+            let (log, span) = {
+                let frames = &self.borrow().frames;
+                (frames.owner(id).and_then(Weak::upgrade), frames.entry(id).span)
+            };
+            if let Some(log) = log {
+                advance(&log, span);
+            }
+            (id, count) = (id.next(), count + 1);
         }
-        self.owners.set(owners);
+        let mut linger = self.linger.get();
+        linger.record_acknowledged(count, now, now.saturating_sub(submitted));
+        self.linger.set(linger);
     }
 }

@@ -110,7 +110,7 @@ impl<D: Disk> PartitionLog<D> {
 
     fn must_roll_for_age(&self, state: &LogState<D>, now: WallTime) -> bool {
         let limits = state.settings.retention;
-        state.store.unrolled_times().any(|time| must_roll_for_age(limits, time, now))
+        state.store.unrolled_times(&self.context).any(|time| must_roll_for_age(limits, time, now))
     }
 
     /// Starts a retention pass in the background if records have expired and this node owns the
@@ -135,8 +135,11 @@ impl<D: Disk> PartitionLog<D> {
         if is_due {
             return self.apply_retention_in_background();
         }
-        let oldest =
-            state.store.oldest_closed_time().into_iter().chain(state.store.unrolled_times());
+        let oldest = state
+            .store
+            .oldest_closed_time()
+            .into_iter()
+            .chain(state.store.unrolled_times(&self.context));
         let expiry = oldest.filter_map(|time| limits.expiry_of(time)).min();
         self.expiry.set(expiry.map(|at| self.context.retention.start_timer(at, self)));
     }

@@ -66,12 +66,13 @@ impl<D: Disk> PartitionLog<D> {
                 Wait::UpTo(_) | Wait::Forever => Ok(None),
             };
         }
-        if state.store.cache().start().is_none_or(|start| start > read.from) {
+        let cache = self.cache(&state);
+        if cache.start().is_none_or(|start| start > read.from) {
             return Ok(None);
         }
         self.context.memory.want_tail();
         let sharing = |bytes| self.context.memory.sharing(bytes);
-        let cached = state.store.cache().read(read.from, committed, read.bytes_max, sharing);
+        let cached = cache.read(read.from, committed, read.bytes_max, sharing);
         let next = cached.batches.last().map_or(read.from, StoredBatch::next_offset);
         self.context.counters.tail_reads.add(1);
         Ok(Some(checked_answer(&state, cached.batches, next)))

@@ -107,7 +107,11 @@ impl<D: Disk> PartitionLog<D> {
         let Some(replica) = replica.filter(|replica| replica.stage == Stage::CatchingUp) else {
             return Next::Over;
         };
-        if state.store.cache().reaches(replica.sent) {
+        if state
+            .store
+            .cache(&self.context, state.sequencer.watermarks().log_end)
+            .reaches(replica.sent)
+        {
             replica.resume_streaming();
             self.context.schedule_send(self);
             return Next::Over;

@@ -43,7 +43,7 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<EntryChunk, NoEntries> {
         let first = {
             let state = self.state.borrow();
-            if let Some(chunk) = state.store.cache().after(point, until, bytes_max) {
+            if let Some(chunk) = self.cache(&state).after(point, until, bytes_max) {
                 return Ok(chunk);
             }
             (point.end < state.sequencer.watermarks().log_start)
@@ -52,7 +52,7 @@ impl<D: Disk> PartitionLog<D> {
         let Some(first) = first else {
             return Ok(self.stored_entries(point, until, bytes_max).await?);
         };
-        let in_memory = self.state.borrow().store.cache().after(first, until, bytes_max);
+        let in_memory = self.cache(&self.state.borrow()).after(first, until, bytes_max);
         let chunk = match in_memory {
             Some(chunk) => chunk,
             None => self.stored_entries(first, until, bytes_max).await?,

@@ -10,6 +10,7 @@ use crate::format::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp};
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
+use crate::journal::EntrySpan;
 use crate::partition::api::change::ChangeError;
 use crate::partition::fencing::events::GateEvent;
 use crate::partition::fencing::role::StepDown;
@@ -216,7 +217,9 @@ impl<D: Disk> PartitionLog<D> {
                 state.store.want_space(bytes);
                 return Step::Blocked;
             }
-            if let Some(buffer_bytes) = state.store.buffer_needed(bytes) {
+            let is_framed =
+                entry.header.kind == BatchKind::Records && self.reserve_in_frame(state, bytes);
+            if let Some(buffer_bytes) = state.store.buffer_needed(bytes).filter(|_| !is_framed) {
                 let buffer = state.role.follower_mut().and_then(Follower::take_buffer);
                 match buffer.filter(|buffer| buffer.len() >= buffer_bytes_min(bytes)) {
                     Some(buffer) => {
@@ -227,11 +230,23 @@ impl<D: Disk> PartitionLog<D> {
                     }
                 }
             }
-            append_entry(state, entry);
+            match is_framed {
+                true => self.journal_entry(state, entry),
+                false => append_entry(state, entry),
+            }
             message.pass();
             self.context.counters.followed_bytes.add(bytes as u64);
         }
         Step::Applied
+    }
+
+    /// Copies a replicated batch into the open journal frame.
+    fn journal_entry(self: &Rc<Self>, state: &mut LogState<D>, entry: &Entry) {
+        let Entry { header, bytes, .. } = entry;
+        state.sequencer.accept(header);
+        let BatchStamp { base_offset, epoch, .. } = header.stamp;
+        let span = EntrySpan { base_offset, next_offset: header.next_offset(), epoch };
+        self.push_to_frame(state, span, bytes.len(), |target| target.copy_from_slice(bytes));
     }
 
     /// Reports new durable progress to the owner, advances the high watermark to the lower of the

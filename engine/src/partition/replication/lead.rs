@@ -283,6 +283,7 @@ impl<D: Disk> PartitionLog<D> {
                 (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
             let Some(leader) = state.role.leader_mut() else { return };
             let epoch = leader.epoch();
+            let cache = state.store.cache(&self.context, state.sequencer.watermarks().log_end);
             for replica in leader.streaming() {
                 self.context.memory.want_tail();
                 let connection = self.context.connection(replica.member.node);
@@ -291,8 +292,7 @@ impl<D: Disk> PartitionLog<D> {
                         self.context.connections.push_blocked(self);
                         break;
                     }
-                    let Some(chunk) = state.store.cache().after(replica.sent, None, SEND_BYTES)
-                    else {
+                    let Some(chunk) = cache.after(replica.sent, None, SEND_BYTES) else {
                         replica.fall_behind();
                         behind.push(replica.member);
                         break;

@@ -28,8 +28,6 @@ pub(crate) struct StoreFiles<D: Disk> {
     is_clean: Cell<bool>,
     /// The highest promise that is durable in a promise batch but not yet in the checkpoint.
     batched_promise: Cell<Option<Epoch>>,
-    /// The buffered bytes with which the partition is queued for the next journal frame, if it is.
-    frame_wait_bytes: Cell<Option<usize>>,
     permit: RefCell<Option<FilePermit>>,
     /// Why background work last gave up waiting for a file descriptor.
     shortage: RefCell<Option<Arc<DiskError>>>,
@@ -49,7 +47,6 @@ impl<D: Disk> StoreFiles<D> {
             preallocated: Cell::default(),
             is_clean: Cell::new(is_clean),
             batched_promise: Cell::new(None),
-            frame_wait_bytes: Cell::new(None),
             permit: RefCell::default(),
             shortage: RefCell::default(),
         }
@@ -104,15 +101,6 @@ impl<D: Disk> StoreFiles<D> {
 
     pub(super) fn note_batched_promise(&self, epoch: Epoch) {
         self.batched_promise.set(Some(epoch));
-    }
-
-    pub(super) fn frame_wait_bytes(&self) -> Option<usize> {
-        self.frame_wait_bytes.get()
-    }
-
-    /// Sets the bytes that are queued for the next journal frame, and returns the previous value.
-    pub(super) fn set_frame_wait(&self, bytes: Option<usize>) -> Option<usize> {
-        self.frame_wait_bytes.replace(bytes)
     }
 
     /// Takes a permit to keep a segment open, unless the partition has one. Returns `false` if none

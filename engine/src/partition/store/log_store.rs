@@ -1,6 +1,7 @@
 //! The in-memory side of the store for one partition. Its `pub(crate)` methods are the synchronous
 //! half of the boundary between the log and its storage.
 
+use std::cell::{Ref, RefCell};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use crate::io::arena::Extent;
 use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
 use crate::partition::lifecycle::retention::SegmentSpan;
+use crate::partition::log::LogContext;
 use crate::partition::store::journal::backlog::JournalBacklog;
 use crate::partition::store::segments::drop_plan::DropPlan;
 use crate::partition::store::segments::open_segment::WritableSegment;
@@ -45,7 +47,8 @@ pub(crate) struct LogStore<D: Disk> {
     pub(super) buffer: WriteBuffer,
     pub(super) in_flight: InFlight<GroupEnd>,
     pub(super) journaled: JournalBacklog,
-    pub(super) tail: TailCache,
+    /// Read it through [`cache`](Self::cache), which adds the journal entries.
+    pub(super) tail: RefCell<TailCache>,
     pub(super) segments: SegmentSet<D>,
     /// Everything below this offset is durable in segments.
     segments_end: Offset,
@@ -68,7 +71,7 @@ impl<D: Disk> LogStore<D> {
             buffer: WriteBuffer::default(),
             in_flight: InFlight::default(),
             journaled: JournalBacklog::default(),
-            tail: TailCache::starting_at(end),
+            tail: RefCell::new(TailCache::starting_at(end)),
             segments,
             segments_end: end.end,
         }
@@ -140,8 +143,8 @@ impl<D: Disk> LogStore<D> {
     }
 
     /// Returns how far completed writes make the log durable beyond `durable`.
-    pub(crate) fn durable_beyond(&mut self, durable: Offset) -> Option<LogPoint> {
-        self.journaled.durable_from(durable).map(|(end, epoch)| LogPoint::new(epoch, end))
+    pub(crate) fn durable_beyond(&self, durable: Offset) -> Option<LogPoint> {
+        self.journaled.durable_beyond(durable)
     }
 
     /// Returns whether every entry is durable in a segment and no segment is being preallocated or
@@ -159,19 +162,21 @@ impl<D: Disk> LogStore<D> {
         self.in_flight.oldest().map(|end| end.submitted)
     }
 
-    /// The latest entries, which are still in memory.
-    pub(crate) fn cache(&self) -> &TailCache {
-        &self.tail
+    /// The latest entries, which are still in memory. The log ends at `log_end`.
+    pub(crate) fn cache(&self, context: &LogContext<D>, log_end: Offset) -> Ref<'_, TailCache> {
+        let frames = &context.store.journal.borrow().frames;
+        self.journaled.fill_cache(frames, &mut self.tail.borrow_mut(), log_end);
+        self.tail.borrow()
     }
 
     /// Empties the cache of a log that now ends at `end`.
     pub(crate) fn restart_cache(&mut self, end: LogPoint) {
-        self.tail.restart(end);
+        self.tail.get_mut().restart(end);
     }
 
     /// Evicts cached entries up to `point`, except those that cannot be read from disk yet.
     pub(crate) fn evict_cache(&mut self, point: LogPoint) {
-        self.tail.forget_until(point, self.segments_end);
+        self.tail.get_mut().forget_until(point, self.segments_end);
     }
 
     /// Closes the files that are open only because they may be needed later.
@@ -201,10 +206,11 @@ impl<D: Disk> LogStore<D> {
     }
 
     /// The first append times of the records that retention can free only after a roll.
-    pub(crate) fn unrolled_times(&self) -> impl Iterator<Item = WallTime> {
+    pub(crate) fn unrolled_times(&self, context: &LogContext<D>) -> impl Iterator<Item = WallTime> {
+        let journaled = self.journaled.first_time(&context.store.journal.borrow().frames);
         let writer = self.segments.active().map(|active| &active.writer);
         let active = writer.filter(|writer| writer.point().offset > writer.base_offset());
-        active.map(SegmentWriter::first_time).into_iter().chain(self.journaled.first_time())
+        active.map(SegmentWriter::first_time).into_iter().chain(journaled)
     }
 
     /// Assigns a group its position in the active segment.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | reserve space | `LogStore::{has_space, want_space}`, `allocate_if_due` |
 //! | buffer an entry | `LogStore::{open_buffer, push, push_entry, push_marker}` |
+//! | journal a small batch at once | `reserve_in_frame`, `push_to_frame` |
 //! | write what is buffered | `submit` |
 //! | read | `LogStore::cache`, `read_from_disk`, `read_for_replica`, `offset_at`, `map_source` |
 //! | make its state durable | `persist_{state, promise, start, close}` |
@@ -28,7 +29,7 @@ mod repair;
 mod replica_lists;
 mod segments;
 pub(super) mod shard_store;
-mod tail_cache;
+pub(super) mod tail_cache;
 mod write;
 
 // The shard and the offline tools open, list and remove partitions with these.

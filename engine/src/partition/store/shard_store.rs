@@ -81,7 +81,7 @@ impl<D: Disk, L> ShardStore<D, L> {
 
     /// Returns whether a write is in flight that is short enough to poll for.
     pub(crate) fn has_short_write(&self) -> bool {
-        self.small_writes.get() > 0 || self.journal.borrow().frames_in_flight() > 0
+        self.small_writes.get() > 0 || self.journal.borrow().frames.in_flight() > 0
     }
 
     /// When the oldest shared write in flight was submitted, on CLOCK_BOOTTIME.

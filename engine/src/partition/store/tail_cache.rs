@@ -2,7 +2,8 @@
 //! without a copy.
 //!
 //! It holds a contiguous range of submitted groups. A group is evicted only when it is durable in a
-//! segment, so every offset is always here or on disk (scenario L11 in `docs/TESTING.md`).
+//! segment, so every offset is always here or on disk (scenario L11 in `docs/TESTING.md`). Journal
+//! entries are added only when a reader asks for the cache, so unread partitions do not pay for it.
 
 use std::cell::OnceCell;
 use std::collections::VecDeque;
@@ -118,6 +119,11 @@ impl TailCache {
         Some(chunk)
     }
 
+    /// The offset after the last cached group.
+    pub(crate) fn end(&self) -> Offset {
+        self.groups.back().map_or(self.start.end, |group| group.next_offset)
+    }
+
     /// Adds the batches of a group that was just framed.
     ///
     /// # Panics
@@ -130,18 +136,28 @@ impl TailCache {
         self.groups.push_back(CachedGroup::new(base_offset, after, batches));
     }
 
-    /// Replaces the cached groups from `base_offset` to `after` with one group that holds the same
-    /// batches.
-    ///
-    /// # Panics
-    ///
-    /// If those groups are not in the cache.
+    /// Adds groups that are given in reverse order, each as its base offset, end and batches.
+    pub(crate) fn extend_newest_first(
+        &mut self,
+        groups: impl Iterator<Item = (Offset, LogPoint, SharedExtent)>,
+    ) {
+        let (first, cached_end) = (self.groups.len(), self.end());
+        self.groups.extend(groups.map(|(base, after, bytes)| CachedGroup::new(base, after, bytes)));
+        let added = self.groups.len() - first;
+        for index in 0..added / 2 {
+            self.groups.swap(first + index, first + added - 1 - index);
+        }
+        let is_contiguous = self.groups.get(first).is_none_or(|it| it.base_offset == cached_end);
+        assert!(is_contiguous, "cached groups are contiguous");
+    }
+
+    /// Adds the group of a write-back. It replaces those of its journal entries that are cached.
     pub(crate) fn replace(&mut self, base_offset: Offset, after: LogPoint, batches: SharedExtent) {
+        assert!(base_offset <= self.end(), "cached groups are contiguous");
         let first = self.groups.partition_point(|group| group.next_offset <= base_offset);
         let end = self.groups.partition_point(|group| group.next_offset <= after.end);
-        assert!(first < end, "groups to replace are in memory");
-        self.groups.drain(first + 1..end);
-        self.groups[first] = CachedGroup::new(base_offset, after, batches);
+        self.groups.drain(first..end);
+        self.groups.insert(first, CachedGroup::new(base_offset, after, batches));
     }
 
     /// Drops the groups at or above `end`, which must be a group boundary.

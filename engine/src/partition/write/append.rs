@@ -12,13 +12,16 @@ use super::pipeline::{AckAt, AppendReply, PendingAck, QueuedAppend};
 use crate::format::BatchStamp;
 use crate::io::arena::Extent;
 use crate::io::disk::Disk;
+use crate::journal::EntrySpan;
 use crate::partition::api::append::{AppendError, AppendOptions, Appended, Durability};
-use crate::partition::log::PartitionLog;
+use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::log_store::buffer_bytes_min;
 use crate::resources::LIMIT_RETRY_AFTER;
 
 /// The buffer that a batch goes into.
 enum BatchBuffer {
+    /// The shard's open journal frame.
+    OpenFrame,
     /// The open group, which has space left.
     OpenGroup,
     /// A new group in this extent.
@@ -78,6 +81,9 @@ impl<D: Disk> PartitionLog<D> {
         if batch.is_in_place() {
             return Some(BatchBuffer::InPlace);
         }
+        if self.reserve_in_frame(&self.state.borrow(), batch.bytes()) {
+            return Some(BatchBuffer::OpenFrame);
+        }
         let Some(bytes) = self.state.borrow().store.buffer_needed(batch.bytes()) else {
             return Some(BatchBuffer::OpenGroup);
         };
@@ -119,17 +125,8 @@ impl<D: Disk> PartitionLog<D> {
         };
 
         let stamp = state.sequencer.assign(epoch, records, &options, self.context.clock.wall());
+        self.push_batch(&mut state, target, batch, &stamp);
         let BatchStamp { base_offset, append_time, .. } = stamp;
-        match (target, batch) {
-            (BatchBuffer::InPlace, AppendBatch::Reserved(batch)) => {
-                state.store.push_in_place(batch, &stamp)
-            }
-            (BatchBuffer::NewGroup(extent), batch) => {
-                state.store.open_buffer(extent, base_offset);
-                state.store.push(&batch, &stamp);
-            }
-            (_, batch) => state.store.push(&batch, &stamp),
-        }
         let appended = Appended { base_offset, records, epoch, append_time };
         let end = state.sequencer.watermarks().log_end;
         self.status.watermarks.publish(state.sequencer.watermarks());
@@ -146,8 +143,35 @@ impl<D: Disk> PartitionLog<D> {
             state.pipeline.push_ack(at, PendingAck { appended, end, reply });
             self.add_appends_in_flight(1);
         }
-        drop(state);
-        self.schedule_submit();
         Ok(())
+    }
+
+    /// Copies a batch that has its offsets into its buffer, and schedules the write.
+    fn push_batch(
+        self: &Rc<Self>,
+        state: &mut LogState<D>,
+        target: BatchBuffer,
+        batch: AppendBatch,
+        stamp: &BatchStamp,
+    ) {
+        let BatchStamp { base_offset, epoch, .. } = *stamp;
+        match (target, batch) {
+            (BatchBuffer::OpenFrame, batch) => {
+                let next_offset = state.sequencer.watermarks().log_end;
+                let span = EntrySpan { base_offset, next_offset, epoch };
+                return self.push_to_frame(state, span, batch.bytes(), |target| {
+                    batch.write_into(target, stamp);
+                });
+            }
+            (BatchBuffer::InPlace, AppendBatch::Reserved(batch)) => {
+                state.store.push_in_place(batch, stamp)
+            }
+            (BatchBuffer::NewGroup(extent), batch) => {
+                state.store.open_buffer(extent, base_offset);
+                state.store.push(&batch, stamp);
+            }
+            (_, batch) => state.store.push(&batch, stamp),
+        }
+        self.schedule_submit();
     }
 }

@@ -1,146 +1,259 @@
-//! One partition's write-back backlog: the groups that are in the journal but not yet durable in a
+//! One partition's write-back backlog: its entries that are in the journal but not yet durable in a
 //! segment.
+//!
+//! The entries themselves are in the shard's journal, linked from newest to oldest. An entry is
+//! *journal-only* until its write-back starts. The journal-only entries have no gaps, and follow
+//! everything that was submitted to a segment.
 
 use std::collections::VecDeque;
+use std::num::NonZeroUsize;
 
 use crate::format::{BatchHeader, FrameSequence, GROUP_HEADER_BYTES};
-use crate::id::{BLOCK_BYTES, Epoch, Offset};
-use crate::io::arena::SharedExtent;
+use crate::id::{BLOCK_BYTES, Epoch, Offset, PartitionId};
 use crate::io::clock::WallTime;
-use crate::journal::FrameHold;
+use crate::journal::{EntryId, EntrySpan, FrameHold, LiveFrames};
+use crate::partition::store::tail_cache::TailCache;
 use crate::partition::store::write::buffer::GROUP_BUFFER_BYTES_MAX;
+use crate::replica::LogPoint;
 
 /// The most journaled bytes in one write-back. A partition with this many is written back without
 /// waiting for the journal to fill up.
 pub(crate) const WRITE_BACK_BYTES: usize = GROUP_BUFFER_BYTES_MAX - GROUP_HEADER_BYTES;
 
-/// One group in a journal frame.
+/// The journal-only entries of one partition.
 #[derive(Debug)]
-pub(crate) struct JournaledGroup {
-    pub(crate) base_offset: Offset,
-    pub(crate) next_offset: Offset,
-    pub(crate) epoch: Epoch,
-    /// The group's batches, as a slice of the frame's buffer.
-    pub(crate) batches: SharedExtent,
-    pub(crate) frame: FrameHold,
+struct JournalOnly {
+    oldest: EntryId,
+    newest: EntryId,
+    /// The frame of the oldest entry.
+    hold: FrameHold,
+    base_offset: Offset,
+    /// The end of the entries that are in durable frames.
+    durable_end: LogPoint,
+    bytes: usize,
 }
 
-/// The journaled groups, oldest first: those being written back, followed by the journal-only ones.
+/// The oldest journal-only entries, which become one group of a segment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WriteBackPlan {
+    newest: EntryId,
+    /// The entry after them.
+    next: Option<EntryId>,
+    pub(crate) bytes: usize,
+}
+
+/// The journaled entries of one partition.
 #[derive(Debug, Default)]
 pub(crate) struct JournalBacklog {
-    groups: VecDeque<JournaledGroup>,
-    /// How many of the oldest groups are being written back.
-    writing_back: usize,
-    /// How many of the oldest groups are below the durable end.
-    covered: usize,
-    /// The bytes of the journal-only groups.
-    journal_only_bytes: usize,
+    journal_only: Option<JournalOnly>,
+    /// For each write-back in flight, its end and the frame of its oldest entry.
+    writing_back: VecDeque<(Offset, FrameHold)>,
+    /// The size of the write buffer when the partition was queued for the next frame, if it is.
+    queued_bytes: Option<NonZeroUsize>,
     /// The shard has asked for write-back, to free the journal.
     is_write_back_wanted: bool,
+    /// The partition's last group went to the journal and not to a segment.
+    is_journaling: bool,
 }
 
 impl JournalBacklog {
-    pub(crate) fn push(&mut self, group: JournaledGroup) {
-        self.journal_only_bytes += group.batches.len();
-        self.groups.push_back(group);
+    /// Adds an entry of `bytes` to the open frame, and lets `write` fill in its batches.
+    pub(crate) fn push<O>(
+        &mut self,
+        frames: &mut LiveFrames<O>,
+        owner: (PartitionId, O),
+        span: EntrySpan,
+        bytes: usize,
+        write: impl FnOnce(&mut [u8]),
+    ) {
+        let previous = self.journal_only.as_ref().map(|entries| entries.newest);
+        let id = frames.push(owner, previous, span, bytes, write);
+        let entries = self.journal_only.get_or_insert_with(|| JournalOnly {
+            oldest: id,
+            newest: id,
+            hold: frames.hold(frames.entry(id)),
+            base_offset: span.base_offset,
+            durable_end: LogPoint::new(Epoch::NONE, span.base_offset),
+            bytes: 0,
+        });
+        entries.newest = id;
+        entries.bytes += bytes;
+        self.is_journaling = true;
+    }
+
+    pub(crate) fn is_journaling(&self) -> bool {
+        self.is_journaling
+    }
+
+    /// Records that a group has gone directly to its segment.
+    pub(crate) fn end_journaling(&mut self) {
+        self.is_journaling = false;
+    }
+
+    pub(crate) fn queued_bytes(&self) -> Option<usize> {
+        self.queued_bytes.map(NonZeroUsize::get)
+    }
+
+    /// Sets the bytes that are queued for the next frame, and returns the previous value.
+    pub(crate) fn set_queued(&mut self, bytes: usize) -> Option<usize> {
+        std::mem::replace(&mut self.queued_bytes, NonZeroUsize::new(bytes)).map(NonZeroUsize::get)
+    }
+
+    pub(crate) fn take_queued(&mut self) -> Option<usize> {
+        self.set_queued(0)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.groups.is_empty()
+        self.journal_only.is_none() && self.writing_back.is_empty()
     }
 
-    /// The bytes of groups whose write-back has not started.
+    pub(crate) fn has_journal_only(&self) -> bool {
+        self.journal_only.is_some()
+    }
+
     pub(crate) fn journal_only_bytes(&self) -> usize {
-        self.journal_only_bytes
+        self.journal_only.as_ref().map_or(0, |entries| entries.bytes)
     }
 
-    /// An upper bound on the segment space that those groups need, including padding.
+    /// An upper bound on the segment space that the journal-only entries need, including padding.
     pub(crate) fn padded_bytes(&self) -> usize {
-        match self.journal_only_bytes {
+        match self.journal_only_bytes() {
             0 => 0,
             bytes => bytes + (bytes / WRITE_BACK_BYTES + 2) * 2 * BLOCK_BYTES,
         }
     }
 
-    pub(crate) fn has_journal_only(&self) -> bool {
-        self.writing_back < self.groups.len()
+    pub(crate) fn is_in_open_frame<O>(&self, frames: &LiveFrames<O>) -> bool {
+        self.journal_only.as_ref().is_some_and(|entries| !frames.is_sealed(entries.newest))
+    }
+
+    /// The frame of the oldest entry.
+    pub(crate) fn first(&self) -> Option<FrameSequence> {
+        let writing_back = self.writing_back.front().map(|(_, hold)| hold);
+        writing_back.or(self.journal_only.as_ref().map(|entries| &entries.hold)).map(|hold| **hold)
+    }
+
+    /// The append time of the oldest journal-only batch.
+    pub(crate) fn first_time<O>(&self, frames: &LiveFrames<O>) -> Option<WallTime> {
+        let oldest = frames.entry(self.journal_only.as_ref()?.oldest);
+        let header = BatchHeader::decode(frames.batches(oldest));
+        Some(header.expect("this process wrote the batch").stamp.append_time)
+    }
+
+    /// Records that the frame of a journal-only entry is durable.
+    pub(crate) fn mark_durable(&mut self, span: EntrySpan) {
+        let entries = self.journal_only.as_mut().expect("the entry is journal-only");
+        assert!(entries.durable_end.end < span.next_offset, "entries become durable in order");
+        entries.durable_end = LogPoint::new(span.epoch, span.next_offset);
+    }
+
+    /// Returns how far durable frames extend a log that is durable up to `durable`.
+    pub(crate) fn durable_beyond(&self, durable: Offset) -> Option<LogPoint> {
+        let entries = self.journal_only.as_ref()?;
+        (entries.base_offset..entries.durable_end.end)
+            .contains(&durable)
+            .then_some(entries.durable_end)
+    }
+
+    /// Adds the sealed entries that end after `cache` and at or below `log_end` to the cache.
+    pub(crate) fn fill_cache<O>(
+        &self,
+        frames: &LiveFrames<O>,
+        cache: &mut TailCache,
+        log_end: Offset,
+    ) {
+        let Some(entries) = &self.journal_only else { return };
+        let cached_end = cache.end();
+        let chain = frames.chain(entries.newest, entries.oldest).map(|(_, entry)| entry);
+        let missing = chain.take_while(|entry| entry.span.next_offset > cached_end);
+        let missing = missing.filter(|entry| entry.span.next_offset <= log_end);
+        cache.extend_newest_first(missing.filter_map(|entry| {
+            let EntrySpan { base_offset, next_offset, epoch } = entry.span;
+            Some((base_offset, LogPoint::new(epoch, next_offset), frames.shared_batches(entry)?))
+        }));
     }
 
     pub(crate) fn want_write_back(&mut self) {
         self.is_write_back_wanted = true;
     }
 
-    /// Ends the shard's request for write-back if nothing is left to write.
-    pub(crate) fn end_write_back_if_done(&mut self) {
-        self.is_write_back_wanted &= self.has_journal_only();
+    /// Ends the shard's request for write-back if no entry in a durable frame is left.
+    pub(crate) fn end_write_back_if_done<O>(&mut self, frames: &LiveFrames<O>) {
+        self.is_write_back_wanted &=
+            self.journal_only.as_ref().is_some_and(|entries| frames.is_durable(entries.oldest));
     }
 
     /// Returns whether the shard has asked for write-back, or enough has accumulated for one write.
     pub(crate) fn is_write_back_due(&self) -> bool {
-        self.is_write_back_wanted || self.journal_only_bytes >= WRITE_BACK_BYTES
+        self.is_write_back_wanted || self.journal_only_bytes() >= WRITE_BACK_BYTES
     }
 
-    /// The frame of the oldest journal-only group.
-    pub(crate) fn first_journal_only(&self) -> Option<FrameSequence> {
-        self.groups.get(self.writing_back).map(|group| group.frame.sequence())
-    }
-
-    /// The frame of the oldest group.
-    pub(crate) fn first(&self) -> Option<FrameSequence> {
-        self.groups.front().map(|group| group.frame.sequence())
-    }
-
-    /// The oldest journal-only groups, up to `bytes_max` in total but at least one.
-    pub(crate) fn next_write_back(
+    /// The size of the oldest journal-only entry, if it is `eligible`.
+    pub(crate) fn first_bytes<O>(
         &self,
+        frames: &LiveFrames<O>,
+        eligible: impl Fn(EntryId) -> bool,
+    ) -> Option<usize> {
+        let oldest = self.journal_only.as_ref()?.oldest;
+        eligible(oldest).then(|| frames.entry(oldest).bytes())
+    }
+
+    /// Chooses the oldest journal-only entries that are `eligible`, up to `bytes_max` in total but
+    /// at least one.
+    pub(crate) fn plan_write_back<O>(
+        &self,
+        frames: &LiveFrames<O>,
         bytes_max: usize,
-    ) -> impl Iterator<Item = &JournaledGroup> {
-        let mut bytes = 0;
-        self.groups.range(self.writing_back..).enumerate().map_while(move |(index, group)| {
-            bytes += group.batches.len();
-            (index == 0 || bytes <= bytes_max).then_some(group)
-        })
-    }
-
-    /// The append time of the oldest journal-only batch.
-    pub(crate) fn first_time(&self) -> Option<WallTime> {
-        let group = self.next_write_back(0).next()?;
-        let header = BatchHeader::decode(group.batches.as_slice());
-        Some(header.expect("this process wrote the batch").stamp.append_time)
-    }
-
-    /// Records that write-back has started for the oldest `count` journal-only groups.
-    pub(crate) fn begin_write_back(&mut self, count: usize) {
-        let begun = self.groups.range(self.writing_back..).take(count);
-        self.journal_only_bytes -= begun.map(|group| group.batches.len()).sum::<usize>();
-        self.writing_back += count;
-    }
-
-    /// Releases the groups that are durable in segments up to `end`.
-    pub(crate) fn release(&mut self, end: Offset) {
-        while self.writing_back > 0
-            && self.groups.front().is_some_and(|group| group.next_offset <= end)
-        {
-            self.groups.pop_front();
-            self.writing_back -= 1;
-            self.covered = self.covered.saturating_sub(1);
-        }
-    }
-
-    /// Returns how far durable journal frames extend the log beyond `durable`, and the epoch at
-    /// that offset.
-    pub(crate) fn durable_from(&mut self, mut durable: Offset) -> Option<(Offset, Epoch)> {
-        let mut reached = None;
-        while let Some(group) = self.groups.get(self.covered) {
-            if group.next_offset > durable {
-                if group.base_offset > durable || !group.frame.is_durable() {
-                    break;
-                }
-                durable = group.next_offset;
-                reached = Some((durable, group.epoch));
+        eligible: impl Fn(EntryId) -> bool,
+    ) -> Option<WriteBackPlan> {
+        let entries = self.journal_only.as_ref()?;
+        let (mut bytes, mut next) = (entries.bytes, None);
+        for (id, entry) in frames.chain(entries.newest, entries.oldest) {
+            if eligible(id) && (bytes <= bytes_max || id == entries.oldest) {
+                return Some(WriteBackPlan { newest: id, next, bytes });
             }
-            self.covered += 1;
+            (bytes, next) = (bytes - entry.bytes(), Some(id));
         }
-        reached
+        None
+    }
+
+    /// Copies the planned entries into `target`, and records that their write-back has started.
+    /// Returns the epoch of the last one.
+    pub(crate) fn begin_write_back<O>(
+        &mut self,
+        frames: &mut LiveFrames<O>,
+        plan: WriteBackPlan,
+        target: &mut [u8],
+    ) -> Epoch {
+        let entries = self.journal_only.take().expect("the plan has entries");
+        let mut end = plan.bytes;
+        for (_, entry) in frames.chain(plan.newest, entries.oldest) {
+            target[end - entry.bytes()..end].copy_from_slice(frames.batches(entry));
+            end -= entry.bytes();
+        }
+        assert!(end == 0, "the plan counts every entry");
+        frames.disown(plan.newest, entries.oldest);
+        let EntrySpan { next_offset, epoch, .. } = frames.entry(plan.newest).span;
+        self.journal_only = plan.next.map(|oldest| JournalOnly {
+            oldest,
+            hold: frames.hold(frames.entry(oldest)),
+            base_offset: next_offset,
+            bytes: entries.bytes - plan.bytes,
+            ..entries
+        });
+        self.writing_back.push_back((next_offset, entries.hold));
+        epoch
+    }
+
+    /// Records that the log has stopped and writes nothing back. It keeps its frames.
+    pub(crate) fn abandon<O>(&self, frames: &mut LiveFrames<O>) {
+        if let Some(entries) = &self.journal_only {
+            frames.disown(entries.newest, entries.oldest);
+        }
+    }
+
+    /// Releases the frames of the write-backs that are durable in segments up to `end`.
+    pub(crate) fn release(&mut self, end: Offset) {
+        while self.writing_back.pop_front_if(|(next_offset, _)| *next_offset <= end).is_some() {}
     }
 }

@@ -1,169 +1,20 @@
-//! Packs the small groups of a shard's partitions into journal frames, so that they share one
-//! synchronous write, and triggers their write-back. The write route decides which groups come
-//! here.
+//! Submits the shard's journal frames, in which the small batches of many partitions share one
+//! synchronous write, and delivers their completions.
 
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::backlog::JournaledGroup;
-use crate::format::{FrameSequence, GROUP_HEADER_BYTES, JournalMark};
-use crate::io::arena::{Extent, SharedExtent};
+use super::entries::FillOutcome;
+use crate::format::FrameSequence;
 use crate::io::disk::{Disk, DiskError};
-use crate::journal::{
-    FRAME_BYTES_LARGE, FrameBuilder, FrameChunk, FrameHold, FrameNumber, shorter_frame,
-};
-use crate::partition::log::{LogContext, LogState, PartitionLog};
-use crate::partition::store::segments::open_segment::WritableSegment;
-use crate::partition::store::write::group_commit::{
-    GROUP_BYTES_TARGET, GatheredBytes, GroupsInFlight,
-};
-use crate::partition::store::write::route::{DIRECT_BYTES_MIN, Situation, Way, choose};
-use crate::partition::store::write::work::{FrameWrite, WriteWork};
-use crate::partition::write::pipeline::AckAt;
-use crate::replica::LogPoint;
-use crate::resources::{FrameContent, FrameEntry};
+use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::write::group_commit::GROUP_BYTES_TARGET;
+use crate::partition::store::write::route::DIRECT_BYTES_MIN;
+use crate::partition::store::write::work::WriteWork;
 
 /// How long a frame waits for memory before it tries again.
 const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
-
-/// The result of copying one partition's groups into a frame.
-enum FillOutcome {
-    /// The frame has no space for the partition's next group.
-    FrameFull,
-    /// The partition has nothing more for the journal. Any remaining groups take another route.
-    Done,
-}
-
-impl<D: Disk> PartitionLog<D> {
-    /// Returns the route that the write buffer takes now.
-    fn route(&self, state: &LogState<D>) -> Way {
-        choose(self.route_inputs(state))
-    }
-
-    pub(in crate::partition::store) fn route_inputs(&self, state: &LogState<D>) -> Situation {
-        let context = &self.context;
-        let journal = context.store.journal.borrow();
-        let own_small = state.store.in_flight.iter().filter(|end| end.is_small).count();
-        let others_wait = match self.files.frame_wait_bytes() {
-            Some(_) => journal.waiting() > 1,
-            None => journal.waiting() > 0,
-        };
-        Situation {
-            gathered: GatheredBytes(state.store.buffer.bytes()),
-            in_flight: GroupsInFlight(state.store.in_flight.writing()),
-            has_journaled: state.store.journaled.has_journal_only(),
-            must_be_direct: state.lifecycle.is_paused() || state.sequencer.is_beginning_epoch(),
-            is_crowded: others_wait
-                || context.run_queue.has_other_than(self)
-                || context.store.small_writes.get() > own_small
-                || journal.frames_in_flight() > 0,
-            // Skip the lookup when it cannot change the route: with many partitions it is a CPU
-            // cache miss.
-            is_allocated: !state.store.journaled.has_journal_only()
-                && state.store.segments.active().is_some_and(WritableSegment::is_allocated),
-            has_journal: journal.is_ready(),
-            is_expecting: state.pipeline.wants_linger(|| context.clock.now().boottime),
-        }
-    }
-
-    /// Queues the partition, with `bytes` buffered, for the journal's next frame.
-    pub(in crate::partition::store) fn wait_for_frame(self: &Rc<Self>, bytes: usize) {
-        let mut journal = self.context.store.journal.borrow_mut();
-        match self.files.set_frame_wait(Some(bytes)) {
-            // Nothing has changed. Marking the journal dirty again would keep the shard from
-            // parking.
-            Some(before) if before == bytes => return,
-            Some(before) => journal.resize_waiting(before, bytes),
-            None => journal.wait(Rc::downgrade(self), bytes),
-        }
-        drop(journal);
-        self.context.run_queue.push_journal();
-    }
-
-    /// The first journal frame that may hold groups missing from the segments.
-    pub(in crate::partition::store) fn journal_mark(&self, state: &LogState<D>) -> JournalMark {
-        let journal = self.context.store.journal.borrow();
-        let from = state.store.journaled.first().unwrap_or(journal.next_sequence());
-        JournalMark { journal: journal.id(), from }
-    }
-
-    /// Copies the buffered groups into a frame, as long as they are routed to the journal.
-    fn fill(
-        self: &Rc<Self>,
-        frame: &mut FrameBuilder<FrameContent<PartitionLog<D>>>,
-    ) -> FillOutcome {
-        let mut state = self.state.borrow_mut();
-        if !state.lifecycle.is_running() {
-            return FillOutcome::Done;
-        }
-        while self.route(&state) == Way::Journal {
-            let Some(bytes) = state.store.buffer.oldest_bytes() else { return FillOutcome::Done };
-            if !frame.fits(bytes - GROUP_HEADER_BYTES) {
-                return FillOutcome::FrameFull;
-            }
-            let group = state.store.buffer.take_oldest().expect("the write buffer is not empty");
-            let batches = &group.extent.as_slice()[GROUP_HEADER_BYTES..group.filled_bytes];
-            let base_offset = group.base_offset;
-            let entry =
-                FrameEntry { base_offset, next_offset: group.next_offset, epoch: group.epoch };
-            frame.push(self.id, base_offset, batches, (Rc::downgrade(self), entry));
-        }
-        FillOutcome::Done
-    }
-
-    fn record_journaled(
-        self: &Rc<Self>,
-        entry: FrameEntry,
-        batches: SharedExtent,
-        frame: FrameHold,
-    ) {
-        let FrameEntry { base_offset, next_offset, epoch } = entry;
-        let mut state = self.state.borrow_mut();
-        state.store.tail.push(base_offset, LogPoint::new(epoch, next_offset), batches.clone());
-        if state.role.is_leader() {
-            self.context.schedule_send(self);
-        }
-        state.store.journaled.push(JournaledGroup {
-            base_offset,
-            next_offset,
-            epoch,
-            batches,
-            frame,
-        });
-    }
-
-    /// Returns whether this log has a journal-only group in a frame up to `sequence`.
-    pub(super) fn has_journal_only_up_to(&self, sequence: FrameSequence) -> bool {
-        let state = self.state.borrow();
-        state.store.journaled.first_journal_only().is_some_and(|first| first <= sequence)
-    }
-
-    /// Starts write-back of this log's journaled groups. Returns whether it has started for all of
-    /// them.
-    pub(in crate::partition::store) fn start_write_back(self: &Rc<Self>) -> bool {
-        self.state.borrow_mut().store.journaled.want_write_back();
-        self.submit();
-        let state = self.state.borrow();
-        state.lifecycle.is_stopped() || !state.store.journaled.has_journal_only()
-    }
-}
-
-impl<D: Disk> LogState<D> {
-    /// Returns whether the log has nothing to submit: all its pending groups are in the journal,
-    /// and no write-back is due.
-    pub(in crate::partition::store) fn has_nothing_to_submit(&self) -> bool {
-        self.store.buffer.is_empty()
-            && self.store.in_flight.is_empty()
-            && self.pipeline.acks(AckAt::Accepted) == 0
-            && !self.wants_write_back()
-    }
-
-    /// Returns whether the journaled groups should be written back now.
-    pub(in crate::partition::store) fn wants_write_back(&self) -> bool {
-        self.store.journaled.is_write_back_due() || self.lifecycle.is_paused() || self.has_waiting()
-    }
-}
 
 impl<D: Disk> LogContext<D> {
     /// Starts any write-back that is due and submits the frames that are ready. Called at the end
@@ -177,115 +28,139 @@ impl<D: Disk> LogContext<D> {
         if self.sync_write_back_if_due() {
             self.write_back_if_due();
         }
-        while self.submit_frame() {}
-        let memory = self.store.journal.borrow().memory_bytes();
+        while self.submit_frame_if_due() {}
+        let memory = self.store.journal.borrow().frames.memory_bytes();
         self.counters.journal_memory_bytes.set(memory as u64);
     }
 
-    /// Schedules the journal if partitions wait for a frame or it needs write-back.
+    /// Schedules the journal if it has pending entries or needs write-back.
     pub(crate) fn resume_store(&self) {
         let journal = self.store.journal.borrow();
-        if journal.waiting() > 0 || journal.needs_write_back() {
+        if journal.pending() > 0 || journal.needs_write_back() {
             self.run_queue.push_journal();
         }
     }
 
-    /// Fills and submits one frame, if one is due. Returns whether it did.
-    fn submit_frame(self: &Rc<Self>) -> bool {
-        let is_frozen = {
-            let journal = self.store.journal.borrow();
-            journal.waiting() > 0 && !journal.is_ready()
-        };
-        if is_frozen {
-            self.reroute_waiting();
+    /// Returns whether the open frame has room for one more batch, after growing it if necessary.
+    #[inline]
+    pub(super) fn make_room_in_frame(&self, batch_bytes: usize) -> bool {
+        let has_room = self.store.journal.borrow().frames.has_room(batch_bytes);
+        has_room || self.grow_frame_for_batch(batch_bytes).is_some()
+    }
+
+    fn grow_frame_for_batch(&self, batch_bytes: usize) -> Option<()> {
+        let bytes = self.store.journal.borrow().size_for_batch(batch_bytes)?;
+        let buffer = self.memory.allocate_for_append(bytes)?;
+        self.store.journal.borrow_mut().grow_frame(buffer);
+        // This frees the buffer again if the batch is rejected.
+        self.run_queue.push_journal();
+        Some(())
+    }
+
+    /// Adds the queued write buffers to the open frame and submits it, if it is due. Returns
+    /// whether it did.
+    fn submit_frame_if_due(self: &Rc<Self>) -> bool {
+        let journal = &self.store.journal;
+        journal.borrow_mut().free_unused_frame();
+        if !journal.borrow().is_ready() {
+            self.submit_open_frame();
+            // The queued partitions write to their own segments instead.
+            while let Some(log) = self.take_queued() {
+                log.submit();
+            }
             return false;
         }
-        let Some(buffer_bytes) = self.store.journal.borrow().next_frame_bytes() else {
+        if !journal.borrow().is_frame_due() {
             return false;
-        };
-        if self.store.journal.lingers(GROUP_BYTES_TARGET, || self.clock.now().boottime) {
+        }
+        if journal.lingers(GROUP_BYTES_TARGET, || self.clock.now().boottime) {
             self.run_queue.linger_journal();
             return false;
         }
-        let Some(extent) = self.allocate_for_frame(buffer_bytes) else {
-            self.retry_journal_later();
-            return false;
-        };
-        let (mut frame, mut elsewhere) = self.store.journal.begin_frame(extent);
-        loop {
-            let waiting = self.store.journal.borrow_mut().take_waiting(|owner| {
-                owner.upgrade().and_then(|log| log.files.frame_wait_bytes()).unwrap_or(0)
-            });
-            let Some(owner) = waiting else { break };
-            let Some(log) = owner.upgrade() else { continue };
-            log.files.set_frame_wait(None);
-            match log.fill(&mut frame) {
-                FillOutcome::FrameFull => {
-                    let bytes = log.state.borrow().store.buffer.bytes();
-                    log.files.set_frame_wait(Some(bytes));
-                    self.store.journal.borrow_mut().put_back(owner, bytes);
-                    // The partition has buffered more since it was queued. The next frame is sized
-                    // for that.
-                    self.run_queue.push_journal();
-                    break;
-                }
-                FillOutcome::Done => elsewhere.push(log),
-            }
+        let mut visited = journal.take_visited();
+        if self.make_room_for_queued() {
+            self.fill_frame(&mut visited);
         }
-        let is_filled = !frame.is_empty();
-        if is_filled {
-            self.write_frame(frame);
-        }
-        for log in elsewhere.drain(..) {
+        let is_submitted = self.submit_open_frame();
+        for log in visited.drain(..) {
             // New groups may need another route, or a change may be waiting for the log to drain.
             let has_more = !log.state.borrow().store.buffer.is_empty();
             if has_more {
                 log.submit();
             }
         }
-        self.store.journal.reuse_visited(elsewhere);
-        is_filled
+        journal.reuse_visited(visited);
+        is_submitted
     }
 
-    /// Allocates a frame buffer. If the arena is fragmented, falls back to a smaller frame and
-    /// leaves the rest for the next one.
-    fn allocate_for_frame(&self, mut buffer_bytes: usize) -> Option<Extent> {
-        loop {
-            let buffer = self.memory.allocate(buffer_bytes);
-            if buffer.is_some() || buffer_bytes <= FRAME_BYTES_LARGE {
-                return buffer;
+    /// Grows the open frame for the queued partitions. If space or memory is short, it makes room
+    /// for only some of them. Returns `false` if it has room for none.
+    fn make_room_for_queued(self: &Rc<Self>) -> bool {
+        let mut journal = self.store.journal.borrow_mut();
+        if journal.has_room_for_pending() {
+            return true;
+        }
+        let buffer = journal.sizes_for_pending().find_map(|bytes| self.memory.allocate(bytes));
+        if let Some(buffer) = buffer {
+            journal.grow_frame(buffer);
+            return true;
+        }
+        // Without space, the end of a write-back schedules the journal again.
+        if journal.sizes_for_pending().next().is_some() {
+            self.retry_journal_later();
+        }
+        false
+    }
+
+    fn fill_frame(&self, visited: &mut Vec<Rc<PartitionLog<D>>>) {
+        while let Some(log) = self.take_queued() {
+            match log.fill_frame() {
+                // The partition may have buffered more since it was queued. The next frame is sized
+                // for that.
+                FillOutcome::FrameFull => return self.run_queue.push_journal(),
+                FillOutcome::Done => visited.push(log),
             }
-            buffer_bytes = shorter_frame(buffer_bytes);
         }
     }
 
-    fn write_frame(self: &Rc<Self>, frame: FrameBuilder<FrameContent<PartitionLog<D>>>) {
+    /// Dequeues the partition that has waited longest for a frame.
+    fn take_queued(&self) -> Option<Rc<PartitionLog<D>>> {
+        loop {
+            let mut journal = self.store.journal.borrow_mut();
+            let log = journal.take_waiting(|log| {
+                let queued =
+                    |log: Rc<PartitionLog<D>>| log.state.borrow_mut().store.journaled.take_queued();
+                log.upgrade().and_then(queued).unwrap_or(0)
+            })?;
+            if let Some(log) = log.upgrade() {
+                return Some(log);
+            }
+        }
+    }
+
+    /// Seals and writes the open frame, unless it is empty. Returns whether it did.
+    pub(in crate::partition::store) fn submit_open_frame(self: &Rc<Self>) -> bool {
         let now = self.clock.now().boottime;
-        let sealed = self.store.journal.borrow_mut().seal(frame, now);
-        self.read_queue.note_append(now, sealed.bytes.len());
-        if sealed.bytes.len() < DIRECT_BYTES_MIN {
+        let entries = self.store.journal.borrow().frames.open_entries();
+        let Some(write) = self.store.journal.borrow_mut().seal(now) else { return false };
+        self.read_queue.note_append(now, write.bytes.len());
+        if write.bytes.len() < DIRECT_BYTES_MIN {
             self.note_short_write();
         }
         let counters = &self.counters;
         counters.journal_frames.add(1);
-        counters.journal_groups.add(sealed.chunks.len() as u64);
-        counters.journal_bytes.add(sealed.bytes.len() as u64);
-        let mut chunks = sealed.chunks;
-        for FrameChunk { owner: (owner, entry), range, .. } in chunks.drain(..) {
-            let log = owner.upgrade().expect("the shard keeps its partitions");
-            log.record_journaled(entry, sealed.bytes.slice(range), sealed.hold.clone());
-        }
-        self.store.journal.reuse_chunks(chunks);
-        let (file, bytes, position) = (sealed.file, sealed.bytes, sealed.position);
-        let write = FrameWrite { file, bytes, position, number: sealed.number };
+        counters.journal_groups.add(entries as u64);
+        counters.journal_bytes.add(write.bytes.len() as u64);
+        self.store.journal.take_leaders(|log| self.schedule_send(log));
         self.run_write(WriteWork::Frame(write));
+        true
     }
 
     /// Handles the completion of a frame's write: commits and acknowledges in each partition that
-    /// has a group in it.
+    /// has an entry in it.
     pub(in crate::partition::store) fn complete_frame(
         self: &Rc<Self>,
-        number: FrameNumber,
+        sequence: FrameSequence,
         written: Result<(), DiskError>,
     ) {
         if let Err(error) = written {
@@ -298,27 +173,9 @@ impl<D: Disk> LogContext<D> {
             }
             return;
         }
-        self.store.journal.complete(
-            number,
-            self.clock.now().boottime,
-            PartitionLog::complete_journal_frame,
-        );
+        let now = self.clock.now().boottime;
+        self.store.journal.complete(sequence, now, PartitionLog::complete_journal_entry);
         self.run_queue.push_journal();
-    }
-
-    /// Sends the partitions that are queued for a frame to their own segments, because the journal
-    /// is no longer usable.
-    fn reroute_waiting(&self) {
-        loop {
-            let waiting = self.store.journal.borrow_mut().take_waiting(|owner| {
-                owner.upgrade().and_then(|log| log.files.frame_wait_bytes()).unwrap_or(0)
-            });
-            let Some(owner) = waiting else { return };
-            if let Some(log) = owner.upgrade() {
-                log.files.set_frame_wait(None);
-                log.submit();
-            }
-        }
     }
 
     /// Schedules a retry after a failed frame allocation.

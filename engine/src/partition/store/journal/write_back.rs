@@ -8,60 +8,38 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::backlog::WRITE_BACK_BYTES;
+use super::backlog::{WRITE_BACK_BYTES, WriteBackPlan};
 use super::write_back_queue::SyncBatch;
 use crate::format::GROUP_HEADER_BYTES;
-use crate::id::{BLOCK_BYTES, Epoch};
+use crate::id::BLOCK_BYTES;
+use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, WriteMode};
+use crate::journal::EntryId;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::partition::store::write::group::{GroupKind, GroupWrite};
 use crate::partition::store::write::in_flight::GroupNumber;
 use crate::partition::store::write::work::WriteWork;
 
 impl<D: Disk> PartitionLog<D> {
-    /// Merges the oldest journal-only groups into one group, and frames it for the active segment.
-    /// If `is_awaited`, something is blocked on it, so it is written synchronously.
+    /// Merges the oldest journal-only entries into one group, and frames it for the active segment.
+    ///
+    /// If `is_awaited`, something is blocked on it, so it is written synchronously. Otherwise it
+    /// takes only durable entries, because the others would then wait for a shared fsync.
     pub(in crate::partition::store) fn frame_write_back(
         self: &Rc<Self>,
         state: &mut LogState<D>,
         is_awaited: bool,
     ) -> Option<GroupWrite<D>> {
-        let active = state.store.segments.active()?;
-        let left = active.writer.file_bytes().saturating_sub(active.writer.point().position.0);
-        let left = usize::try_from(left).unwrap_or(usize::MAX).saturating_sub(GROUP_HEADER_BYTES);
-        let first_bytes = state.store.journaled.next_write_back(0).next()?.batches.len();
-        if !active.writer.fits(GROUP_HEADER_BYTES + first_bytes) && !self.roll_now(state) {
-            return None;
+        let journal = &self.context.store.journal;
+        if is_awaited && state.store.journaled.is_in_open_frame(&journal.borrow().frames) {
+            // A truncation may follow. Its checkpoint excludes only sealed frames from replay.
+            self.context.submit_open_frame();
         }
-        let mut bytes_max =
-            if left < first_bytes { WRITE_BACK_BYTES } else { left.min(WRITE_BACK_BYTES) };
-        let (mut extent, count, bytes) = loop {
-            let (mut count, mut bytes) = (0, GROUP_HEADER_BYTES);
-            for group in state.store.journaled.next_write_back(bytes_max) {
-                count += 1;
-                bytes += group.batches.len();
-            }
-            let buffer_bytes = bytes.next_multiple_of(BLOCK_BYTES);
-            if let Some(extent) = self.context.memory.allocate_for_write_back(buffer_bytes) {
-                break (extent, count, bytes);
-            }
-            if count == 1 {
-                self.retry_after_memory();
-                return None;
-            }
-            // If the arena is fragmented, try a smaller group.
-            bytes_max /= 4;
-        };
-        let mut at = GROUP_HEADER_BYTES;
-        let mut epoch = Epoch::NONE;
-        for group in state.store.journaled.next_write_back(bytes_max) {
-            epoch = group.epoch;
-            let batches = group.batches.as_slice();
-            extent.as_mut_slice()[at..][..batches.len()].copy_from_slice(batches);
-            at += batches.len();
-        }
-        state.store.journaled.begin_write_back(count);
-        self.context.store.journal.borrow_mut().note_written_back(bytes - GROUP_HEADER_BYTES);
+        let (plan, mut extent) = self.plan_write_back(state, is_awaited)?;
+        let bytes = GROUP_HEADER_BYTES + plan.bytes;
+        let target = &mut extent.as_mut_slice()[GROUP_HEADER_BYTES..bytes];
+        let epoch =
+            state.store.journaled.begin_write_back(&mut journal.borrow_mut().frames, plan, target);
         self.context.counters.written_back_groups.add(1);
         let active = state.store.segments.active().expect("a running log has an active segment");
         let mode = match is_awaited || !self.context.may_sync_later() {
@@ -71,6 +49,39 @@ impl<D: Disk> PartitionLog<D> {
         let kind =
             GroupKind { mode, is_small: false, was_journaled: true, may_share_sync: true, epoch };
         Some(self.frame(state, extent, bytes, kind))
+    }
+
+    /// Chooses the entries of the next write-back and allocates its buffer. Rolls the segment if it
+    /// is full.
+    fn plan_write_back(
+        self: &Rc<Self>,
+        state: &mut LogState<D>,
+        is_awaited: bool,
+    ) -> Option<(WriteBackPlan, Extent)> {
+        let frames = &self.context.store.journal.borrow().frames;
+        let is_eligible = |id| is_awaited || frames.is_durable(id);
+        let active = state.store.segments.active()?;
+        let left = active.writer.file_bytes().saturating_sub(active.writer.point().position.0);
+        let left = usize::try_from(left).unwrap_or(usize::MAX).saturating_sub(GROUP_HEADER_BYTES);
+        let first_bytes = state.store.journaled.first_bytes(frames, is_eligible)?;
+        if !active.writer.fits(GROUP_HEADER_BYTES + first_bytes) && !self.roll_now(state) {
+            return None;
+        }
+        let mut bytes_max =
+            if left < first_bytes { WRITE_BACK_BYTES } else { left.min(WRITE_BACK_BYTES) };
+        loop {
+            let plan = state.store.journaled.plan_write_back(frames, bytes_max, is_eligible)?;
+            let buffer_bytes = (GROUP_HEADER_BYTES + plan.bytes).next_multiple_of(BLOCK_BYTES);
+            if let Some(extent) = self.context.memory.allocate_for_write_back(buffer_bytes) {
+                return Some((plan, extent));
+            }
+            if plan.bytes == first_bytes {
+                self.retry_after_memory();
+                return None;
+            }
+            // If the arena is fragmented, try a smaller group.
+            bytes_max /= 4;
+        }
     }
 
     /// Handles the completion of a write that may share an fsync. An unsynced group waits for that
@@ -98,21 +109,20 @@ impl<D: Disk> LogContext<D> {
     /// Starts write-back of the oldest journaled groups while the journal needs space.
     pub(super) fn write_back_if_due(&self) {
         while self.store.write_back.may_begin() {
-            let next = {
-                let mut journal = self.store.journal.borrow_mut();
-                if !journal.needs_write_back() {
-                    return;
-                }
-                journal.next_write_back()
-            };
-            let Some((owner, sequence)) = next else { return };
-            let Some(log) = owner.upgrade() else { continue };
-            if log.has_journal_only_up_to(sequence) && !log.start_write_back() {
+            let Some((id, log)) = self.next_write_back() else { return };
+            log.state.borrow_mut().store.journaled.want_write_back();
+            log.submit();
+            if self.store.journal.borrow_mut().frames.next_write_back() == Some(id) {
                 // The log is waiting for a segment or for memory, and resumes by itself.
-                self.store.journal.borrow_mut().defer_write_back(owner, sequence);
                 return;
             }
         }
+    }
+
+    fn next_write_back(&self) -> Option<(EntryId, Rc<PartitionLog<D>>)> {
+        let mut journal = self.store.journal.borrow_mut();
+        let id = journal.needs_write_back().then(|| journal.frames.next_write_back())??;
+        Some((id, journal.frames.owner(id)?.upgrade()?))
     }
 
     /// Schedules the fsync check for the end of the loop iteration, when all completions are known.

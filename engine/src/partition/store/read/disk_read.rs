@@ -185,11 +185,12 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Reads from the tail cache, if it contains the start offset.
     fn read_memory(&self, state: &LogState<D>, step: &ReadStep) -> Option<Vec<StoredBatch>> {
-        let is_cached = state.store.tail.start().is_some_and(|start| start <= step.from);
+        let cache = self.cache(state);
+        let is_cached = cache.start().is_some_and(|start| start <= step.from);
         is_cached.then(|| {
             let committed = state.sequencer.watermarks().committed;
             let sharing = |bytes| self.context.memory.sharing(bytes);
-            state.store.tail.read(step.from, committed, step.bytes_max, sharing).batches
+            cache.read(step.from, committed, step.bytes_max, sharing).batches
         })
     }
 

@@ -119,7 +119,7 @@ impl<D: Disk> PartitionLog<D> {
         let (holder, readable_end) = {
             let state = self.state.borrow();
             let readable_end = reach.end_in(&state.sequencer.watermarks());
-            let is_cached = state.store.tail.start().is_some_and(|start| start <= next);
+            let is_cached = self.cache(&state).start().is_some_and(|start| start <= next);
             let is_damaged = state
                 .store
                 .segments

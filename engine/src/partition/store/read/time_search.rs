@@ -34,8 +34,9 @@ impl<D: Disk> PartitionLog<D> {
                     return Ok(committed);
                 }
                 // Journal-only batches are in the tail cache but in no segment.
-                if state.store.tail.start().is_some_and(|start| start <= offset) {
-                    let found = state.store.tail.find_time(offset, time);
+                let cache = self.cache(&state);
+                if cache.start().is_some_and(|start| start <= offset) {
+                    let found = cache.find_time(offset, time);
                     return Ok(found.map_or(committed, |found| found.max(offset).min(committed)));
                 }
             }

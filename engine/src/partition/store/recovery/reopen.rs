@@ -45,6 +45,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Waits for the journal's frames in flight, if recovery has to read the journal. In that case
     /// this log's stop has frozen it, so no new frames follow.
     async fn wait_for_frames(&self) {
+        self.context.submit_open_frame();
         while !self.state.borrow().store.journaled.is_empty()
             && self.context.store.journal.borrow().oldest_submitted().is_some()
         {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::group::GroupKind;
 use super::in_flight::GroupNumber;
 use crate::io::disk::{Disk, DiskError};
+use crate::journal::EntrySpan;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::partition::write::pipeline::AckAt;
 use crate::replica::LogPoint;
@@ -29,6 +30,8 @@ impl<D: Disk> PartitionLog<D> {
             Err(error) => self.stop(Arc::new(error)),
         }
         if kind.was_journaled {
+            // A closing shard no longer pumps the journal, but needs the memory.
+            context.store.journal.borrow_mut().reclaim();
             context.run_queue.push_journal();
         }
         // The write buffer has shrunk, so queued appends may fit now.
@@ -60,15 +63,14 @@ impl<D: Disk> PartitionLog<D> {
         state.pipeline.note_acknowledged(acknowledged, now, now.saturating_sub(submitted));
     }
 
-    /// Commits and acknowledges after a journal frame with groups of this log has become durable.
-    pub(in crate::partition::store) fn complete_journal_frame(self: &Rc<Self>) {
-        let state = self.state.borrow_mut();
+    /// Commits and acknowledges after a journal-only entry of this log has become durable.
+    pub(in crate::partition::store) fn complete_journal_entry(self: &Rc<Self>, span: EntrySpan) {
+        let mut state = self.state.borrow_mut();
+        assert!(!state.lifecycle.is_stopped(), "a stopped log has abandoned its entries");
+        state.store.journaled.mark_durable(span);
         let has_nothing_to_submit = state.has_nothing_to_submit();
         let committed_before = state.sequencer.watermarks().committed;
-        match state.lifecycle.is_stopped() {
-            false => self.commit_and_acknowledge(state, committed_before),
-            true => drop(state),
-        }
+        self.commit_and_acknowledge(state, committed_before);
         match has_nothing_to_submit {
             true => self.progress.notify_waiters(),
             false => self.resume(),
@@ -78,12 +80,12 @@ impl<D: Disk> PartitionLog<D> {
     /// Drops the entries that are not durable, after a disk error has stopped the log.
     pub(crate) fn stop_store(&self, state: &mut LogState<D>) {
         state.store.buffer.clear();
-        state.store.tail.truncate(state.sequencer.watermarks().durable);
+        state.store.tail.get_mut().truncate(state.sequencer.watermarks().durable);
         if !state.store.journaled.is_empty() {
             // This log will not write back its journaled groups, so the journal must not overwrite
             // them before recovery. Until then readers are served from memory.
             let mut journal = self.context.store.journal.borrow_mut();
-            journal.note_written_back(state.store.journaled.journal_only_bytes());
+            state.store.journaled.abandon(&mut journal.frames);
             journal.freeze();
             drop(journal);
             self.context.run_queue.push_journal();

@@ -41,13 +41,13 @@ impl<D: Disk> PartitionLog<D> {
         if !state.lifecycle.is_running() {
             return None;
         }
-        let route_inputs = self.route_inputs(state);
+        let route_inputs = self.route_inputs(state, state.store.buffer.bytes());
         if route_inputs.wants_journal() {
             self.context.create_journal_if_wanted();
         }
         let route = choose(route_inputs);
         let has_journal_only = state.store.journaled.has_journal_only();
-        state.store.journaled.end_write_back_if_done();
+        state.store.journaled.end_write_back_if_done(&self.context.store.journal.borrow().frames);
         let wants_write_back = state.wants_write_back() || route == Way::Direct;
         if has_journal_only
             && wants_write_back
@@ -61,7 +61,7 @@ impl<D: Disk> PartitionLog<D> {
             Way::Direct if self.is_sync_behind(state) => None,
             Way::Direct if !has_journal_only => self.frame_buffered(state),
             Way::Journal => {
-                self.wait_for_frame(state.store.buffer.bytes());
+                self.wait_for_frame(state);
                 None
             }
             Way::Expect => {
@@ -82,6 +82,7 @@ impl<D: Disk> PartitionLog<D> {
             return None;
         }
         let group = state.store.buffer.take_oldest()?;
+        state.store.journaled.end_journaling();
         let is_awaited =
             state.awaits_durable() || group.has_marker || !self.context.may_sync_later();
         let may_share_sync = group.has_marker
@@ -132,8 +133,8 @@ impl<D: Disk> PartitionLog<D> {
         let extent = extent.freeze();
         let batches = extent.slice(GROUP_HEADER_BYTES..filled_bytes);
         match kind.was_journaled {
-            true => state.store.tail.replace(base_offset, after, batches),
-            false => state.store.tail.push(base_offset, after, batches),
+            true => state.store.tail.get_mut().replace(base_offset, after, batches),
+            false => state.store.tail.get_mut().push(base_offset, after, batches),
         }
         if state.role.is_leader() {
             self.context.schedule_send(self);

@@ -2,9 +2,10 @@
 
 use std::rc::Rc;
 
-use super::work::{FrameWrite, WriteWork};
+use super::work::WriteWork;
 use crate::io::disk::DiskFile;
 use crate::io::disk::{Disk, WriteMode};
+use crate::journal::FrameWrite;
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::resources::TaskPool;
 
@@ -25,9 +26,9 @@ impl<D: Disk> LogContext<D> {
                 let synced = file.sync().await;
                 log.complete_sync(synced);
             }
-            WriteWork::Frame(FrameWrite { file, bytes, position, number }) => {
+            WriteWork::Frame(FrameWrite { file, bytes, position, sequence }) => {
                 let written = file.write(bytes, position, WriteMode::Durable).await;
-                self.complete_frame(number, written);
+                self.complete_frame(sequence, written);
             }
             WriteWork::WriteBackSync(batch) => self.sync_write_back(batch).await,
         }

@@ -1,0 +1,169 @@
+//! Puts a partition's batches into the open journal frame. The write route decides which do.
+//!
+//! A slow partition's small batch is written straight into the frame. Everything else collects in
+//! the write buffer first, because it may grow into a group that goes directly to its segment.
+
+use std::rc::Rc;
+
+use crate::format::{GROUP_HEADER_BYTES, JournalMark};
+use crate::id::BLOCK_BYTES;
+use crate::io::disk::Disk;
+use crate::journal::EntrySpan;
+use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::store::segments::open_segment::WritableSegment;
+use crate::partition::store::write::group_commit::{GatheredBytes, GroupsInFlight};
+use crate::partition::store::write::route::{Situation, Way, choose};
+use crate::partition::write::pipeline::AckAt;
+
+/// The largest batch that skips the write buffer. A few larger ones make a direct group.
+const UNBUFFERED_BYTES_MAX: usize = 4 << 10;
+
+/// The result of copying one partition's write buffer into the open frame.
+pub(super) enum FillOutcome {
+    /// The frame has no space for the partition's next group.
+    FrameFull,
+    /// The partition has nothing more for the journal. Any remaining groups take another route.
+    Done,
+}
+
+impl<D: Disk> PartitionLog<D> {
+    /// The inputs of the write route for a group of `bytes`.
+    pub(in crate::partition::store) fn route_inputs(
+        &self,
+        state: &LogState<D>,
+        bytes: usize,
+    ) -> Situation {
+        let context = &self.context;
+        let journal = context.store.journal.borrow();
+        let has_journaled = state.store.journaled.has_journal_only();
+        let own_small = || state.store.in_flight.iter().filter(|end| end.is_small).count();
+        let is_crowded = journal.frames.in_flight() > 0
+            || journal.pending() > usize::from(state.store.journaled.queued_bytes().is_some())
+            || context.run_queue.has_other_than(self)
+            || context.store.small_writes.get() > own_small();
+        // With many partitions these lookups miss the CPU cache, and cannot change the route.
+        let is_alone = !has_journaled && !is_crowded;
+        Situation {
+            gathered: GatheredBytes(bytes),
+            in_flight: GroupsInFlight(state.store.in_flight.writing()),
+            has_journaled,
+            must_be_direct: state.lifecycle.is_paused() || state.sequencer.is_beginning_epoch(),
+            is_crowded,
+            is_allocated: is_alone
+                && state.store.segments.active().is_some_and(WritableSegment::is_allocated),
+            has_journal: journal.is_ready(),
+            is_expecting: is_alone && state.pipeline.wants_linger(|| context.clock.now().boottime),
+        }
+    }
+
+    /// Makes room in the open frame for a batch that may skip the write buffer: the first one of
+    /// this frame, in a partition whose last group was journaled. Returns whether it may.
+    #[inline]
+    pub(crate) fn reserve_in_frame(&self, state: &LogState<D>, batch_bytes: usize) -> bool {
+        let (context, store) = (&self.context, &state.store);
+        store.journaled.is_journaling()
+            && batch_bytes <= UNBUFFERED_BYTES_MAX
+            && store.buffer.is_empty()
+            && !store.journaled.is_write_back_due()
+            && !store.journaled.is_in_open_frame(&context.store.journal.borrow().frames)
+            && !context.is_closing()
+            && choose(self.route_inputs(state, batch_bytes)) == Way::Journal
+            && context.make_room_in_frame(batch_bytes)
+    }
+
+    /// Adds a batch after [`reserve_in_frame`](Self::reserve_in_frame), and lets `write` fill it in.
+    #[inline]
+    pub(crate) fn push_to_frame(
+        self: &Rc<Self>,
+        state: &mut LogState<D>,
+        span: EntrySpan,
+        bytes: usize,
+        write: impl FnOnce(&mut [u8]),
+    ) {
+        let before = state.store.journaled.journal_only_bytes();
+        self.push_entry(state, span, bytes, write);
+        self.context.run_queue.push_journal();
+        // Segments are planned in blocks, so nothing new is due before a block has filled.
+        if before / BLOCK_BYTES != (before + bytes) / BLOCK_BYTES {
+            self.schedule_submit();
+        } else if before == 0 {
+            self.note_changed();
+        }
+    }
+
+    fn push_entry(
+        self: &Rc<Self>,
+        state: &mut LogState<D>,
+        span: EntrySpan,
+        bytes: usize,
+        write: impl FnOnce(&mut [u8]),
+    ) {
+        let journal = &self.context.store.journal;
+        let owner = (self.id, Rc::downgrade(self));
+        state.store.journaled.push(&mut journal.borrow_mut().frames, owner, span, bytes, write);
+        if state.role.is_leader() {
+            journal.add_leader(self);
+        }
+    }
+
+    /// Queues the partition's write buffer for the journal's next frame.
+    pub(in crate::partition::store) fn wait_for_frame(self: &Rc<Self>, state: &mut LogState<D>) {
+        let bytes = state.store.buffer.bytes();
+        let mut journal = self.context.store.journal.borrow_mut();
+        match state.store.journaled.set_queued(bytes) {
+            // Nothing has changed. Marking the journal dirty again would keep the shard from
+            // parking.
+            Some(before) if before == bytes => return,
+            Some(before) => journal.resize_waiting(before, bytes),
+            None => journal.wait(Rc::downgrade(self), bytes),
+        }
+        drop(journal);
+        self.context.run_queue.push_journal();
+    }
+
+    /// Copies the buffered groups into the open frame, as long as they are routed to the journal.
+    pub(super) fn fill_frame(self: &Rc<Self>) -> FillOutcome {
+        let state = &mut *self.state.borrow_mut();
+        let journal = &self.context.store.journal;
+        while let Some(bytes) = state.store.buffer.oldest_bytes()
+            && state.lifecycle.is_running()
+            && choose(self.route_inputs(state, state.store.buffer.bytes())) == Way::Journal
+        {
+            if !journal.borrow().frames.has_room(bytes - GROUP_HEADER_BYTES) {
+                let bytes = state.store.buffer.bytes();
+                state.store.journaled.set_queued(bytes);
+                journal.borrow_mut().put_back(Rc::downgrade(self), bytes);
+                return FillOutcome::FrameFull;
+            }
+            let group = state.store.buffer.take_oldest().expect("the write buffer is not empty");
+            let batches = &group.extent.as_slice()[GROUP_HEADER_BYTES..group.filled_bytes];
+            let (base_offset, next_offset) = (group.base_offset, group.next_offset);
+            let span = EntrySpan { base_offset, next_offset, epoch: group.epoch };
+            self.push_entry(state, span, batches.len(), |target| target.copy_from_slice(batches));
+        }
+        FillOutcome::Done
+    }
+
+    /// The first journal frame that may hold batches missing from the segments.
+    pub(in crate::partition::store) fn journal_mark(&self, state: &LogState<D>) -> JournalMark {
+        let journal = self.context.store.journal.borrow();
+        let from = state.store.journaled.first().unwrap_or(journal.frames.next_sequence());
+        JournalMark { journal: journal.id(), from }
+    }
+}
+
+impl<D: Disk> LogState<D> {
+    /// Returns whether the log has nothing to submit: all its pending batches are in the journal,
+    /// and no write-back is due.
+    pub(in crate::partition::store) fn has_nothing_to_submit(&self) -> bool {
+        self.store.buffer.is_empty()
+            && self.store.in_flight.is_empty()
+            && self.pipeline.acks(AckAt::Accepted) == 0
+            && !self.wants_write_back()
+    }
+
+    /// Returns whether the journal-only entries should be written back now.
+    pub(in crate::partition::store) fn wants_write_back(&self) -> bool {
+        self.store.journaled.is_write_back_due() || self.lifecycle.is_paused() || self.has_waiting()
+    }
+}
