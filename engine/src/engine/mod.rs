@@ -366,7 +366,7 @@ impl Engine {
 
     fn handle(&self, record: Arc<PartitionRecord>) -> Partition {
         let shard = self.shared.shard_of(&record.id).clone();
-        Partition { record, shard, engine: self.shared.clone() }
+        Partition { slot: record.slot, record, shard, engine: self.shared.clone() }
     }
 }
 

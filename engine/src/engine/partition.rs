@@ -20,7 +20,7 @@ use crate::partition::{
     ReadAnswer, ReadError, UncheckedAnswer, Verification, Wait, Watermarks,
 };
 use crate::segment::PayloadCheck;
-use crate::shard::{Change, PartitionRecord, Request, Sent};
+use crate::shard::{Change, PartitionRecord, Request, Sent, Slot};
 
 /// How long a caller should wait after finding the mailbox full: a few loop iterations of a busy
 /// shard.
@@ -40,6 +40,8 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 #[derive(Clone)]
 pub struct Partition {
     pub(super) record: Arc<PartitionRecord>,
+    /// A copy of the record's slot. With many partitions, the record is not in the CPU cache.
+    pub(super) slot: Slot,
     pub(super) shard: ShardHandle,
     pub(super) engine: Arc<OpenEngine>,
 }
@@ -188,7 +190,7 @@ impl Partition {
     /// ```
     pub async fn reserve(&self, payload_bytes: usize) -> Result<Reservation, AppendError> {
         let (reply, answer) = self.shard.reservations.pair();
-        let slot = self.record.slot;
+        let slot = self.slot;
         match self.shard.send(Request::Reserve { slot, payload_bytes, reply }) {
             Sent::Taken => {
                 let reserved = answer.await.unwrap_or(Err(AppendError::Closed))?;
@@ -204,7 +206,7 @@ impl Partition {
             return Append::refused(AppendError::EmptyBatch);
         }
         let (reply, answer) = self.shard.appends.pair();
-        let slot = self.record.slot;
+        let slot = self.slot;
         match self.shard.send(Request::Append { slot, batch, options, reply }) {
             Sent::Taken => Append::waiting(answer),
             Sent::Full => Append::refused(AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
@@ -275,7 +277,7 @@ impl Partition {
 
     fn submit_read(&self, read: Read, payloads: PayloadCheck) -> Option<ReadReceiver> {
         let (reply, answer) = oneshot::channel();
-        let slot = self.record.slot;
+        let slot = self.slot;
         match self.shard.send(Request::Read { slot, read, payloads, reply }) {
             Sent::Taken => Some(answer),
             Sent::Full => None,
@@ -310,7 +312,7 @@ impl Partition {
 
     async fn find_closed(&self, offset: Offset) -> Result<Option<MapSource>, ReadError> {
         let (reply, answer) = oneshot::channel();
-        let slot = self.record.slot;
+        let slot = self.slot;
         match self.shard.send(Request::Map { slot, offset, reply }) {
             Sent::Taken => answer.await.unwrap_or(Err(ReadError::Closed)),
             Sent::Full => Err(ReadError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
@@ -349,7 +351,7 @@ impl Partition {
     /// ```
     pub async fn offset_at(&self, time: WallTime) -> Result<Offset, ReadError> {
         let (reply, answer) = oneshot::channel();
-        let slot = self.record.slot;
+        let slot = self.slot;
         match self.shard.send(Request::OffsetAt { slot, time, reply }) {
             Sent::Taken => answer.await.unwrap_or(Err(ReadError::Closed)),
             Sent::Full => Err(ReadError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
@@ -502,7 +504,7 @@ impl Partition {
 
     async fn change(&self, change: Change) -> Result<Offset, ChangeError> {
         let (reply, answer) = oneshot::channel();
-        let slot = self.record.slot;
+        let slot = self.slot;
         match self.shard.send(Request::Change { slot, change, reply }) {
             Sent::Taken => answer.await.unwrap_or(Err(ChangeError::Closed)),
             Sent::Full => Err(ChangeError::Busy { retry_after: MAILBOX_RETRY_AFTER }),

@@ -21,6 +21,7 @@ use crate::partition::fencing::admission_clock::AdmissionClock;
 use crate::partition::fencing::gate::GateState;
 use crate::partition::lifecycle::retention_scheduler::RetentionScheduler;
 use crate::partition::store::shard_store::ShardStore;
+use crate::partition::write::pipeline::SpareQueues;
 use crate::resources::{
     Connections, DESCRIPTOR_RETRY_AFTER, DescriptorWait, FileBudget, Gauge, LogCounters, Members,
     MemoryBudget, ReadQueue, ReadQueueLimits, ResourceWaits, RunQueue, ShardLimits, ShardMember,
@@ -56,6 +57,7 @@ pub(crate) struct ShardContext<D: Disk, L> {
 #[derive(Debug, Default)]
 pub(crate) struct ShardLoad {
     pub(crate) appends: Gauge,
+    pub(crate) spare_queues: SpareQueues,
     pub(crate) disk_reads: Gauge,
     pub(crate) waiting_readers: Gauge,
 }

@@ -5,16 +5,18 @@
 //! between awaits. A workflow that changes the log across awaits holds `changing`.
 
 use std::cell::{Cell, Ref, RefCell};
+use std::mem::offset_of;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::Mutex;
 
 use super::context::ShardContext;
 use crate::format::{Descriptor, Policy};
 use crate::id::{PartitionId, PartitionName};
 use crate::io::disk::Disk;
+use crate::io::prefetch::prefetch;
 use crate::partition::api::settings::PartitionSettings;
 use crate::partition::api::status::SharedStatus;
 use crate::partition::fencing::authority::{Ownership, Standing};
@@ -30,12 +32,13 @@ use crate::partition::store::log_store::LogStore;
 use crate::partition::store::tail_cache::TailCache;
 use crate::partition::write::pipeline::WritePipeline;
 use crate::replica::LogPoint;
-use crate::resources::{Listing, ShardMember};
+use crate::resources::{Listing, ShardMember, Signal};
 
 /// The resources of the shard that a partition lives on.
 pub(crate) type LogContext<D> = ShardContext<D, PartitionLog<D>>;
 
-/// The components of one partition.
+/// The components of one partition, with those that an append uses first.
+#[repr(C)]
 pub(crate) struct LogState<D: Disk> {
     pub(super) lifecycle: Lifecycle,
     pub(super) sequencer: Sequencer,
@@ -46,26 +49,28 @@ pub(crate) struct LogState<D: Disk> {
     pub(super) settings: PartitionSettings,
 }
 
-/// The log of one partition.
+/// The log of one partition. Everything that a journaled append touches is at its start, so that
+/// the shard can load it into the CPU cache in one go.
+#[repr(C)]
 pub(crate) struct PartitionLog<D: Disk> {
     pub(super) context: Rc<LogContext<D>>,
-    pub(super) id: PartitionId,
-    pub(super) name: PartitionName,
-    pub(super) directory: PathBuf,
     pub(super) status: Arc<SharedStatus>,
-    pub(super) state: RefCell<LogState<D>>,
-    pub(super) files: StoreFiles<D>,
+    pub(super) id: PartitionId,
     pub(super) tasks: TaskFlags,
     listing: Listing<PartitionLog<D>>,
+    /// Notified when a write completes, a peer replies, the store has space again, or the log
+    /// stops.
+    pub(super) progress: Signal,
+    /// Notified when the committed offset moves, and when the log or an epoch of this node ends.
+    pub(super) tail_moved: Signal,
+    pub(super) state: RefCell<LogState<D>>,
+    pub(super) name: PartitionName,
+    pub(super) directory: PathBuf,
+    pub(super) files: StoreFiles<D>,
     /// Fires when the oldest record exceeds the retention age.
     pub(super) expiry: Cell<Option<ExpiryTimer>>,
     /// Held by a workflow that changes the log across awaits: a grant, truncation, trim or close.
     pub(super) changing: Mutex<()>,
-    /// Notified when a write completes, a peer replies, the store has space again, or the log
-    /// stops.
-    pub(super) progress: Notify,
-    /// Notified when the committed offset moves, and when the log or an epoch of this node ends.
-    pub(super) tail_moved: Notify,
 }
 
 impl<D: Disk> PartitionLog<D> {
@@ -89,13 +94,23 @@ impl<D: Disk> PartitionLog<D> {
             listing: Listing::new(log.clone()),
             expiry: Cell::new(None),
             changing: Mutex::new(()),
-            progress: Notify::new(),
-            tail_moved: Notify::new(),
+            progress: Signal::default(),
+            tail_moved: Signal::default(),
         });
         log.context.members.add(&log);
         log.publish(&log.state.borrow());
         log.status.set_halted(log.state.borrow().fence.suspect_flags().is_halted);
         log
+    }
+
+    /// Starts loading the memory that an append touches. With thousands of partitions, none of it
+    /// is in the CPU cache. `status` is this log's, passed in so that both loads start at once.
+    #[inline]
+    pub(crate) fn prefetch(&self, status: &SharedStatus) {
+        // One word more for the flag of the `RefCell`.
+        let store = offset_of!(Self, state) + size_of::<usize>() + offset_of!(LogState<D>, store);
+        prefetch(self, store + LogStore::<D>::APPEND_BYTES);
+        prefetch(status, SharedStatus::APPEND_BYTES);
     }
 
     /// The partition's id.

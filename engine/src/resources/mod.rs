@@ -21,6 +21,7 @@ mod resource_wait;
 mod run_queue;
 mod segment_pin;
 mod shared_sync;
+mod signal;
 mod task_pool;
 mod watch_lists;
 
@@ -40,5 +41,6 @@ pub(crate) use resource_wait::{DESCRIPTOR_RETRY_AFTER, DescriptorWait, ResourceW
 pub(crate) use run_queue::RunQueue;
 pub(crate) use segment_pin::SegmentPin;
 pub(crate) use shared_sync::SharedSyncs;
+pub(crate) use signal::Signal;
 pub(crate) use task_pool::TaskPool;
 pub(crate) use watch_lists::{Duty, Listing, WatchLists};

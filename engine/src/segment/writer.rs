@@ -49,7 +49,7 @@ pub struct SegmentWriter {
     index: SparseIndex,
     /// The part of the segment written before the last restart, for as long as `index` does not
     /// cover it.
-    unindexed: Option<ClosedSegment>,
+    unindexed: Option<Box<ClosedSegment>>,
     first_time: WallTime,
     last_time: WallTime,
 }
@@ -96,7 +96,7 @@ impl SegmentWriter {
             base_offset: active.base_offset,
             point: active.durable,
             index: SparseIndex::default(),
-            unindexed: (active.durable.group > 0).then_some(written),
+            unindexed: (active.durable.group > 0).then(|| Box::new(written)),
             first_time: active.first_time,
             last_time: active.last_time,
         }
@@ -219,7 +219,7 @@ impl SegmentWriter {
     /// The part of the segment that the index does not cover, described as a closed segment.
     #[must_use]
     pub fn unindexed(&self) -> Option<&ClosedSegment> {
-        self.unindexed.as_ref()
+        self.unindexed.as_deref()
     }
 
     /// Adds the index of the part that [`unindexed`](Self::unindexed) returns.

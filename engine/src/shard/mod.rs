@@ -20,7 +20,7 @@ mod watchdog;
 pub(crate) use counters::ShardCounters;
 pub(crate) use local::{ShardKey, find as find_local};
 pub(crate) use mailbox::{EndOnDrop, Mailbox, Sent};
-pub(crate) use record::PartitionRecord;
+pub(crate) use record::{PartitionRecord, Slot};
 pub(crate) use report::ShardReport;
 pub use report::{CloseError, CreateError, PartitionOpened};
 pub(crate) use request::{Change, OnOpened, PromiseAnswer, Request, Task};

@@ -32,7 +32,8 @@ use crate::io::transport::Transport;
 use crate::journal::{JournalFault, list_journals, remove_unfinished_journals};
 use crate::partition::{
     AppendError, ChangeError, FileBudget, FoundPartition, GateState, GrantError, LogContext,
-    OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, find_partitions,
+    OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, SharedStatus,
+    find_partitions,
 };
 
 /// The number of partitions that close concurrently, so that they share fsyncs.
@@ -101,6 +102,7 @@ pub(crate) struct ShardOpened {
 struct OpenPartition<D: Disk> {
     log: Rc<PartitionLog<D>>,
     record: Arc<PartitionRecord>,
+    status: Arc<SharedStatus>,
 }
 
 /// One shard: its partitions and their shared resources.
@@ -252,12 +254,7 @@ impl<D: Disk> Shard<D> {
     fn run_iteration(self: &Rc<Self>, is_last: bool) {
         self.setup.counters.turns.add(1);
         self.context.run_queue.end_linger(PartitionLog::schedule_submit);
-        for _ in 0..self.setup.limits.mailbox_slots {
-            match self.setup.mailbox.receive() {
-                Some(request) => self.clone().dispatch(request),
-                None => break,
-            }
-        }
+        self.receive_requests();
         while (is_last || !self.intake.is_full())
             && let Some(request) = self.intake.take_deferred()
         {
@@ -269,6 +266,34 @@ impl<D: Disk> Shard<D> {
         }
         self.context.pump_journal();
         self.context.send_scheduled();
+    }
+
+    /// Dispatches the requests in the mailbox. Each partition is loaded into the CPU cache while the
+    /// request before it is handled.
+    fn receive_requests(self: &Rc<Self>) {
+        let requests = std::iter::from_fn(|| self.setup.mailbox.receive());
+        let requests = requests.take(self.setup.limits.mailbox_slots);
+        let mut requests = requests.inspect(|request| self.prefetch(request)).peekable();
+        while let Some(request) = requests.next() {
+            requests.peek();
+            self.pass(request);
+        }
+    }
+
+    fn prefetch(&self, request: &Request) {
+        if let Request::Append { slot, .. } = request
+            && let Some(Some(open)) = self.partitions.borrow().get(slot.0)
+        {
+            open.log.prefetch(&open.status);
+        }
+    }
+
+    /// Handles a request now, or defers it to the next loop iteration.
+    fn pass(self: &Rc<Self>, request: Request) {
+        match self.intake.pass(request, self.setup.limits.mailbox_slots) {
+            Some(request) => self.clone().handle(request),
+            None => self.context.run_queue.wake(),
+        }
     }
 
     fn has_requests(&self) -> bool {
@@ -335,7 +360,8 @@ impl<D: Disk> Shard<D> {
             status: log.status().clone(),
         });
         self.slots.borrow_mut().insert(log.id(), slot);
-        partitions.push(Some(OpenPartition { log, record: record.clone() }));
+        let status = record.status.clone();
+        partitions.push(Some(OpenPartition { log, record: record.clone(), status }));
         record
     }
 
@@ -365,10 +391,8 @@ impl<D: Disk> Shard<D> {
 
 impl<D: Disk> LocalShard for Shard<D> {
     fn dispatch(self: Rc<Self>, request: Request) {
-        match self.intake.pass(request, self.setup.limits.mailbox_slots) {
-            Some(request) => self.handle(request),
-            None => self.context.run_queue.wake(),
-        }
+        self.prefetch(&request);
+        self.pass(request);
     }
 }
 

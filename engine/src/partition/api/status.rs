@@ -30,15 +30,16 @@ pub enum CopyFault {
     DiskFull,
 }
 
-/// The shared state of one open partition.
+/// The shared state of one open partition. An append touches only the first two fields.
 #[derive(Debug, Default)]
+#[repr(C)]
 pub(crate) struct SharedStatus {
     pub(crate) watermarks: SharedWatermarks,
+    /// The highest revoked epoch, even if the shard has not processed the revocation yet.
+    revoked: AtomicU64,
     pub(crate) truncation_watches: TruncationWatches,
     promised: AtomicU64,
     owned: AtomicU64,
-    /// The highest revoked epoch, even if the shard has not processed the revocation yet.
-    revoked: AtomicU64,
     /// The epoch in which the owner cannot reach an ack quorum. It does not apply to later epochs.
     lost_quorum: AtomicU64,
     /// The nodes that may elect themselves, from the promise's descriptor. Changes only with the
@@ -59,6 +60,8 @@ pub(crate) struct SharedStatus {
 }
 
 impl SharedStatus {
+    pub(crate) const APPEND_BYTES: usize = std::mem::offset_of!(Self, truncation_watches);
+
     /// Publishes the promised and owned epochs. Returns whether this ends the node's ownership.
     pub(crate) fn set_epochs(&self, promised: Epoch, owned: Option<Epoch>) -> bool {
         self.promised.store(promised.packed(), Ordering::Release);

@@ -15,7 +15,7 @@ use crate::replica::message::{Body, Unable};
 pub(crate) struct Fence {
     promised: Epoch,
     /// The replica set and policy of the promised term.
-    descriptor: Option<Descriptor>,
+    descriptor: Option<Box<Descriptor>>,
     /// The number of unclean elections.
     loss_generation: u64,
     /// The loss generation in which the committed offset was learned.
@@ -35,7 +35,7 @@ impl Fence {
     ) -> Fence {
         Fence {
             promised,
-            descriptor,
+            descriptor: descriptor.map(Box::new),
             loss_generation,
             committed_generation,
             suspect_flags,
@@ -48,7 +48,7 @@ impl Fence {
     }
 
     pub(crate) fn descriptor(&self) -> Option<&Descriptor> {
-        self.descriptor.as_ref()
+        self.descriptor.as_deref()
     }
 
     pub(crate) fn loss_generation(&self) -> u64 {
@@ -97,15 +97,12 @@ impl Fence {
 
     /// The reply to the owner of a lower epoch.
     pub(crate) fn refusal(&self) -> Body {
-        Body::Refused { promised: self.promised, descriptor: self.descriptor.clone().map(Box::new) }
+        Body::Refused { promised: self.promised, descriptor: self.descriptor.clone() }
     }
 
     /// The error for a request to promise a lower epoch.
     pub(crate) fn promise_refusal(&self) -> PromiseError {
-        PromiseError::Refused {
-            promised: self.promised,
-            descriptor: self.descriptor.clone().map(Box::new),
-        }
+        PromiseError::Refused { promised: self.promised, descriptor: self.descriptor.clone() }
     }
 
     /// Records a promise that is durable.
@@ -114,7 +111,7 @@ impl Fence {
         self.promised = epoch;
         self.suspect_flags = self.suspect_flags_in(descriptor.loss_generation);
         self.loss_generation = self.loss_generation.max(descriptor.loss_generation);
-        self.descriptor = Some(descriptor);
+        self.descriptor = Some(Box::new(descriptor));
     }
 
     /// Rejects a grant that the coordinator decided before one that was already applied.

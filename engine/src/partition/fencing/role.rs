@@ -19,10 +19,12 @@ use crate::partition::replication::reconciliation::Reconciliation;
 #[derive(Debug, Default)]
 pub(crate) struct Role {
     owned: Option<Ownership>,
+    /// The replica set of the last owned epoch has no other member.
+    is_sole: bool,
     leader: Option<Box<Leader>>,
     follower: Option<Box<Follower>>,
-    reconciliation: Option<Reconciliation>,
-    election: Option<SelfElection>,
+    reconciliation: Option<Box<Reconciliation>>,
+    election: Option<Box<SelfElection>>,
 }
 
 /// Why roles end.
@@ -63,6 +65,12 @@ impl Role {
         self.owned.is_some_and(|owned| owned.epoch == epoch)
     }
 
+    /// Returns whether this replica owns an epoch without other members, so that durable means
+    /// committed.
+    pub(crate) fn is_sole(&self) -> bool {
+        self.owned.is_some() && self.is_sole
+    }
+
     pub(crate) fn leader(&self) -> Option<&Leader> {
         self.leader.as_deref()
     }
@@ -94,11 +102,11 @@ impl Role {
     }
 
     pub(crate) fn reconciliation(&self) -> Option<&Reconciliation> {
-        self.reconciliation.as_ref()
+        self.reconciliation.as_deref()
     }
 
     pub(crate) fn reconciliation_mut(&mut self) -> Option<&mut Reconciliation> {
-        self.reconciliation.as_mut()
+        self.reconciliation.as_deref_mut()
     }
 
     pub(crate) fn is_reconciling(&self, epoch: Epoch) -> bool {
@@ -106,12 +114,12 @@ impl Role {
     }
 
     pub(crate) fn election(&self) -> Option<&SelfElection> {
-        self.election.as_ref()
+        self.election.as_deref()
     }
 
     /// The election state, if this replica is a candidate for `epoch`.
     pub(crate) fn election_in(&mut self, epoch: Epoch) -> Option<&mut SelfElection> {
-        self.election.as_mut().filter(|election| election.epoch() == epoch)
+        self.election.as_deref_mut().filter(|election| election.epoch() == epoch)
     }
 
     /// Returns whether the replica leads an epoch whose marker is not on the ack quorum yet.
@@ -126,17 +134,17 @@ impl Role {
 
     pub(crate) fn begin_election(&mut self, election: SelfElection) {
         self.assert_not_stale(election.epoch());
-        self.election = Some(election);
+        self.election = Some(Box::new(election));
     }
 
     pub(crate) fn begin_reconciliation(&mut self, reconciliation: Reconciliation) {
         self.assert_not_stale(reconciliation.epoch());
-        self.reconciliation = Some(reconciliation);
+        self.reconciliation = Some(Box::new(reconciliation));
     }
 
-    pub(crate) fn own(&mut self, ownership: Ownership) {
+    pub(crate) fn own(&mut self, ownership: Ownership, is_sole: bool) {
         self.assert_not_stale(ownership.epoch);
-        self.owned = Some(ownership);
+        (self.owned, self.is_sole) = (Some(ownership), is_sole);
     }
 
     /// Starts leading the owned epoch. The replica stops following, because its log is complete.
@@ -214,7 +222,7 @@ mod tests {
 
     fn owner(term: u32) -> Role {
         let mut role = Role::default();
-        role.own(Ownership { epoch: epoch(term), rule: LeaseRule::Unbounded });
+        role.own(Ownership { epoch: epoch(term), rule: LeaseRule::Unbounded }, false);
         role
     }
 

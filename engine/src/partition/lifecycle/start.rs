@@ -10,7 +10,7 @@ use crate::id::{BLOCK_BYTES, Epoch, NodeId};
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::api::append::AppendError;
 use crate::partition::fencing::authority::{LeaseRule, Ownership};
-use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::log::{LogState, PartitionLog, is_sole};
 use crate::partition::store::log_store::Purpose;
 use crate::resources::DESCRIPTOR_RETRY_AFTER;
 
@@ -107,7 +107,8 @@ impl<D: Disk> PartitionLog<D> {
         if let (Some(activation), Some(buffer)) = (activation, marker_buffer) {
             let Activation { epoch, descriptor, rule } = activation;
             assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
-            state.role.own(Ownership { epoch, rule });
+            let is_sole = is_sole(&self.context, state.fence.descriptor());
+            state.role.own(Ownership { epoch, rule }, is_sole);
             let (now, is_replicated) = (self.context.clock.wall(), !self.context.is_standalone());
             let stamp = state.sequencer.assign_marker(epoch, now, is_replicated);
             state.store.open_buffer(buffer, stamp.base_offset);

@@ -55,7 +55,7 @@ pub(crate) struct Lifecycle {
     is_deleting: bool,
     /// The first disk error.
     stopped: Option<Arc<DiskError>>,
-    no_space: Option<NoSpace>,
+    no_space: Option<Box<NoSpace>>,
 }
 
 impl Lifecycle {
@@ -114,7 +114,7 @@ impl Lifecycle {
     }
 
     pub(crate) fn no_space(&self) -> Option<&NoSpace> {
-        self.no_space.as_ref()
+        self.no_space.as_deref()
     }
 
     /// Fails if the log has ended. Every error type of a partition converts from [`Ended`].
@@ -190,7 +190,7 @@ impl Lifecycle {
 
     /// Records that the disk is full, or that it has space again.
     pub(crate) fn set_no_space(&mut self, no_space: Option<NoSpace>) {
-        self.no_space = no_space;
+        self.no_space = no_space.map(Box::new);
     }
 }
 

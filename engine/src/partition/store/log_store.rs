@@ -2,6 +2,7 @@
 //! half of the boundary between the log and its storage.
 
 use std::cell::{Ref, RefCell};
+use std::mem::offset_of;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -43,13 +44,14 @@ pub(crate) struct ShortSegment {
 
 /// Where the entries of one partition are: buffered, in flight, in the journal or in segments.
 #[derive(Debug)]
+#[repr(C)]
 pub(crate) struct LogStore<D: Disk> {
     pub(super) buffer: WriteBuffer,
     pub(super) in_flight: InFlight<GroupEnd>,
     pub(super) journaled: JournalBacklog,
+    pub(super) segments: SegmentSet<D>,
     /// Read it through [`cache`](Self::cache), which adds the journal entries.
     pub(super) tail: RefCell<TailCache>,
-    pub(super) segments: SegmentSet<D>,
     /// Everything below this offset is durable in segments.
     segments_end: Offset,
 }
@@ -65,6 +67,10 @@ pub(crate) fn batch_bytes_fitting(buffer_bytes: usize) -> usize {
 }
 
 impl<D: Disk> LogStore<D> {
+    /// How much of the start of the store a journaled append touches.
+    pub(crate) const APPEND_BYTES: usize =
+        offset_of!(Self, segments) + size_of::<Option<WritableSegment<D>>>();
+
     /// The store of a log that ends at `end`, all of it in `segments`.
     pub(super) fn new(segments: SegmentSet<D>, end: LogPoint) -> LogStore<D> {
         LogStore {

@@ -12,7 +12,7 @@ use crate::id::{Epoch, Offset};
 use crate::io::disk::Disk;
 use crate::partition::api::append::{AppendError, UnknownReason};
 use crate::partition::fencing::authority::Shut;
-use crate::partition::log::{LogState, PartitionLog, is_sole};
+use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::sequencing::watermarks::Watermarks;
 use crate::replica::LogPoint;
 use crate::replica::rules::Rule;
@@ -53,7 +53,7 @@ impl<D: Disk> PartitionLog<D> {
         // A sole replica commits what is durable, but only in its current epoch. A group from an
         // ended epoch is committed by the next epoch's marker.
         let is_current = state.fence.promised() <= point.epoch && state.role.owns(point.epoch);
-        if is_current && is_sole(&self.context, state.fence.descriptor()) {
+        if is_current && state.role.is_sole() {
             state.sequencer.commit(state.sequencer.durable_point());
             state.fence.confirm_committed();
         }
@@ -73,6 +73,7 @@ impl<D: Disk> PartitionLog<D> {
         while let Some(ack) = state.pipeline.pop_ack(AckAt::Quorum, committed) {
             self.send_ack(ack, &mut check_gate, promised);
         }
+        state.pipeline.release_if_idle(&self.context.load.spare_queues);
     }
 
     /// Acknowledges the `Accepted` appends that backpressure delayed, once the write buffer has
@@ -90,12 +91,12 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Returns a gate check for acknowledgements that caches its result per epoch.
-    fn cached_gate_check(
-        &self,
+    fn cached_gate_check<'a>(
+        &'a self,
         state: &LogState<D>,
-    ) -> impl FnMut(Epoch) -> Result<(), Shut> + use<D> {
+    ) -> impl FnMut(Epoch) -> Result<(), Shut> + use<'a, D> {
         let standing = self.standing(state);
-        let context = self.context.clone();
+        let context = &self.context;
         let mut cached: Option<(Epoch, Result<(), Shut>)> = None;
         move |epoch| match cached {
             Some((cached_epoch, verdict)) if cached_epoch == epoch => verdict,

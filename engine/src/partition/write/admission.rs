@@ -142,7 +142,8 @@ impl<D: Disk> PartitionLog<D> {
             return;
         }
         let at = AckAt::of(durability, state.role.is_leader());
-        state.pipeline.insert_ack(at, PendingAck { appended, end, reply });
+        let ack = PendingAck { appended, end, reply };
+        state.pipeline.insert_ack(at, ack, &self.context.load.spare_queues);
         self.add_appends_in_flight(1);
     }
 

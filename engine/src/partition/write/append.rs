@@ -64,7 +64,8 @@ impl<D: Disk> PartitionLog<D> {
             Ok(Admission::Queued) => {
                 let mut state = self.state.borrow_mut();
                 state.store.want_space(batch.bytes());
-                state.pipeline.push_waiting(QueuedAppend { batch, options, reply });
+                let append = QueuedAppend { batch, options, reply };
+                state.pipeline.push_waiting(append, &self.context.load.spare_queues);
                 drop(state);
                 self.add_appends_in_flight(1);
                 self.start_if_idle();
@@ -140,7 +141,8 @@ impl<D: Disk> PartitionLog<D> {
             reply.send(Ok(appended));
         } else {
             let at = AckAt::of(options.durability, state.role.is_leader());
-            state.pipeline.push_ack(at, PendingAck { appended, end, reply });
+            let ack = PendingAck { appended, end, reply };
+            state.pipeline.push_ack(at, ack, &self.context.load.spare_queues);
             self.add_appends_in_flight(1);
         }
         Ok(())

@@ -25,14 +25,15 @@ enum Allocation {
     Waiting,
 }
 
-/// The segment files of one partition, in log order.
+/// The segment files of one partition. The active one comes first, because every append checks it.
 #[derive(Debug)]
+#[repr(C)]
 pub(crate) struct SegmentSet<D: Disk> {
+    active: Option<WritableSegment<D>>,
     closed: Vec<ClosedSegment>,
     quarantined: Vec<QuarantinedRange>,
     /// A full segment that is waiting for its last groups to become durable.
-    full_segment: Option<WritableSegment<D>>,
-    active: Option<WritableSegment<D>>,
+    full_segment: Option<Box<WritableSegment<D>>>,
     next: Option<PreallocatedSegment<D>>,
     allocation: Allocation,
     /// A task is writing the footer of the full segment, or the checkpoint that names it
@@ -73,7 +74,7 @@ impl<D: Disk> SegmentSet<D> {
     }
 
     pub(crate) fn full_segment(&self) -> Option<&WritableSegment<D>> {
-        self.full_segment.as_ref()
+        self.full_segment.as_deref()
     }
 
     pub(crate) fn active(&self) -> Option<&WritableSegment<D>> {
@@ -86,11 +87,11 @@ impl<D: Disk> SegmentSet<D> {
 
     /// The active and the full segment.
     pub(crate) fn written(&self) -> impl Iterator<Item = &WritableSegment<D>> {
-        self.active.iter().chain(&self.full_segment)
+        self.active.iter().chain(self.full_segment.as_deref())
     }
 
     fn written_mut(&mut self) -> impl Iterator<Item = &mut WritableSegment<D>> {
-        self.active.iter_mut().chain(&mut self.full_segment)
+        self.active.iter_mut().chain(self.full_segment.as_deref_mut())
     }
 
     pub(crate) fn find_written(&self, segment: SegmentId) -> Option<&WritableSegment<D>> {
@@ -187,7 +188,7 @@ impl<D: Disk> SegmentSet<D> {
         let full = self.active.take().expect("a running log has an active segment");
         let before = full.writer.point();
         self.active = Some(WritableSegment::begun(next, before.offset, before.chain));
-        self.full_segment = Some(full);
+        self.full_segment = Some(Box::new(full));
         true
     }
 
