@@ -29,12 +29,12 @@ const PARTITIONS: usize = 6;
 const ROUNDS_MAX: usize = 5_000;
 
 /// A partition and its acknowledged records.
-struct Served {
-    partition: Partition,
-    acknowledged: Vec<Bytes>,
+pub(crate) struct Served {
+    pub(crate) partition: Partition,
+    pub(crate) acknowledged: Vec<Bytes>,
 }
 
-fn serve(world: &impl World, engine: &Engine) -> Vec<Served> {
+pub(crate) fn serve(world: &impl World, engine: &Engine) -> Vec<Served> {
     let open = |index| {
         let partition = world.run(engine.open_partition(&name(&format!("s/{index}"))));
         Served { partition: partition.expect("the open succeeds"), acknowledged: Vec::new() }
@@ -43,7 +43,7 @@ fn serve(world: &impl World, engine: &Engine) -> Vec<Served> {
 }
 
 /// Appends a small record to every partition concurrently. Returns the errors.
-fn append_everywhere(
+pub(crate) fn append_everywhere(
     world: &impl World,
     served: &mut [Served],
     workload: &mut Workload,
@@ -67,7 +67,7 @@ fn append_everywhere(
 }
 
 /// Appends until the journal has written `frames` frames.
-fn append_until_journaled(
+pub(crate) fn append_until_journaled(
     world: &impl World,
     engine: &Engine,
     served: &mut [Served],
