@@ -58,6 +58,11 @@ fn append_has_the_keys_that_scripts_rely_on() {
     assert_rates(&value);
     assert!(number(&value, "cpu_s_per_gb") > 0.0);
     assert_eq!(value["size"], 2_048);
+    assert!(number(&value, "disk_bytes") >= f64::from(1 << 20), "the first segment: {value}");
+    // The device's count includes other tests. A memory file system has no device.
+    let record_bytes = number(&value, "records") * 2_048.0;
+    let is_in_memory = value["file_system"].as_str().unwrap().starts_with("tmpfs");
+    assert!(is_in_memory || number(&value, "device_bytes") >= record_bytes / 2.0, "{value}");
     let bytes = number(&value, "records_per_s") * 2_048.0 / 1e6;
     assert!((bytes - number(&value, "mb_per_s")).abs() < 1e-6 * bytes);
     assert!(value.get("raw").is_none() && value.get("ratio_to_one").is_none());
@@ -122,6 +127,7 @@ fn partitions_are_compared_with_one() {
     assert_rates(&value);
     let ratio = number(&value, "records_per_s") / number(&value, "one_partition_records_per_s");
     assert!((ratio - number(&value, "ratio_to_one")).abs() < 1e-9, "{value}");
+    assert_empty(scratch.path());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! optionally compared with a raw ring or with a single partition.
 
 use palisade_engine::format::GROUP_HEADER_BYTES;
-use palisade_engine::{Partition, RecordBatch};
+use palisade_engine::{Engine, Partition, RecordBatch};
 use palisade_raw_ring::Host;
 
 use super::appender::Appender;
@@ -13,16 +13,25 @@ use super::raw::{RawRound, RawSide};
 use super::recorder::Recorder;
 use super::report::Report;
 use super::scratch::{
-    Scratch, Trimmer, allocate_first_segments, close, create, disk_bytes, settings_of,
+    Scratch, Trimmer, allocate_first_segments, close, create, disk_bytes, settings_of, settle,
 };
 use super::{check, finish, make_batch};
 use crate::outcome::Outcome;
 
-/// The partitions of one side of the comparison.
+/// One side of the comparison. Each side has its own engine, so that it inherits no journal,
+/// write-back or memory layout from the other.
 struct Target {
     side: &'static str,
+    engine: Engine,
     partitions: Vec<Partition>,
     trimmer: Trimmer,
+}
+
+impl Target {
+    fn close(self) -> anyhow::Result<()> {
+        drop(self.partitions);
+        close(self.engine)
+    }
 }
 
 /// The workload, which is the same for all sides and rounds.
@@ -31,6 +40,7 @@ struct Load<'a> {
     write: &'a WriteArgs,
     batch: RecordBatch,
     recorders: Vec<Recorder>,
+    is_comparison: bool,
 }
 
 pub(crate) fn run(args: &AppendArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -54,38 +64,31 @@ fn measure(
     check::rate(write.rate)?;
     let batch = make_batch(write.batch, common.size)?;
     let batch_bytes = batch.bytes() + GROUP_HEADER_BYTES;
-    let scratch = Scratch::new(common, disk_bytes(partitions, write.keep))?;
+    let baseline_bytes = if compares_with_one { disk_bytes(1, write.keep) } else { 0 };
+    let needed_bytes = disk_bytes(partitions, write.keep).saturating_add(baseline_bytes);
+    let scratch = Scratch::new(common, needed_bytes)?;
     check::open_files(partitions)?;
     let host = Host::of(scratch.path());
-    let engine = scratch.open("log", common)?;
     let stored = (batch_bytes as u64).div_ceil(write.batch);
     let target = |side, name: &str, count| -> anyhow::Result<Target> {
-        let partitions = create(&engine, name, count, settings_of(count, write.keep))?;
+        let engine = scratch.open(name, common)?;
+        let partitions = create(&engine, "bench", count, settings_of(count, write.keep))?;
         allocate_first_segments(&partitions)?;
-        Ok(Target { side, partitions, trimmer: Trimmer::new(count, write.keep, stored) })
+        Ok(Target { side, engine, partitions, trimmer: Trimmer::new(count, write.keep, stored) })
     };
-    let many = target("palisade", "bench", partitions)?;
+    let many = target("palisade", "log", partitions)?;
     let one = if compares_with_one { Some(target("one partition", "one", 1)?) } else { None };
-    let mut ring = match raw.raw {
-        true => {
-            let records = write.batch;
-            let depth = common.depth;
-            let side = RawSide::writing(
-                scratch.path(),
-                batch_bytes,
-                depth,
-                write.durability,
-                records,
-                common.size,
-            );
-            Some(side?)
-        }
-        false => None,
+    let (depth, durability) = (common.depth, write.durability);
+    let raw_side = || {
+        RawSide::writing(scratch.path(), batch_bytes, depth, durability, write.batch, common.size)
     };
+    let mut ring = raw.raw.then(raw_side).transpose()?;
     let recorders = (0..common.threads).map(|_| Recorder::new()).collect();
-    let load = Load { common, write, batch, recorders };
-    let rounds = if compares_with_one || raw.raw { u32::from(raw.rounds) } else { 1 };
-    let mut meter = Meter::new(common.runtime * if rounds > 1 { 2 } else { 1 }, common.quiet);
+    let is_comparison = compares_with_one || raw.raw;
+    let load = Load { common, write, batch, recorders, is_comparison };
+    let rounds = if is_comparison { u32::from(raw.rounds) } else { 1 };
+    let mut meter =
+        Meter::new(scratch.path(), common.runtime * if rounds > 1 { 2 } else { 1 }, common.quiet);
     let (mut results, mut one_results, mut raw_results) =
         (Vec::new(), Vec::new(), Vec::<RawRound>::new());
     for _ in 0..rounds {
@@ -97,11 +100,11 @@ fn measure(
             raw_results.push(ring.run_round(load.round("raw ring", rounds), &mut meter)?);
         }
     }
-    drop((many, one));
-    close(engine)?;
+    many.close()?;
+    one.map(Target::close).transpose()?;
     let bench = if compares_with_one { "partitions" } else { "append" };
-    let mut report =
-        Report::of(bench, common, &results, host).with_raw(ring.as_ref(), &raw_results);
+    let mut report = Report::of(bench, common, &results, host, scratch.used_bytes("log")?)
+        .with_raw(ring.as_ref(), &raw_results);
     if compares_with_one {
         report = report.with_one_partition(&one_results);
     }
@@ -137,7 +140,11 @@ impl Load<'_> {
         };
         let round = self.round(target.side, rounds);
         let housekeeping = || target.trimmer.trim(&target.partitions);
-        check::measured(meter.run(round, &self.recorders, work, housekeeping))
+        let measured = check::measured(meter.run(round, &self.recorders, work, housekeeping))?;
+        if self.is_comparison {
+            settle(&target.engine);
+        }
+        Ok(measured)
     }
 
     #[expect(clippy::cast_precision_loss, reason = "a rate is below 2^52 per second")]

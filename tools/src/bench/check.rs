@@ -85,7 +85,12 @@ mod tests {
         sample.record(Duration::from_micros(5), records, records * 100);
         sample.errors = errors;
         sample.first_error = (errors > 0).then(|| "the device failed".to_owned());
-        Measured { sample, elapsed: Duration::from_secs(1), usage: Usage::default() }
+        Measured {
+            sample,
+            elapsed: Duration::from_secs(1),
+            usage: Usage::default(),
+            device_bytes: None,
+        }
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! Runs one round of a benchmark: starts the load threads, collects their results, prints the
 //! progress line and keeps the points to plot.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use palisade_raw_ring::DeviceCounter;
 use palisade_raw_ring::stopwatch::{Stopwatch, pause};
 
 use super::recorder::{Recorder, Sample};
@@ -43,6 +45,8 @@ pub(crate) struct Measured {
     pub(crate) sample: Sample,
     pub(crate) elapsed: Duration,
     pub(crate) usage: Usage,
+    /// The bytes that the device read and wrote, if the kernel counts them.
+    pub(crate) device_bytes: Option<u64>,
 }
 
 impl Measured {
@@ -69,13 +73,15 @@ pub(crate) struct Meter {
     clock: Stopwatch,
     point_length: Duration,
     is_quiet: bool,
+    device: DeviceCounter,
     pub(crate) points: Vec<Point>,
 }
 
 impl Meter {
-    pub(crate) fn new(runtime: Duration, is_quiet: bool) -> Meter {
+    pub(crate) fn new(directory: &Path, runtime: Duration, is_quiet: bool) -> Meter {
+        let device = DeviceCounter::of(directory);
         let point_length = (runtime / POINTS).clamp(COLLECT_INTERVAL, PROGRESS_INTERVAL);
-        Meter { clock: Stopwatch::start(), point_length, is_quiet, points: Vec::new() }
+        Meter { clock: Stopwatch::start(), point_length, is_quiet, device, points: Vec::new() }
     }
 
     /// Runs `work` on one thread per recorder, and calls `housekeeping` on this thread at every
@@ -88,13 +94,14 @@ impl Meter {
         mut housekeeping: impl FnMut(),
     ) -> Measured {
         let stop = Stop::default();
-        std::thread::scope(|scope| {
+        let (mut sample, clock, usage, device_bytes) = std::thread::scope(|scope| {
             for (index, recorder) in recorders.iter().enumerate() {
                 let (work, stop) = (&work, &stop);
                 scope.spawn(move || work(index, recorder, stop));
             }
             self.ramp(round, recorders, &mut housekeeping);
-            let (clock, usage) = (Stopwatch::start(), Usage::now());
+            let (clock, usage, device_bytes) =
+                (Stopwatch::start(), Usage::now(), self.device.bytes());
             let (mut all, mut live, mut plotted) = (Sample::new(), Window::new(), Window::new());
             while clock.elapsed() < round.length && all.errors == 0 {
                 pause(COLLECT_INTERVAL.min(round.length.saturating_sub(clock.elapsed())));
@@ -111,9 +118,12 @@ impl Meter {
             // Read the usage before the threads exit, because their counters disappear with them.
             let usage = Usage::now().since(usage);
             stop.set();
-            (all, clock, usage)
-        })
-        .finish(recorders)
+            (all, clock, usage, device_bytes)
+        });
+        // Add the calls that were in flight at the end. Both their time and their records count.
+        let (elapsed, device_bytes) = (clock.elapsed(), self.device.bytes_since(device_bytes));
+        recorders.iter().for_each(|recorder| recorder.move_into(&mut sample));
+        Measured { sample, elapsed, usage, device_bytes }
     }
 
     fn ramp(&self, round: Round, recorders: &[Recorder], housekeeping: &mut impl FnMut()) {
@@ -160,20 +170,6 @@ impl Meter {
             p50_us: quantile_us(sample, 0.5),
             p99_us: quantile_us(sample, 0.99),
         });
-    }
-}
-
-trait Finish {
-    fn finish(self, recorders: &[Recorder]) -> Measured;
-}
-
-impl Finish for (Sample, Stopwatch, Usage) {
-    /// Adds the calls that were in flight at the end. Both their time and their records count.
-    fn finish(self, recorders: &[Recorder]) -> Measured {
-        let (mut sample, clock, usage) = self;
-        let elapsed = clock.elapsed();
-        recorders.iter().for_each(|recorder| recorder.move_into(&mut sample));
-        Measured { sample, elapsed, usage }
     }
 }
 
@@ -224,7 +220,7 @@ mod tests {
 
     #[test]
     fn first_error_ends_the_round_and_is_counted() {
-        let mut meter = Meter::new(Duration::from_secs(60), true);
+        let mut meter = Meter::new(Path::new("."), Duration::from_secs(60), true);
         let round =
             Round { side: "test", ramp: Duration::ZERO, length: Duration::from_secs(3_600) };
         let recorders = [Recorder::new()];

@@ -52,7 +52,11 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
         true => Some(raw_side(&scratch, args, batches)?),
         false => None,
     };
-    let mut meter = Meter::new(common.runtime * if ring.is_some() { 2 } else { 1 }, common.quiet);
+    let mut meter = Meter::new(
+        scratch.path(),
+        common.runtime * if ring.is_some() { 2 } else { 1 },
+        common.quiet,
+    );
     let recorders: Vec<Recorder> = (0..common.threads).map(|_| Recorder::new()).collect();
     let spans = split(whole, args.batch, u64::from(common.depth));
     let rounds = rounds(&args.raw);
@@ -72,7 +76,7 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
     let cold_reads = cold_reads(&engine);
     drop(partition);
     close(engine)?;
-    let report = Report::of("read", common, &results, host)
+    let report = Report::of("read", common, &results, host, scratch.used_bytes("log")?)
         .with_cold_reads(cold_reads)
         .with_raw(ring.as_ref(), &raw_results);
     finish(&report, &meter, common, json)

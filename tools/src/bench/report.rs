@@ -44,6 +44,10 @@ pub(crate) struct Report {
     mb_per_s: f64,
     ack_us: Quantiles,
     cpu_s_per_gb: f64,
+    /// The bytes that the device read and wrote for `records`.
+    device_bytes: Option<u64>,
+    /// The disk space of the engine's directory after it was closed.
+    disk_bytes: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     raw: Option<RawReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -73,6 +77,7 @@ impl Report {
         common: &CommonArgs,
         results: &[Measured],
         host: Host,
+        disk_bytes: u64,
     ) -> Report {
         let mut sample = Sample::new();
         results.iter().for_each(|result| sample.merge(&result.sample));
@@ -86,6 +91,8 @@ impl Report {
             mb_per_s: megabytes(records_per_s, common.size),
             ack_us: Quantiles::of(&sample),
             cpu_s_per_gb: cpu_s / (megabytes(1.0, sample.record_bytes) / 1e3),
+            device_bytes: results.iter().map(|result| result.device_bytes).sum(),
+            disk_bytes,
             raw: None,
             raw_ratio: None,
             one_partition_records_per_s: None,
@@ -165,6 +172,7 @@ impl Report {
                 self.records,
                 self.seconds
             ),
+            self.disk_line(),
         ];
         if let (Some(raw), Some(ratio)) = (&self.raw, self.raw_ratio) {
             lines.push(format!(
@@ -183,6 +191,13 @@ impl Report {
             lines.push(format!("reads that went to the disk: {cold_reads}"));
         }
         lines
+    }
+
+    fn disk_line(&self) -> String {
+        let per_record = self.device_bytes.and_then(|bytes| bytes.checked_div(self.records));
+        let per_record = per_record.map_or("unknown".to_owned(), |bytes| bytes.to_string());
+        let space = megabytes(1.0, self.disk_bytes);
+        format!("device bytes per record: {per_record}; disk space at the end: {space:.1} MB")
     }
 }
 

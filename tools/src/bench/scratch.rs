@@ -2,15 +2,17 @@
 //! up.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use futures_executor::block_on;
 use futures_util::future::join_all;
-use palisade_engine::engine::{CreateError, OpenError};
+use palisade_engine::engine::{CreateError, OpenError, ShardMetrics};
 use palisade_engine::id::{Offset, PartitionId, PartitionIndex, PartitionName, StreamId};
 use palisade_engine::io::disk::DiskSpace;
 use palisade_engine::partition::{AppendOptions, PartitionSettings, PartitionSpec};
 use palisade_engine::{Engine, Partition};
+use palisade_raw_ring::stopwatch::{Stopwatch, pause};
 
 use super::args::CommonArgs;
 use super::make_batch;
@@ -21,6 +23,9 @@ const CREATED_AT_ONCE: u64 = 64;
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
+/// An engine counts as idle after this long without progress. Its gauges change every 100 ms.
+const SETTLED_AFTER: Duration = Duration::from_millis(150);
+const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A temporary directory that is removed with its contents when dropped.
 #[derive(Debug)]
@@ -58,6 +63,13 @@ impl Scratch {
 
     pub(crate) fn join(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
+    }
+
+    /// Returns the disk space of the directory `name`.
+    pub(crate) fn used_bytes(&self, name: &str) -> anyhow::Result<u64> {
+        let directory = self.join(name);
+        let bytes = palisade_raw_ring::disk_bytes(&directory);
+        bytes.with_context(|| format!("measuring {}", directory.display()))
     }
 
     /// Opens an engine in the directory `name`.
@@ -168,6 +180,22 @@ impl Trimmer {
             .collect();
         // An error that stops a partition also fails its appends, and is reported there.
         drop(block_on(join_all(trims)));
+    }
+}
+
+/// Waits until the engine has finished the writes that the last round left behind, so that they do
+/// not slow down the other side of a comparison.
+pub(crate) fn settle(engine: &Engine) {
+    let work = |shard: &ShardMetrics| {
+        [shard.groups, shard.groups_in_flight, shard.checkpoints, shard.next_segment_bytes]
+    };
+    let progress = || engine.metrics().shards.iter().map(work).collect::<Vec<_>>();
+    let (clock, mut before) = (Stopwatch::start(), progress());
+    while clock.elapsed() < SETTLE_TIME_MAX {
+        pause(SETTLED_AFTER);
+        if std::mem::replace(&mut before, progress()) == before {
+            return;
+        }
     }
 }
 

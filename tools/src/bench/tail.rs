@@ -39,7 +39,7 @@ pub(crate) fn run(args: &TailArgs, json: bool) -> anyhow::Result<Outcome> {
         .flat_map(|_| split(Span { from: marks.log_start, end: marks.committed }, args.batch, 1))
         .collect();
     let recorders: Vec<Recorder> = (0..common.threads).map(|_| Recorder::new()).collect();
-    let mut meter = Meter::new(common.runtime, common.quiet);
+    let mut meter = Meter::new(scratch.path(), common.runtime, common.quiet);
     let round = Round { side: "palisade", ramp: common.ramp, length: common.runtime };
     let work = |index: usize, recorder: &Recorder, stop: &Stop| {
         scanner(partition, &spans, (index, recorders.len()), args.read_size, common)
@@ -49,6 +49,7 @@ pub(crate) fn run(args: &TailArgs, json: bool) -> anyhow::Result<Outcome> {
     let cold_reads = cold_reads(&engine);
     drop(partitions);
     close(engine)?;
-    let report = Report::of("tail", common, &[measured], host).with_cold_reads(cold_reads);
+    let report = Report::of("tail", common, &[measured], host, scratch.used_bytes("log")?)
+        .with_cold_reads(cold_reads);
     finish(&report, &meter, common, json)
 }
