@@ -1,11 +1,13 @@
 //! Counts acknowledgements during a time span, after a warm-up and up to a byte limit.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use palisade_benches::machine::BusyTime;
+use palisade_benches::raw_ring::DeviceCounter;
 use palisade_benches::stopwatch::{Stopwatch, pause, quantile};
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +24,7 @@ pub struct Limits {
     pub warm_up: Duration,
     /// The measured time.
     pub span: Duration,
-    /// Ends either phase early, to limit the disk space of one sample.
+    /// Ends either phase early, to limit the disk space of a log that never frees any.
     pub bytes_max: u64,
 }
 
@@ -41,6 +43,10 @@ pub struct Sample {
     pub setup_s: f64,
     /// The fraction of the machine's CPU time that other processes and kernel threads used.
     pub used_by_others: f64,
+    /// The bytes that the device read and wrote per acknowledged record.
+    pub device_bytes_per_record: Option<f64>,
+    /// The disk space of the log at the end of the sample.
+    pub disk_bytes: Option<u64>,
 }
 
 /// The state that the callers share with the timing thread.
@@ -61,22 +67,24 @@ impl Gauge {
     }
 
     /// Runs `callers`, which return their tallies once [`is_over`](Self::is_over) is true, and
-    /// computes the sample.
+    /// computes the sample. The log is in `directory`.
     ///
     /// # Errors
     ///
     /// Returns any error of the callers.
     pub fn measure(
+        directory: &Path,
         limits: Limits,
         shape: BatchShape,
         callers: impl FnOnce(&Arc<Gauge>) -> anyhow::Result<Vec<Tally>> + Send,
     ) -> anyhow::Result<Sample> {
         let gauge = Arc::<Gauge>::default();
-        let (tallies, elapsed, others) = thread::scope(|scope| {
+        let device = DeviceCounter::of(directory);
+        let (tallies, elapsed, others, device_bytes) = thread::scope(|scope| {
             let running = scope.spawn(|| callers(&gauge));
             let has_ended = || running.is_finished();
             gauge.wait(limits.warm_up, limits.bytes_max / 4, has_ended);
-            let busy = BusyTime::now();
+            let (busy, device_bytes) = (BusyTime::now(), device.bytes());
             let clock = Stopwatch::start();
             gauge.phase.store(MEASURING, Ordering::Relaxed);
             let before = gauge.bytes.load(Ordering::Relaxed);
@@ -86,11 +94,12 @@ impl Gauge {
             let elapsed = clock.elapsed();
             gauge.phase.store(OVER, Ordering::Relaxed);
             let others = BusyTime::now().used_by_others_since(busy);
-            (running.join(), elapsed, others)
+            let device_bytes = device.bytes_since(device_bytes);
+            (running.join(), elapsed, others, device_bytes)
         });
         let tallies = tallies.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         let latencies = tallies.into_iter().flat_map(|tally| tally.latencies).collect();
-        Sample::of(latencies, elapsed, shape, others)
+        Sample::of(latencies, elapsed, shape, others, device_bytes)
     }
 
     fn wait(&self, length: Duration, bytes_max: u64, has_ended: impl Fn() -> bool) {
@@ -124,10 +133,12 @@ impl Sample {
         elapsed: Duration,
         shape: BatchShape,
         used_by_others: f64,
+        device_bytes: Option<u64>,
     ) -> anyhow::Result<Sample> {
         anyhow::ensure!(!latencies.is_empty(), "no acknowledgement within {elapsed:?}");
         let batches_per_s = latencies.len() as f64 / elapsed.as_secs_f64();
         let us = |latency: Duration| latency.as_secs_f64() * 1e6;
+        let records = (latencies.len() * shape.records) as f64;
         Ok(Sample {
             records_per_s: batches_per_s * shape.records as f64,
             mb_per_s: batches_per_s * shape.bytes as f64 / 1e6,
@@ -135,6 +146,8 @@ impl Sample {
             ack_p99_us: Some(us(quantile(&mut latencies, 0.99))),
             setup_s: 0.0,
             used_by_others,
+            device_bytes_per_record: device_bytes.map(|bytes| bytes as f64 / records),
+            disk_bytes: None,
         })
     }
 }
@@ -170,7 +183,7 @@ mod tests {
     fn bytes_end_a_run_that_time_would_not() {
         let shape = BatchShape { records: 2, bytes: 10 };
 
-        let sample = Gauge::measure(limits(1 << 20), shape, |gauge| {
+        let sample = Gauge::measure(Path::new("."), limits(1 << 20), shape, |gauge| {
             let mut tally = Tally::default();
             while !gauge.is_over() {
                 tally.acknowledge(gauge, Stopwatch::start(), 10);
@@ -186,7 +199,8 @@ mod tests {
     fn failed_caller_fails_the_sample() {
         let shape = BatchShape { records: 1, bytes: 1 };
 
-        let sample = Gauge::measure(limits(1), shape, |_| anyhow::bail!("injected failure"));
+        let sample =
+            Gauge::measure(Path::new("."), limits(1), shape, |_| anyhow::bail!("injected failure"));
 
         assert!(sample.is_err_and(|error| error.to_string() == "injected failure"));
     }

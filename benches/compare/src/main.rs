@@ -25,7 +25,7 @@ use systems::System;
 use work::{SHORT, WORKS, Work};
 
 /// The warm-up and span of a sample with `--short`.
-const SHORT_SECONDS: (f64, f64) = (0.15, 0.4);
+const SHORT_SECONDS: (f64, f64) = (1.0, 5.0);
 
 /// Run the same appends on Palisade, on other embedded logs and on a raw ring.
 #[derive(Debug, Parser)]
@@ -36,23 +36,23 @@ struct Arguments {
     /// The workloads to run, by name (default: all).
     #[arg(long, value_delimiter = ',')]
     work: Vec<String>,
-    /// Run only the main workloads, with short samples. This takes at most six minutes.
+    /// Run only the main workloads, with samples of five seconds.
     #[arg(long, conflicts_with_all = ["work", "seconds", "warm_up"])]
     short: bool,
     /// The measured seconds of each sample.
-    #[arg(long, default_value_t = 1.0)]
+    #[arg(long, default_value_t = 30.0)]
     seconds: f64,
     /// The seconds of warm-up before each sample.
-    #[arg(long, default_value_t = 0.3)]
+    #[arg(long, default_value_t = 2.0)]
     warm_up: f64,
     /// The number of samples per system and workload. The systems alternate within a round.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// End a sample early after this many MiB of records, to limit disk usage.
+    /// End the sample of a log without retention after this many MiB of records.
     #[arg(long, default_value_t = 1_024)]
     mib_max: u64,
     /// Abort a sample after this many seconds.
-    #[arg(long, default_value_t = 120)]
+    #[arg(long, default_value_t = 600)]
     give_up: u64,
     /// The directory for the logs (default: next to this program). It must not be a tmpfs.
     #[arg(long)]

@@ -48,6 +48,19 @@ enum Role {
     Rival,
 }
 
+/// Which ways of calling are compared. With the same way on both sides, the goal is parity.
+struct Pairing {
+    name: &'static str,
+    has_own_threads: bool,
+    has_rival_threads: bool,
+}
+
+const PAIRINGS: [Pairing; 3] = [
+    Pairing { name: "tasks against threads", has_own_threads: false, has_rival_threads: true },
+    Pairing { name: "threads against threads", has_own_threads: true, has_rival_threads: true },
+    Pairing { name: "one thread on both sides", has_own_threads: false, has_rival_threads: false },
+];
+
 /// The rounds of one system on one workload.
 #[derive(Clone, Debug, Serialize)]
 struct Row {
@@ -56,6 +69,8 @@ struct Row {
     system: &'static str,
     #[serde(skip)]
     role: Role,
+    #[serde(skip)]
+    has_thread_per_caller: bool,
     #[serde(skip)]
     goal: f64,
     outcomes: Vec<Outcome>,
@@ -75,9 +90,9 @@ impl Report {
         println!("{machine}\n");
         println!(
             "| work | system | records/s | MB/s | ack p50 us | p99 us | of raw | of Palisade | \
-             others' CPU |"
+             device B/record | disk MB | others' CPU |"
         );
-        println!("|---|---|---|---|---|---|---|---|---|");
+        println!("|---|---|---|---|---|---|---|---|---|---|---|");
         Report { machine, seconds: limits.span.as_secs_f64(), rows: Vec::new() }
     }
 
@@ -94,6 +109,7 @@ impl Report {
                     own if own.is_own() => Role::Own,
                     _ => Role::Rival,
                 },
+                has_thread_per_caller: system.has_thread_per_caller(),
                 goal: work.goal(),
                 outcomes: vec![outcome],
             }),
@@ -115,32 +131,41 @@ impl Report {
         }
     }
 
-    /// Prints, for each workload, the throughput of the fastest Palisade variant relative to the
-    /// fastest other log.
+    /// Prints, for each workload, Palisade's throughput relative to the fastest other log, in each
+    /// of the [`PAIRINGS`].
     pub fn print_goals(&self) {
-        println!("\n| work | Palisade | fastest rival | times as many records/s | goal |");
-        println!("|---|---|---|---|---|");
+        println!(
+            "\n| work | callers | Palisade | fastest rival | times as many records/s | goal |"
+        );
+        println!("|---|---|---|---|---|---|");
         let mut works: Vec<&str> = self.rows.iter().map(|row| row.work).collect();
         works.dedup();
-        works.iter().filter_map(|work| self.goal_line(work)).for_each(|line| println!("{line}"));
+        for work in works {
+            let lines = PAIRINGS.iter().filter_map(|pairing| self.goal_line(work, pairing));
+            lines.for_each(|line| println!("{line}"));
+        }
     }
 
-    fn goal_line(&self, work: &str) -> Option<String> {
-        let (own, rival) = (self.fastest(work, Role::Own)?, self.fastest(work, Role::Rival)?);
+    fn goal_line(&self, work: &str, pairing: &Pairing) -> Option<String> {
+        let own = self.fastest(work, Role::Own, pairing.has_own_threads)?;
+        let rival = self.fastest(work, Role::Rival, pairing.has_rival_threads)?;
         let times = own.ratio_to(rival)?;
-        let verdict = if times.median >= own.goal { "met" } else { "**missed**" };
+        let goal =
+            if pairing.has_own_threads == pairing.has_rival_threads { 1.0 } else { own.goal };
+        let verdict = if times.median >= goal { "met" } else { "**missed**" };
         Some(format!(
-            "| {} | {} | {} | {} | ≥ {}: {verdict} |",
+            "| {} | {} | {} | {} | {} | ≥ {goal}: {verdict} |",
             own.description,
+            pairing.name,
             own.system,
             rival.system,
             shown(times),
-            own.goal,
         ))
     }
 
-    fn fastest(&self, work: &str, role: Role) -> Option<&Row> {
+    fn fastest(&self, work: &str, role: Role, has_threads: bool) -> Option<&Row> {
         let rows = self.rows.iter().filter(|row| row.work == work && row.role == role);
+        let rows = rows.filter(|row| row.has_thread_per_caller == has_threads);
         let records = |row: &&Row| row.spread(|sample| Some(sample.records_per_s));
         let measured = rows.filter_map(|row| Some((row, records(&row)?.median)));
         measured.max_by(|(_, one), (_, other)| one.total_cmp(other)).map(|(row, _)| row)
@@ -150,7 +175,7 @@ impl Report {
         let head = format!("| {} | {} |", row.description, row.system);
         let Some(records) = row.spread(|sample| Some(sample.records_per_s)) else {
             let why = row.outcomes.last().map(ToString::to_string).unwrap_or_default();
-            return format!("{head} {why} | | | | | | |");
+            return format!("{head} {why} | | | | | | | | |");
         };
         let exact = |of: fn(&Sample) -> Option<f64>| {
             row.spread(of).map_or("–".into(), |spread| spread.to_string())
@@ -164,13 +189,15 @@ impl Report {
             None => "–".into(),
         };
         format!(
-            "{head} {} | {} | {} | {} | {} | {} | {} % |",
+            "{head} {} | {} | {} | {} | {} | {} | {} | {} | {} % |",
             shown(records),
             exact(|sample| Some(sample.mb_per_s)),
             median(|sample| sample.ack_p50_us),
             median(|sample| sample.ack_p99_us),
             ratio(System::Raw),
             ratio(System::Palisade),
+            median(|sample| sample.device_bytes_per_record),
+            median(|sample| Some(sample.disk_bytes? as f64 / 1e6)),
             median(|sample| Some(sample.used_by_others * 100.0)),
         )
     }
@@ -237,6 +264,8 @@ mod tests {
             ack_p99_us: None,
             setup_s: 0.0,
             used_by_others: 0.0,
+            device_bytes_per_record: None,
+            disk_bytes: None,
         })
     }
 
@@ -245,25 +274,32 @@ mod tests {
     }
 
     fn row_of(system: &'static str, role: Role, outcomes: Vec<Outcome>) -> Row {
-        Row { work: "w", description: "w".into(), system, role, goal: 3.0, outcomes }
+        let (description, has_thread_per_caller) = ("w".into(), system.contains("threads"));
+        Row { work: "w", description, system, role, has_thread_per_caller, goal: 3.0, outcomes }
     }
 
     #[test]
-    fn goal_compares_the_fastest_variant_with_the_fastest_rival() {
+    fn each_pairing_compares_its_fastest_variant_with_its_fastest_rival() {
         let rows = vec![
             row_of("raw", Role::Raw, vec![outcome(500.0)]),
-            row_of("slow way", Role::Own, vec![outcome(100.0)]),
-            row_of("fast way", Role::Own, vec![outcome(300.0)]),
-            row_of("slow rival", Role::Rival, vec![outcome(10.0)]),
-            row_of("fast rival", Role::Rival, vec![outcome(101.0)]),
-            row_of("broken rival", Role::Rival, vec![Outcome::Failed("no".into())]),
+            row_of("slow tasks", Role::Own, vec![outcome(100.0)]),
+            row_of("fast tasks", Role::Own, vec![outcome(300.0)]),
+            row_of("own threads", Role::Own, vec![outcome(202.0)]),
+            row_of("slow threads", Role::Rival, vec![outcome(10.0)]),
+            row_of("fast threads", Role::Rival, vec![outcome(101.0)]),
+            row_of("broken threads", Role::Rival, vec![Outcome::Failed("no".into())]),
+            row_of("batched", Role::Rival, vec![outcome(400.0)]),
         ];
         let machine = Machine::of(Path::new("."));
         let report = Report { machine, seconds: 1.0, rows };
 
-        let line = report.goal_line("w").unwrap();
+        let lines = PAIRINGS.each_ref().map(|pairing| report.goal_line("w", pairing).unwrap());
 
-        assert_eq!(line, "| w | fast way | fast rival | 2.97 (2.97–2.97) | ≥ 3: **missed** |");
+        assert!(
+            lines[0].ends_with("fast tasks | fast threads | 2.97 (2.97–2.97) | ≥ 3: **missed** |")
+        );
+        assert!(lines[1].ends_with("own threads | fast threads | 2.00 (2.00–2.00) | ≥ 1: met |"));
+        assert!(lines[2].ends_with("fast tasks | batched | 0.75 (0.75–0.75) | ≥ 1: **missed** |"));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The workloads. They are the same for every system, and are selected by name on the command line.
 
+use std::ops::Range;
+
 use palisade_benches::raw_ring::fill_with_noise;
 
 /// The operation that each caller repeats.
@@ -32,6 +34,9 @@ pub struct Work {
 
 const KIB: usize = 1024;
 const MANY_CALLERS: usize = 64;
+
+/// The payload that a log retains during a sample, over all its partitions.
+const RETAINED_BYTES: usize = 128 << 20;
 
 /// The workloads of `--short`: most of those with a goal of 3x, plus a single caller.
 pub const SHORT: [&str; 5] = ["1k-x1-c1", "1k-x1-c64", "100b-p1", "100b-p100", "100b-p1000"];
@@ -80,6 +85,13 @@ impl Work {
     /// Returns the payload bytes of one batch.
     pub fn batch_bytes(&self) -> u64 {
         (self.record_bytes * self.records) as u64
+    }
+
+    /// Returns the new start of one of `logs` logs that holds the records `held`, once it has twice
+    /// its share of the retained records.
+    pub fn retained_start(&self, logs: usize, held: Range<u64>) -> Option<u64> {
+        let share = (RETAINED_BYTES / self.record_bytes / logs).max(1) as u64;
+        (held.end.saturating_sub(held.start) >= 2 * share).then(|| held.end - share)
     }
 
     /// Describes the workload for the table.
@@ -205,6 +217,15 @@ mod tests {
 
         assert_eq!(high, ["1k-x1-c64", "100b-p1", "100b-p100", "100b-p1000", "100b-p10000"]);
         assert!(SHORT.iter().all(|name| Work::named(name).is_some()));
+    }
+
+    #[test]
+    fn log_is_trimmed_to_its_share_once_it_holds_twice_that() {
+        let work = Work::named("1k-x1-c64").expect("a row");
+
+        let starts = [10..2_057, 10..2_058].map(|held| work.retained_start(128, held));
+
+        assert_eq!(starts, [None, Some(1_034)]);
     }
 
     #[test]

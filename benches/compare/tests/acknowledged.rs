@@ -82,6 +82,8 @@ fn every_system_gives_a_sample_at_every_kind_of_work() {
     let table = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success());
     assert!(!table.contains("failed"), "{table}");
-    assert_eq!(table.matches("| palisade |").count(), 3);
+    let (samples, goals) = table.split_once("fastest rival").unwrap();
+    assert_eq!(samples.matches("| palisade |").count(), 3);
+    assert!(goals.contains("raft-engine-batched") && goals.contains("palisade-threads"), "{goals}");
     assert!(std::fs::read_to_string(&json).unwrap().contains("measured"));
 }

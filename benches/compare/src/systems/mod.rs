@@ -9,17 +9,18 @@ mod raft_engine;
 mod raw;
 #[cfg(feature = "rocksdb")]
 mod rocksdb;
+mod run;
 mod walrus;
 
 use std::path::Path;
-use std::thread;
 
 use anyhow::Result;
 use palisade_benches::stopwatch::Stopwatch;
 
 use self::palisade::Tasks;
-use crate::gauge::{BatchShape, Gauge, Limits, Sample, Tally};
-use crate::work::{Batch, Operation, Route, Work};
+use self::run::{Run, append_from_threads};
+use crate::gauge::{BatchShape, Limits, Sample};
+use crate::work::{Batch, Operation, Work};
 
 pub use self::walrus::{
     DIRECTORY_VARIABLE as WALRUS_DIRECTORY_VARIABLE, QUIET_VARIABLE as WALRUS_QUIET_VARIABLE,
@@ -38,6 +39,8 @@ pub enum System {
     PalisadeThreads,
     /// raft-engine: TiKV's log of many Raft groups in one file.
     RaftEngine,
+    /// raft-engine from one thread, with the appends of all callers in one write.
+    RaftEngineBatched,
     /// okaywal: group commit over one pre-allocated file.
     Okaywal,
     /// walrus: one block of 10 MB per topic.
@@ -56,6 +59,7 @@ impl System {
             System::PalisadeShard => "palisade-shard",
             System::PalisadeThreads => "palisade-threads",
             System::RaftEngine => "raft-engine",
+            System::RaftEngineBatched => "raft-engine-batched",
             System::Okaywal => "okaywal",
             System::Walrus => "walrus",
             #[cfg(feature = "rocksdb")]
@@ -68,6 +72,20 @@ impl System {
         matches!(self, System::Palisade | System::PalisadeShard | System::PalisadeThreads)
     }
 
+    /// Returns whether each caller is a thread.
+    pub fn has_thread_per_caller(self) -> bool {
+        !matches!(
+            self,
+            System::Raw | System::Palisade | System::PalisadeShard | System::RaftEngineBatched
+        )
+    }
+
+    /// Returns whether the system frees the space of old records during a sample.
+    fn has_retention(self) -> bool {
+        self.is_own()
+            || matches!(self, System::RaftEngine | System::RaftEngineBatched | System::Okaywal)
+    }
+
     /// Returns the reason if the system cannot run this workload.
     pub fn skip_reason(self, work: &Work) -> Option<&'static str> {
         match (self, work.operation) {
@@ -75,6 +93,7 @@ impl System {
             (System::PalisadeShard | System::PalisadeThreads, Operation::ReadBack) => {
                 Some("reads as palisade does")
             }
+            (System::RaftEngineBatched, Operation::ReadBack) => Some("reads as raft-engine does"),
             _ => None,
         }
     }
@@ -85,20 +104,23 @@ impl System {
     ///
     /// Returns any error of the system under test.
     pub fn sample(self, directory: &Path, work: &Work, limits: Limits) -> Result<Sample> {
+        // The raw ring overwrites one file, so it needs no limit either.
+        let is_bounded = self.has_retention() || self == System::Raw;
+        let limits = match is_bounded && work.operation != Operation::ReadBack {
+            true => Limits { bytes_max: u64::MAX, ..limits },
+            false => limits,
+        };
+        let run = Run { directory, work, limits };
         match self {
             System::Raw => raw::sample(directory, work, limits),
             _ if work.operation == Operation::ReadBack => self.read_sample(directory, work, limits),
-            System::Palisade => palisade::sample(directory, work, limits, Tasks::OnOneThread),
-            System::PalisadeShard => palisade::sample(directory, work, limits, Tasks::OnTheShard),
-            _ => {
-                let clock = Stopwatch::start();
-                let log = self.open(directory, work)?;
-                touch(log.as_ref(), work)?;
-                let setup_s = clock.elapsed().as_secs_f64();
-                let sample = append_from_threads(log.as_ref(), work, limits)?;
-                log.close()?;
-                Ok(Sample { setup_s, ..sample })
-            }
+            System::Palisade => palisade::sample(run, Tasks::OnOneThread),
+            System::PalisadeShard => palisade::sample(run, Tasks::OnTheShard),
+            System::RaftEngineBatched => raft_engine::sample_batched(run),
+            _ => run.measure(
+                || self.open(directory, work),
+                |log, gauge| append_from_threads(log, work, gauge),
+            ),
         }
     }
 
@@ -113,7 +135,9 @@ impl System {
             System::Palisade | System::PalisadeShard | System::PalisadeThreads => {
                 Box::new(palisade::PalisadeLog::open(directory, work)?)
             }
-            System::RaftEngine => Box::new(raft_engine::RaftEngineLog::open(directory, work)?),
+            System::RaftEngine | System::RaftEngineBatched => {
+                Box::new(raft_engine::RaftEngineLog::open(directory, work)?)
+            }
             System::Okaywal => Box::new(okaywal::OkaywalLog::open(directory, work)?),
             System::Walrus => Box::new(walrus::WalrusLog::open(directory, work)?),
             #[cfg(feature = "rocksdb")]
@@ -133,7 +157,9 @@ impl System {
             System::Palisade | System::PalisadeShard | System::PalisadeThreads => {
                 palisade::read_back(directory, work, each)
             }
-            System::RaftEngine => raft_engine::read_back(directory, work, each),
+            System::RaftEngine | System::RaftEngineBatched => {
+                raft_engine::read_back(directory, work, each)
+            }
             System::Okaywal => okaywal::read_back(directory, work, each),
             System::Walrus => walrus::read_back(directory, work, each),
             #[cfg(feature = "rocksdb")]
@@ -167,6 +193,8 @@ impl System {
             ack_p99_us: None,
             setup_s,
             used_by_others,
+            device_bytes_per_record: None,
+            disk_bytes: None,
         })
     }
 }
@@ -189,6 +217,15 @@ pub trait Log: Sync {
     /// Returns any error of the system under test.
     fn append(&self, caller: usize, partition: usize, batch: &Batch) -> Result<()>;
 
+    /// Frees the records that [`Work::retained_start`] expires, if the system can.
+    ///
+    /// # Errors
+    ///
+    /// Returns any error of the system under test.
+    fn apply_retention(&self, _work: &Work) -> Result<()> {
+        Ok(())
+    }
+
     /// Syncs everything and closes the log.
     ///
     /// # Errors
@@ -197,47 +234,6 @@ pub trait Log: Sync {
     fn close(self: Box<Self>) -> Result<()>;
 }
 
-/// Appends once to every partition, because some systems create a partition on its first append.
-fn touch(log: &dyn Log, work: &Work) -> Result<()> {
-    let batch = Batch::of(work, 0);
-    on_each_thread(work.callers, |caller| {
-        Route::of(work, caller)
-            .each()
-            .try_for_each(|partition| log.append(caller, partition, &batch))
-    })
-    .map(drop)
-}
-
-fn append_from_threads(log: &dyn Log, work: &Work, limits: Limits) -> Result<Sample> {
-    Gauge::measure(limits, shape_of(work), |gauge| {
-        on_each_thread(work.callers, |caller| {
-            let mut tally = Tally::default();
-            let mut route = Route::of(work, caller);
-            let batch = Batch::of(work, caller as u64);
-            while !gauge.is_over() {
-                let asked = Stopwatch::start();
-                log.append(caller, route.next(), &batch)?;
-                tally.acknowledge(gauge, asked, batch.bytes());
-            }
-            Ok(tally)
-        })
-    })
-}
-
 fn shape_of(work: &Work) -> BatchShape {
     BatchShape { records: work.records, bytes: work.batch_bytes() }
-}
-
-fn on_each_thread<T: Send>(
-    callers: usize,
-    run: impl Fn(usize) -> Result<T> + Sync,
-) -> Result<Vec<T>> {
-    thread::scope(|scope| {
-        let run = &run;
-        let threads: Vec<_> = (0..callers).map(|caller| scope.spawn(move || run(caller))).collect();
-        let join = |thread: thread::ScopedJoinHandle<'_, Result<T>>| {
-            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        };
-        threads.into_iter().map(join).collect()
-    })
 }

@@ -2,15 +2,15 @@
 //! acknowledgements.
 //!
 //! The callers are tasks on a thread with its own core or on the shard, as the API intends, or they
-//! are blocking threads. Each append clones its batch, which does not copy the bytes.
+//! are blocking threads. Each append builds and checksums its batch, as the other logs do.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
+use futures_util::stream::{self, FuturesUnordered};
+use futures_util::{StreamExt, TryStreamExt};
 use palisade_benches::executor::block_on;
 use palisade_benches::load::{on_shard, wait_for};
 use palisade_benches::placement::Placed;
@@ -18,17 +18,16 @@ use palisade_benches::stopwatch::{Stopwatch, pause};
 use palisade_engine::engine::{Engine, Partition};
 use palisade_engine::format::RecordBatch;
 use palisade_engine::id::{Offset, PartitionName};
-use palisade_engine::partition::{AppendError, AppendOptions, Durability, PartitionSettings, Read};
+use palisade_engine::partition::{AppendError, AppendOptions, Durability, Read};
 
-use super::{Each, Log, shape_of};
+use super::run::Run;
+use super::{Each, Log};
 use crate::cold::drop_pages;
-use crate::gauge::{Gauge, Limits, Sample, Tally};
+use crate::gauge::{Gauge, Sample, Tally};
 use crate::work::{Batch, Operation, Route, Work};
 
-/// From this many partitions on, the first segments have the minimum size, because 10,000 default
-/// segments would fill the disk.
-const MANY_PARTITIONS: usize = 1_000;
-const SMALL_SEGMENT_BYTES: u64 = 64 << 10;
+/// How many partitions are created or trimmed at once.
+const AT_ONCE: usize = 64;
 const READ_BYTES: usize = 1 << 20;
 
 pub(super) struct PalisadeLog {
@@ -52,14 +51,7 @@ pub(super) enum Tasks {
 
 impl PalisadeLog {
     pub(super) fn open(directory: &Path, work: &Work) -> Result<PalisadeLog> {
-        let settings = match work.partitions {
-            MANY_PARTITIONS.. => PartitionSettings {
-                first_segment_bytes: SMALL_SEGMENT_BYTES,
-                ..PartitionSettings::default()
-            },
-            _ => PartitionSettings::default(),
-        };
-        let engine = Engine::builder(directory).shards(1).settings(settings).open()?;
+        let engine = Engine::builder(directory).shards(1).open()?;
         let partitions = block_on(open_partitions(&engine, work.partitions))?;
         let durability = match work.operation {
             Operation::AppendUnsynced => Durability::Accepted,
@@ -85,9 +77,9 @@ impl Partitions {
         let mut tally = Tally::default();
         let mut route = Route::of(work, caller);
         let batch = Batch::of(work, caller as u64);
-        let records = record_batch(&batch)?;
         while !gauge.is_over() {
             let asked = Stopwatch::start();
+            let records = record_batch(&batch)?;
             let partition = route.next();
             while let Wake::RetryAfter(wait) = self.append_in_turn(partition, &records).await? {
                 wait_for(&self.all[partition], wait).await;
@@ -115,12 +107,11 @@ enum Wake {
 }
 
 async fn open_partitions(engine: &Engine, count: usize) -> Result<Vec<Partition>> {
-    let mut partitions = Vec::with_capacity(count);
-    for number in 0..count {
+    let open = async |number| {
         let name: PartitionName = format!("compare/{number}").parse()?;
-        partitions.push(engine.open_partition(&name).await?);
-    }
-    Ok(partitions)
+        anyhow::Ok(engine.open_partition(&name).await?)
+    };
+    stream::iter(0..count).map(open).buffered(AT_ONCE).try_collect().await
 }
 
 fn record_batch(batch: &Batch) -> Result<RecordBatch> {
@@ -142,6 +133,17 @@ impl Log for PalisadeLog {
         Ok(())
     }
 
+    fn apply_retention(&self, work: &Work) -> Result<()> {
+        let partitions = &self.partitions.all;
+        let trims = partitions.iter().filter_map(|partition| {
+            let marks = partition.watermarks();
+            let held = marks.log_start.0..marks.committed.0;
+            Some(partition.trim(Offset(work.retained_start(partitions.len(), held)?)))
+        });
+        block_on(stream::iter(trims).buffer_unordered(AT_ONCE).try_for_each(async |_| Ok(())))?;
+        Ok(())
+    }
+
     fn close(self: Box<Self>) -> Result<()> {
         block_on(self.engine.close())?;
         Ok(())
@@ -149,17 +151,10 @@ impl Log for PalisadeLog {
 }
 
 /// Takes a sample with the callers as tasks.
-pub(super) fn sample(
-    directory: &Path,
-    work: &Work,
-    limits: Limits,
-    tasks: Tasks,
-) -> Result<Sample> {
-    let clock = Stopwatch::start();
-    let log = PalisadeLog::open(directory, work)?;
-    super::touch(&log, work)?;
-    let setup_s = clock.elapsed().as_secs_f64();
-    let sample = Gauge::measure(limits, shape_of(work), |gauge| match tasks {
+pub(super) fn sample(run: Run<'_>, tasks: Tasks) -> Result<Sample> {
+    let work = run.work;
+    let open = || PalisadeLog::open(run.directory, work).map(Box::new);
+    run.measure(open, |log, gauge| match tasks {
         Tasks::OnOneThread => {
             // A single caller is fastest where the scheduler puts it, on the shard's core.
             let _placed = (work.callers > 1).then(|| Placed::off_the_shards(&log.engine));
@@ -169,9 +164,7 @@ pub(super) fn sample(
             let (partitions, gauge, work) = (log.partitions.clone(), gauge.clone(), work.clone());
             on_shard(&log.engine, move || async move { partitions.call_all(&gauge, &work).await })
         }
-    })?;
-    Box::new(log).close()?;
-    Ok(Sample { setup_s, ..sample })
+    })
 }
 
 /// Times sequential 1 MiB reads of every partition. Opening is not timed.

@@ -5,16 +5,18 @@
 //! that share a partition each get their own Raft group, which lets raft-engine batch them.
 
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
 
 use anyhow::Result;
 use palisade_benches::stopwatch::Stopwatch;
 use protobuf::descriptor::UninterpretedOption;
-use raft_engine::{Config, Engine, LogBatch, MessageExt, ReadableSize};
+use raft_engine::{Command, Config, Engine, LogBatch, MessageExt, ReadableSize};
 
+use super::run::Run;
 use super::{Each, Log};
 use crate::cold::drop_pages;
-use crate::work::{Batch, Operation, Work};
+use crate::gauge::{Gauge, Sample, Tally};
+use crate::work::{Batch, Operation, Route, Work};
 
 /// The size of the files that are preallocated at the start, so that none is extended during the
 /// measurement.
@@ -67,10 +69,16 @@ fn config(directory: &Path, work: &Work) -> Config {
     }
 }
 
-impl Log for RaftEngineLog {
-    fn append(&self, caller: usize, partition: usize, batch: &Batch) -> Result<()> {
+impl RaftEngineLog {
+    /// Adds a caller's batch to `log_batch`. The group stays locked until the caller has written
+    /// it, so that the entries of a group reach the log in order.
+    fn add(
+        &self,
+        log_batch: &mut LogBatch,
+        (caller, partition): (usize, usize),
+        batch: &Batch,
+    ) -> Result<MutexGuard<'_, u64>> {
         let group = if self.partitions < self.next.len() { caller } else { partition };
-        // Hold the lock during the write, so that the entries of a group reach the log in order.
         let mut next = self.next[group].lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         let entry = |(index, record): (u64, &Vec<u8>)| {
             let mut entry = UninterpretedOption::default();
@@ -79,10 +87,54 @@ impl Log for RaftEngineLog {
             entry
         };
         let entries: Vec<_> = (*next..).zip(batch.records()).map(entry).collect();
-        let mut log_batch = LogBatch::with_capacity(1);
         log_batch.add_entries::<Entries>(group as u64 + 1, &entries)?;
-        self.engine.write(&mut log_batch, self.is_synced)?;
         *next += entries.len() as u64;
+        Ok(next)
+    }
+
+    /// Runs all callers on this thread, with one append of each in every write.
+    fn append_for_all(&self, work: &Work, gauge: &Gauge) -> Result<Tally> {
+        let caller_of = |caller| (Route::of(work, caller), Batch::of(work, caller as u64));
+        let mut callers: Vec<_> = (0..work.callers).map(caller_of).collect();
+        let (mut tally, mut log_batch) = (Tally::default(), LogBatch::with_capacity(work.callers));
+        while !gauge.is_over() {
+            let asked = Stopwatch::start();
+            for (caller, (route, batch)) in callers.iter_mut().enumerate() {
+                // No other thread appends, so the order needs no lock.
+                drop(self.add(&mut log_batch, (caller, route.next()), batch)?);
+            }
+            self.engine.write(&mut log_batch, self.is_synced)?;
+            callers.iter().for_each(|(_, batch)| tally.acknowledge(gauge, asked, batch.bytes()));
+        }
+        Ok(tally)
+    }
+}
+
+/// Takes a sample with all callers on one thread, the counterpart of Palisade's tasks.
+pub(super) fn sample_batched(run: Run<'_>) -> Result<Sample> {
+    let open = || RaftEngineLog::open(run.directory, run.work).map(Box::new);
+    run.measure(open, |log, gauge| Ok(vec![log.append_for_all(run.work, gauge)?]))
+}
+
+impl Log for RaftEngineLog {
+    fn append(&self, caller: usize, partition: usize, batch: &Batch) -> Result<()> {
+        let mut log_batch = LogBatch::with_capacity(1);
+        let _group = self.add(&mut log_batch, (caller, partition), batch)?;
+        self.engine.write(&mut log_batch, self.is_synced)?;
+        Ok(())
+    }
+
+    fn apply_retention(&self, work: &Work) -> Result<()> {
+        let mut compactions = LogBatch::default();
+        for group in 1..=self.next.len() as u64 {
+            let held = self.engine.first_index(group).zip(self.engine.last_index(group));
+            let start = |(first, last)| work.retained_start(self.next.len(), first..last + 1);
+            if let Some(index) = held.and_then(start) {
+                compactions.add_command(group, Command::Compact { index });
+            }
+        }
+        self.engine.write(&mut compactions, self.is_synced)?;
+        self.engine.purge_expired_files()?;
         Ok(())
     }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use palisade_benches::machine::BusyTime;
-use palisade_benches::raw_ring::{DEPTH_MAX, RawFile, RawOperation, RawRing, RawWork};
+use palisade_benches::raw_ring::{
+    DEPTH_MAX, DeviceCounter, RawFile, RawOperation, RawRing, RawWork,
+};
 use palisade_benches::stopwatch::Stopwatch;
 
 use super::shape_of;
@@ -50,10 +52,12 @@ pub(super) fn sample(directory: &Path, work: &Work, limits: Limits) -> Result<Sa
         raw.count = count_for(rate, limits.warm_up.min(Duration::from_millis(50)), &raw, limits);
     }
     raw.count = count_for(rate, limits.span, &raw, limits);
-    let busy = BusyTime::now();
+    let device = DeviceCounter::of(directory);
+    let (busy, device_bytes) = (BusyTime::now(), device.bytes());
     let run = ring.run(&mut file, raw)?;
     let others = BusyTime::now().used_by_others_since(busy);
-    Ok(Sample { setup_s, ..Sample::of(run.latencies, run.elapsed, shape, others)? })
+    let device_bytes = device.bytes_since(device_bytes);
+    Ok(Sample { setup_s, ..Sample::of(run.latencies, run.elapsed, shape, others, device_bytes)? })
 }
 
 fn blocks_of(work: &Work) -> usize {
