@@ -97,16 +97,24 @@ impl RawFile {
     /// If the length is not a multiple of 1 MiB.
     pub fn prewritten(path: &Path, length_bytes: u64) -> io::Result<RawFile> {
         assert!(length_bytes.is_multiple_of(CHUNK_BYTES as u64));
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .custom_flags(direct_flag())
-            .open(path)?;
+        let file = create(path)?;
         let chunk = noise(CHUNK_BYTES);
         for position in (0..length_bytes).step_by(CHUNK_BYTES) {
             file.write_all_at(as_bytes(&chunk), position)?;
         }
+        file.sync_all()?;
+        Ok(RawFile { file, path: path.to_owned(), length_bytes, position: 0 })
+    }
+
+    /// Creates a file whose blocks are allocated but have never been written, like those that a
+    /// growing log writes to.
+    ///
+    /// # Errors
+    ///
+    /// Returns any I/O error.
+    pub fn allocated(path: &Path, length_bytes: u64) -> io::Result<RawFile> {
+        let file = create(path)?;
+        rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, length_bytes)?;
         file.sync_all()?;
         Ok(RawFile { file, path: path.to_owned(), length_bytes, position: 0 })
     }
@@ -144,6 +152,11 @@ impl RawFile {
         self.position += bytes;
         position
     }
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).create_new(true).custom_flags(direct_flag()).open(path)
 }
 
 /// An io_uring with registered buffers for up to [`DEPTH_MAX`] operations. Each thread needs its
