@@ -66,7 +66,8 @@ impl Held {
     }
 }
 
-/// The truncation's checkpoint names the first frame to replay. The dropped batch must not be in it.
+/// The truncation's checkpoint names the first frame to replay. That frame must not hold the
+/// dropped batch.
 #[test]
 fn batch_that_is_truncated_in_the_open_frame_does_not_return() {
     for seed in 0..8 {

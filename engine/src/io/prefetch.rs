@@ -17,8 +17,8 @@ pub(crate) fn prefetch<T>(value: &T, bytes: usize) {
 #[expect(unsafe_code, reason = "the prefetch instruction has no safe wrapper")]
 fn prefetch_line(address: *const i8) {
     use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-    // SAFETY: every x86-64 processor has SSE. A prefetch is only a hint: it never faults, and has no
-    // effect that the program can observe.
+    // SAFETY: every x86-64 processor has SSE. A prefetch is only a hint: it never faults, and has
+    // no effect that the program can observe.
     unsafe { _mm_prefetch::<_MM_HINT_T0>(address) }
 }
 

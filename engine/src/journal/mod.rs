@@ -3,8 +3,8 @@
 //!
 //! The file is circular and zero-filled in advance. A frame is live until every entry in it is
 //! durable in its segment, and then its space is reused. The layer above decides which groups are
-//! journaled and when they are written back. The type parameter `O` is the owner of an entry, and is
-//! opaque to this module.
+//! journaled and when they are written back. The type parameter `O` is the owner of an entry, and
+//! is opaque to this module.
 
 mod classify;
 mod entries;

@@ -268,8 +268,8 @@ impl<D: Disk> Shard<D> {
         self.context.send_scheduled();
     }
 
-    /// Dispatches the requests in the mailbox. Each partition is loaded into the CPU cache while the
-    /// request before it is handled.
+    /// Dispatches the requests in the mailbox. Each partition is loaded into the CPU cache while
+    /// the request before it is handled.
     fn receive_requests(self: &Rc<Self>) {
         let requests = std::iter::from_fn(|| self.setup.mailbox.receive());
         let requests = requests.take(self.setup.limits.mailbox_slots);

@@ -135,11 +135,8 @@ impl<D: Disk> PartitionLog<D> {
         if is_due {
             return self.apply_retention_in_background();
         }
-        let oldest = state
-            .store
-            .oldest_closed_time()
-            .into_iter()
-            .chain(state.store.unrolled_times(&self.context));
+        let oldest = state.store.unrolled_times(&self.context);
+        let oldest = oldest.chain(state.store.oldest_closed_time());
         let expiry = oldest.filter_map(|time| limits.expiry_of(time)).min();
         self.expiry.set(expiry.map(|at| self.context.retention.start_timer(at, self)));
     }

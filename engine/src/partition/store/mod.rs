@@ -9,7 +9,7 @@
 //! | buffer an entry | `LogStore::{open_buffer, push, push_entry, push_marker}` |
 //! | journal a small batch at once | `reserve_in_frame`, `push_to_frame` |
 //! | write what is buffered | `submit` |
-//! | read | `LogStore::cache`, `read_from_disk`, `read_for_replica`, `offset_at`, `map_source` |
+//! | read | `cache`, `read_from_disk`, `read_for_replica`, `offset_at`, `map_source` |
 //! | make its state durable | `persist_{state, promise, start, close}` |
 //! | drop records | `roll_locked`, `persist_{trim, truncation, reset}`, then `free` |
 //! | start and end | `create`, `open`, `open_store`, `stop_store`, `close_files`, `delete_files` |

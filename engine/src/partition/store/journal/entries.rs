@@ -71,7 +71,7 @@ impl<D: Disk> PartitionLog<D> {
             && context.make_room_in_frame(batch_bytes)
     }
 
-    /// Adds a batch after [`reserve_in_frame`](Self::reserve_in_frame), and lets `write` fill it in.
+    /// Adds a batch after [`reserve_in_frame`](Self::reserve_in_frame), which `write` fills in.
     #[inline]
     pub(crate) fn push_to_frame(
         self: &Rc<Self>,
