@@ -276,7 +276,7 @@ impl<D: Disk> Shard<D> {
         let mut requests = requests.inspect(|request| self.prefetch(request)).peekable();
         while let Some(request) = requests.next() {
             requests.peek();
-            self.pass(request);
+            self.clone().pass(request);
         }
     }
 
@@ -289,9 +289,10 @@ impl<D: Disk> Shard<D> {
     }
 
     /// Handles a request now, or defers it to the next loop iteration.
-    fn pass(self: &Rc<Self>, request: Request) {
+    #[inline]
+    fn pass(self: Rc<Self>, request: Request) {
         match self.intake.pass(request, self.setup.limits.mailbox_slots) {
-            Some(request) => self.clone().handle(request),
+            Some(request) => self.handle(request),
             None => self.context.run_queue.wake(),
         }
     }

@@ -149,6 +149,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Copies a batch that has its offsets into its buffer, and schedules the write.
+    #[inline]
     fn push_batch(
         self: &Rc<Self>,
         state: &mut LogState<D>,
