@@ -35,8 +35,9 @@ pub struct Work {
 const KIB: usize = 1024;
 const MANY_CALLERS: usize = 64;
 
-/// The payload that a log retains during a sample, over all its partitions.
-const RETAINED_BYTES: usize = 128 << 20;
+/// The payload that a log retains during a sample, over all its partitions. Twice this much fits
+/// into the newest of raft-engine's files, which its purge does not rewrite.
+const RETAINED_BYTES: usize = 64 << 20;
 
 /// The workloads of `--short`: most of those with a goal of 3x, plus a single caller.
 pub const SHORT: [&str; 5] = ["1k-x1-c1", "1k-x1-c64", "100b-p1", "100b-p100", "100b-p1000"];
@@ -223,7 +224,7 @@ mod tests {
     fn log_is_trimmed_to_its_share_once_it_holds_twice_that() {
         let work = Work::named("1k-x1-c64").expect("a row");
 
-        let starts = [10..2_057, 10..2_058].map(|held| work.retained_start(128, held));
+        let starts = [10..2_057, 10..2_058].map(|held| work.retained_start(64, held));
 
         assert_eq!(starts, [None, Some(1_034)]);
     }

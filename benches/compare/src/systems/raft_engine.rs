@@ -60,8 +60,7 @@ fn config(directory: &Path, work: &Work) -> Config {
         dir: directory.to_string_lossy().into_owned(),
         // Noise does not compress.
         batch_compression_threshold: ReadableSize(0),
-        // Far above what retention keeps, so that a purge never has to rewrite live entries.
-        purge_threshold: ReadableSize::mb(4 * PREFILL_MIB),
+        purge_threshold: ReadableSize::mb(PREFILL_MIB),
         enable_log_recycle: true,
         prefill_for_recycle: work.operation != Operation::ReadBack,
         prefill_limit: (work.operation != Operation::ReadBack)
