@@ -69,9 +69,9 @@ pub mod io;
 pub mod offline;
 pub mod status;
 
-// The implementation. Imports point down: engine > shard > partition > resources > replica,
-// segment, journal > format, io. Most of these modules are public because the sidecar, the tools
-// and the tests use them, and because every released path must keep compiling.
+// The implementation. Imports point down: engine > shard > partition > resources > shared >
+// replica, segment, journal > format, io. Most of these modules are public because the sidecar, the
+// tools and the tests use them, and because every released path must keep compiling.
 #[doc(hidden)]
 pub mod engine;
 #[doc(hidden)]
@@ -86,6 +86,7 @@ mod resources;
 pub mod segment;
 #[doc(hidden)]
 pub mod shard;
+mod shared;
 
 #[doc(inline)]
 pub use engine::{

@@ -3,6 +3,7 @@
 //! | call | result |
 //! |---|---|
 //! | [`Engine::metrics`](crate::Engine::metrics) | [`EngineMetrics`]: counters and gauges |
+//! | [`Engine::pack_metrics`](crate::Engine::pack_metrics) | [`PackMetrics`] for each shard |
 //! | [`Engine::partitions`](crate::Engine::partitions) | a [`PartitionStatus`] for each partition |
 //! | [`Engine::report`](crate::Engine::report) | [`OpenReport`]: what recovery found and did |
 //! | [`Engine::close`](crate::Engine::close) | [`CloseReport`]: which partitions closed cleanly |
@@ -13,8 +14,8 @@
 
 #[doc(inline)]
 pub use crate::engine::{
-    CloseReport, EngineMetrics, JournalFault, JournalFaultKind, OpenReport, PartitionOpened,
-    PartitionStatus, ShardMetrics,
+    CloseReport, EngineMetrics, JournalFault, JournalFaultKind, OpenReport, PackMetrics,
+    PartitionOpened, PartitionStatus, ShardMetrics,
 };
 #[doc(inline)]
 pub use crate::partition::{

@@ -7,6 +7,8 @@ use rustix::process::{Resource, getrlimit};
 const OWN_USE: usize = 32;
 /// A partition keeps its active segment and the next one open.
 const PER_PARTITION: usize = 2;
+/// The engine gives files to a few hundred partitions per shard. The others share packs.
+const WITH_FILES_MAX: usize = 1_024;
 /// A port gets at least this many connection slots, however low the limit is.
 const SLOTS_MIN: usize = 8;
 
@@ -40,7 +42,7 @@ impl Descriptors {
     /// descriptors. A quarter is reserved for other ports, replication and reads of closed
     /// segments.
     pub(crate) fn for_clients(self, partitions: usize, slots_max: usize) -> usize {
-        let reserved = self.0 / 4 + OWN_USE + PER_PARTITION * partitions;
+        let reserved = self.0 / 4 + OWN_USE + PER_PARTITION * partitions.min(WITH_FILES_MAX);
         let left = self.0.saturating_sub(reserved);
         // A node with too many partitions for its limit must still serve some clients.
         slots(left.clamp(self.0 / 16, self.0 / 2), slots_max)
@@ -65,7 +67,7 @@ mod tests {
                     + all.for_handshakes(1_024)
                     + all.for_admin(256);
 
-                let needed = ports + OWN_USE + PER_PARTITION * partitions;
+                let needed = ports + OWN_USE + PER_PARTITION * partitions.min(WITH_FILES_MAX);
                 assert!(needed < limit, "{needed} of {limit} with {partitions} partitions");
             }
         }

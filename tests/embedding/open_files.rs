@@ -14,6 +14,9 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use crate::TARGET;
 use crate::names::{put, records};
 
+/// The size of a record that is too large for a pack.
+const NEEDS_A_FILE: usize = 33_000;
+
 fn append(world: &impl World, log: &Partition, bytes: usize) -> Result<Appended, AppendError> {
     world.run(log.append(batch(&[vec![7; bytes].into()]), AppendOptions::default()))
 }
@@ -92,7 +95,7 @@ fn child_starts_partitions_up_to_its_limit() {
     let (last, refused) = loop {
         let wanted = name(&format!("s/{}", started.len()));
         let log = world.run(engine.open_partition(&wanted)).expect("there is a reserve");
-        match append(&world, &log, 1) {
+        match append(&world, &log, NEEDS_A_FILE) {
             Ok(_) => started.push(log),
             Err(error) => break (log, error),
         }
@@ -104,8 +107,9 @@ fn child_starts_partitions_up_to_its_limit() {
     for _ in 0..20 {
         append(&world, &started[0], 20_000).expect("a started partition rolls");
     }
+    append(&world, &last, 1).expect("a small batch is packed");
     world.run(started[1].close_partition()).expect("no fault occurs");
-    append(&world, &last, 1).expect("a slot is free");
+    append(&world, &last, NEEDS_A_FILE).expect("a slot is free");
     world.close(engine);
     drop(world);
     Child::report("closed");

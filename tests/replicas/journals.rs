@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use palisade_engine::format::believe_slots;
+use palisade_engine::format::{Checkpoint, believe_slots};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::replica::rules::Rules;
@@ -14,11 +14,15 @@ use palisade_tests::world::small_segments;
 
 use crate::{append_all, check_log};
 
-/// The epoch history of the replicated partition in a node's checkpoint.
-fn stored_epochs(cluster: &Cluster, node: usize) -> Vec<(u32, u64)> {
+/// The checkpoint of the replicated partition on a node's disk.
+pub(crate) fn stored_checkpoint(cluster: &Cluster, node: usize) -> Checkpoint {
     let path = format!("/data/streams/{}/{}/checkpoint", PARTITION.stream, PARTITION.index);
     let slots = cluster.storage(node).read_file(Path::new(&path)).expect("the checkpoint exists");
-    let epochs = believe_slots(&slots).expect("it is intact").checkpoint.epochs;
+    believe_slots(&slots).expect("it is intact").checkpoint
+}
+
+fn stored_epochs(cluster: &Cluster, node: usize) -> Vec<(u32, u64)> {
+    let epochs = stored_checkpoint(cluster, node).epochs;
     epochs.iter().map(|entry| (entry.epoch.term(), entry.start.0)).collect()
 }
 

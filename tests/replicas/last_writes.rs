@@ -12,6 +12,7 @@ use palisade_engine::replica::rules::Rules;
 use palisade_engine::{AppendOptions, Durability};
 use palisade_tests::{Cluster, Workload, batch};
 
+use crate::journals::stored_checkpoint;
 use crate::{append, append_all, check_log};
 
 /// Node 0 owns twenty records. Node 2 lacks the last one and stays partitioned.
@@ -65,11 +66,17 @@ fn answer(cluster: &Cluster) -> Option<u64> {
 fn killed_replica_is_suspect_wherever_its_last_group_is_damaged() {
     // Cover every field of the group and batch headers, and the record.
     for byte in (0..200).step_by(2) {
-        let cluster = Cluster::new(byte as u64, 3);
-        // The log has just rolled. If the checkpoint of that roll came after the last record, it
-        // would vouch for that record, and recovery would rightly start after the damage.
-        last_record_on_two_after(&cluster, Some(Duration::from_millis(100)));
-        cluster.kill(1);
+        // A checkpoint after the last record would vouch for it, and recovery would rightly start
+        // after the damage. A roll writes one, so a few seeds do not qualify.
+        let killed = |seed| {
+            let cluster = Cluster::new(seed, 3);
+            last_record_on_two_after(&cluster, Some(Duration::from_millis(100)));
+            cluster.kill(1);
+            // The killed process's writes may still arrive.
+            cluster.run(cluster.sleep(Duration::from_secs(1)));
+            (stored_checkpoint(&cluster, 1).next_offset.0 < 20).then_some(cluster)
+        };
+        let cluster = (byte as u64..).step_by(1_000).take(5).find_map(killed).expect("a seed fits");
         cluster.isolate(1, true);
 
         damage_last(&cluster, |at| at.min(at - at % BLOCK_BYTES + byte));
@@ -168,7 +175,7 @@ fn owner_forgets_the_reports_of_a_replica_that_lost_its_tail() {
         cluster.sleep(Duration::from_secs(1)).await;
         cluster.isolate(2, true);
         let waiting = append(&cluster.replica(0), 19, Durability::Committed);
-        cluster.sleep(Duration::from_secs(1)).await;
+        cluster.until(|| cluster.replica(1).watermarks().durable.0 == 20).await;
         Some(waiting)
     });
     cluster.kill(1);

@@ -9,6 +9,7 @@ mod journals;
 mod kept_records;
 mod last_writes;
 mod lost_replicas;
+mod packed_replicas;
 mod random_histories;
 mod real;
 mod removed_replicas;

@@ -33,6 +33,7 @@ impl History {
     fn new(seed: u64, rules: Rules) -> History {
         // With even seeds, most appends go through the journals.
         let cluster = match seed.is_multiple_of(2) {
+            _ if seed % 4 == 1 && rules == Rules::default() => Cluster::packed(seed, 3),
             true => Cluster::crowded(seed, 3, rules),
             false => Cluster::with_rules(seed, 3, rules),
         };

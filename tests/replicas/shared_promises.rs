@@ -1,6 +1,7 @@
 //! Promises for many partitions at once. They cost little more than one promise, and none is
 //! forgotten.
 
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
@@ -8,8 +9,10 @@ use palisade_engine::cluster::{
     Coordinator, Descriptor, Grant, GrantError, GrantOutcome, Member, Policy, PromiseError,
     PromiseRequest, Promised, ReplicaSet,
 };
+use palisade_engine::format::{LedgerEntry, encode_ledger};
 use palisade_engine::id::{NodeId, PartitionIndex, StorageId, StreamId, StreamName};
-use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::arena::Arena;
+use palisade_engine::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Engine, Epoch, PartitionId, PartitionName};
@@ -20,6 +23,15 @@ use palisade_tests::{SimulatedWorld, Workload, World, batch};
 fn open(world: &SimulatedWorld) -> Engine {
     let coordinator = Coordinator { node: NodeId::STANDALONE, cluster: 7 };
     world.open_as(|config| config.coordinator = Some(coordinator)).expect("the open succeeds")
+}
+
+/// Without a journal, every partition has segment files.
+fn open_unpacked(world: &SimulatedWorld) -> Engine {
+    let coordinator = Coordinator { node: NodeId::STANDALONE, cluster: 7 };
+    let engine = world.open_as(|config| {
+        (config.coordinator, config.limits.journal_bytes) = (Some(coordinator), 0);
+    });
+    engine.expect("the open succeeds")
 }
 
 fn partition(index: u32) -> PartitionId {
@@ -59,10 +71,21 @@ async fn grant_all(
 
 /// Opens an engine that owns new partitions in term 3.
 fn open_with_owners(world: &SimulatedWorld, partitions: u32) -> Engine {
-    let engine = open(world);
+    with_owners(world, open(world), partitions)
+}
+
+fn with_owners(world: &SimulatedWorld, engine: Engine, partitions: u32) -> Engine {
     assert!(world.run(promise(&engine, partitions, 2)).iter().all(Result::is_ok));
     assert!(world.run(grant_all(&engine, partitions, 3)).iter().all(Result::is_ok));
     engine
+}
+
+fn three_members() -> Vec<Member> {
+    let member = |node| Member {
+        node: NodeId::new(node).expect("ids begin at 1"),
+        storage: StorageId(u128::from(node)),
+    };
+    (1..4).map(member).collect()
 }
 
 async fn promise(
@@ -70,11 +93,7 @@ async fn promise(
     partitions: u32,
     term: u32,
 ) -> Vec<Result<Promised, PromiseError>> {
-    let member = |node| Member {
-        node: NodeId::new(node).expect("ids begin at 1"),
-        storage: StorageId(u128::from(node)),
-    };
-    let descriptor = descriptor(term, (1..4).map(member).collect(), 2);
+    let descriptor = descriptor(term, three_members(), 2);
     let request = |index| PromiseRequest {
         partition: partition(index),
         name: PartitionName {
@@ -141,7 +160,7 @@ fn thousand_new_partitions_share_syncs_and_survive_a_power_cut() {
     assert_eq!(world.run(promised_terms(&engine, PARTITIONS)), vec![3; 1_000]);
 }
 
-/// Each partition only writes its own marker.
+/// The markers share journal frames.
 #[test]
 fn thousand_owners_share_the_promise_of_the_next_epoch() {
     const PARTITIONS: u32 = 1_000;
@@ -154,7 +173,7 @@ fn thousand_owners_share_the_promise_of_the_next_epoch() {
     assert!(world.run(grant_all(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
     let operations = world.storage().operations() - before;
 
-    assert!(operations < 1_100, "{operations} disk operations for {PARTITIONS} owners");
+    assert!(operations < 100, "{operations} disk operations for {PARTITIONS} owners");
     drop(engine);
     world.crash(Crash::LoseUnsynced);
     let engine = open(&world);
@@ -165,7 +184,7 @@ fn thousand_owners_share_the_promise_of_the_next_epoch() {
 fn elections_of_idle_partitions_create_no_segments() {
     const PARTITIONS: u32 = 20;
     let world = SimulatedWorld::new(68);
-    let engine = open_with_owners(&world, PARTITIONS);
+    let engine = with_owners(&world, open_unpacked(&world), PARTITIONS);
 
     for term in 4..10 {
         assert!(world.run(grant_all(&engine, PARTITIONS, term)).iter().all(Result::is_ok));
@@ -185,7 +204,7 @@ fn elections_of_idle_partitions_create_no_segments() {
 fn election_does_not_wait_for_the_next_segments_of_other_partitions() {
     const PARTITIONS: u32 = 20;
     let world = SimulatedWorld::new(69);
-    let engine = open_with_owners(&world, PARTITIONS);
+    let engine = with_owners(&world, open_unpacked(&world), PARTITIONS);
     let hung = Fault::new(DiskOperation::Open, FaultKind::Hang).with_extension("segment");
     world.storage().inject(hung.for_ever());
     let records = batch(&[Workload::new(69).record(20_000)]);
@@ -224,7 +243,7 @@ fn replicas_preallocate_segments_after_a_crash() {
 fn markers_that_share_syncs_are_durable_when_their_owners_are_ready() {
     const PARTITIONS: u32 = 300;
     let world = SimulatedWorld::new(70);
-    let engine = open_with_owners(&world, PARTITIONS);
+    let engine = with_owners(&world, open_unpacked(&world), PARTITIONS);
     let before = engine.metrics().shards[0].group_syncs;
 
     assert!(world.run(grant_all(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
@@ -306,8 +325,43 @@ fn new_partitions_are_synced_individually_if_the_shared_sync_fails() {
     assert_eq!(world.run(promised_terms(&engine, PARTITIONS)), vec![3; 40]);
 }
 
-/// This includes the time when the partitions' checkpoints take over the promises and the promise
-/// batch is deleted.
+/// Release 0.1.0 answered many promises once they were in a promise batch.
+#[test]
+fn promise_batch_of_an_earlier_release_is_applied_and_removed() {
+    for partitions in [3, 20] {
+        let world = SimulatedWorld::new(71);
+        let engine = open(&world);
+        assert!(world.run(promise(&engine, partitions, 2)).iter().all(Result::is_ok));
+        world.kill(engine);
+        let entry = |index| LedgerEntry {
+            partition: partition(index),
+            epoch: Epoch::promise_of(3),
+            descriptor: descriptor(3, three_members(), 2),
+        };
+        let batch = encode_ledger(&(0..partitions).map(entry).collect::<Vec<_>>());
+        let path = Path::new("/data/promises/0000000000000001.ledger");
+        write_file(&world, path, &batch);
+
+        drop(open(&world));
+        world.crash(Crash::LoseUnsynced);
+
+        let engine = open(&world);
+        assert!(world.run(promised_terms(&engine, partitions)).iter().all(|term| *term == 3));
+        assert!(!world.files().iter().any(|found| found == path));
+    }
+}
+
+fn write_file(world: &SimulatedWorld, path: &Path, bytes: &[u8]) {
+    let disk = world.storage().disk(Arena::new(1 << 20));
+    let written: Result<(), DiskError> = world.run(async {
+        disk.create_directory(path.parent().expect("it is in a directory")).await?;
+        let file = disk.open(path, OpenMode::CreateNew).await?;
+        file.set_length(bytes.len() as u64).await
+    });
+    written.expect("no fault occurs");
+    world.overwrite(path, 0, bytes);
+}
+
 #[test]
 fn promise_survives_a_crash_at_any_operation() {
     const PARTITIONS: u32 = 8;
@@ -329,13 +383,6 @@ fn promise_survives_a_crash_at_any_operation() {
         let terms = world.run(promised_terms(&engine, PARTITIONS));
         let is_kept = |term: &u32| *term == 3 || (*term == 2 && !is_given.get());
         assert!(terms.iter().all(is_kept), "{terms:?}");
-        if !has_crashed {
-            world.run(world.runtime().sleep(Duration::from_secs(1)));
-            let files = world.files();
-            let is_ledger =
-                |path: &std::path::PathBuf| path.extension().is_some_and(|name| name == "ledger");
-            assert!(!files.iter().any(is_ledger), "{files:?}");
-        }
         has_crashed
     });
 }

@@ -108,7 +108,7 @@ fn durable_append_after_accepted_ones_makes_them_all_durable() {
 /// buffer's limit.
 #[test]
 fn accepted_appends_are_slowed_before_they_are_refused() {
-    let world = SimulatedWorld::new(5);
+    let world = SimulatedWorld::new(6);
     let (engine, partition) = open(&world);
     for spared in 0..10 {
         let slow = FaultKind::Delay(Duration::from_millis(20));

@@ -28,6 +28,9 @@ mod many_partitions;
 mod offsets;
 mod open_durability;
 mod open_frame;
+mod pack_damage;
+mod pack_garbage;
+mod packs;
 mod probe;
 mod producers;
 mod recovery;
@@ -38,6 +41,7 @@ mod rolls;
 mod scans;
 mod shard_turns;
 mod shutdown;
+mod tables;
 mod tail_cache;
 mod write_back;
 

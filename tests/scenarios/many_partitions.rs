@@ -93,7 +93,8 @@ fn preallocation_is_limited_to_a_few_segments_and_skips_closing_logs() {
     const PARTITIONS: usize = 30;
     const CONCURRENT_ALLOCATIONS: usize = 4;
     let world = SimulatedWorld::new(35);
-    let engine = world.open();
+    // Without a journal, every partition has segment files.
+    let engine = world.open_as(|config| config.limits.journal_bytes = 0).expect("no fault occurs");
     world.run(append_to(&engine, 0..PARTITIONS, 1));
     assert_eq!(segments(&world), PARTITIONS);
     let slow = Fault::new(DiskOperation::Sync, FaultKind::Delay(Duration::from_secs(5)));

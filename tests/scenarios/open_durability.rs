@@ -9,7 +9,7 @@ use palisade_tests::{SimulatedWorld, World, batch};
 
 const BATCHES: usize = 3;
 
-/// Above some number of partitions, the open syncs them all together.
+/// Few partitions have checkpoint files, and many have rows.
 const FEW: usize = 3;
 const MANY: usize = 70;
 
@@ -81,8 +81,7 @@ fn l6_state_exposed_by_opening_few_partitions_survives_a_power_cut() {
 
 #[test]
 fn l6_state_exposed_by_opening_many_partitions_survives_a_power_cut() {
-    let operations = (50..).step_by(50);
-    let at_stake: usize = operations.map_while(|operation| trims_at_stake(MANY, operation)).sum();
+    let at_stake: usize = (1..).map_while(|operation| trims_at_stake(MANY, operation)).sum();
     assert!(at_stake > 0, "every trim was durable before the open");
 }
 

@@ -32,6 +32,22 @@ fn open(world: &SimulatedWorld) -> (Engine, Vec<Served>) {
     (engine, served.collect())
 }
 
+/// Opens the engine, and gives every partition a segment file with a record too large for a pack.
+fn open_with_files(world: &SimulatedWorld) -> (Engine, Vec<Served>) {
+    let (engine, mut served) = open(world);
+    // The small record shrinks the write buffer again.
+    for record in [33_000, 100].map(|bytes| Workload::new(0).record(bytes)) {
+        for (partition, acknowledged) in &mut served {
+            let records = batch(std::slice::from_ref(&record));
+            world
+                .run(partition.append(records, AppendOptions::default()))
+                .expect("no fault occurs");
+            acknowledged.push(record.clone());
+        }
+    }
+    (engine, served)
+}
+
 /// Appends a small record to every partition concurrently. Returns the errors.
 fn append_everywhere(
     world: &SimulatedWorld,
@@ -67,15 +83,16 @@ fn check_after_power_cut(world: &SimulatedWorld, served: &[Served]) {
 #[test]
 fn written_back_groups_share_syncs_and_survive_a_power_cut() {
     let world = SimulatedWorld::new(80);
-    let (engine, mut served) = open(&world);
+    let (engine, mut served) = open_with_files(&world);
     let mut workload = Workload::new(80);
     let stored = || engine.metrics().shards[0].stored_groups;
+    let before = engine.metrics().shards[0].group_syncs;
 
     while stored() < 10 * PARTITIONS as u64 {
         assert!(append_everywhere(&world, &mut served, &mut workload).is_empty());
     }
 
-    let syncs = engine.metrics().shards[0].group_syncs;
+    let syncs = engine.metrics().shards[0].group_syncs - before;
     assert!(syncs > 0 && stored() / syncs > 16, "{syncs} syncs for {} groups", stored());
     drop(engine);
     check_after_power_cut(&world, &served);
@@ -86,11 +103,8 @@ fn written_back_groups_share_syncs_and_survive_a_power_cut() {
 #[test]
 fn failed_shared_sync_stops_its_partitions_and_loses_nothing() {
     let world = SimulatedWorld::new(81);
-    let (engine, mut served) = open(&world);
+    let (engine, mut served) = open_with_files(&world);
     let mut workload = Workload::new(81);
-    while engine.metrics().shards[0].journal_frames == 0 {
-        assert!(append_everywhere(&world, &mut served, &mut workload).is_empty());
-    }
     world
         .storage()
         .inject(Fault::new(DiskOperation::Sync, FaultKind::Io).with_extension("segment"));
@@ -114,11 +128,8 @@ fn later_sync_is_not_trusted_after_the_device_cache_was_lost() {
     let mut closed_cleanly = 0;
     for seed in 90..98 {
         let world = SimulatedWorld::new(seed);
-        let (engine, mut served) = open(&world);
+        let (engine, mut served) = open_with_files(&world);
         let mut workload = Workload::new(seed);
-        while engine.metrics().shards[0].journal_frames == 0 {
-            assert!(append_everywhere(&world, &mut served, &mut workload).is_empty());
-        }
         let fault = Fault::new(DiskOperation::Sync, FaultKind::CacheLost);
         world.storage().inject(fault.with_extension("segment"));
 
@@ -132,20 +143,20 @@ fn later_sync_is_not_trusted_after_the_device_cache_was_lost() {
     assert!(closed_cleanly > 0, "no partition was left to rely on a later sync");
 }
 
-/// When the sync of a new partition's checkpoint fails, the device does not report whose bytes it
+/// When the sync of a new partition's row fails, the device does not report whose bytes it
 /// lost.
 #[test]
 fn failed_sync_of_another_file_makes_written_back_groups_suspect() {
     let mut refused = 0;
     for seed in 100..108 {
         let world = SimulatedWorld::new(seed);
-        let (engine, mut served) = open(&world);
+        let (engine, mut served) = open_with_files(&world);
         let mut workload = Workload::new(seed);
         while engine.metrics().shards[0].stored_groups == 0 {
             assert!(append_everywhere(&world, &mut served, &mut workload).is_empty());
         }
         let fault = Fault::new(DiskOperation::Sync, FaultKind::CacheLost);
-        world.storage().inject(fault.with_extension("new").after(seed % 4));
+        world.storage().inject(fault.with_extension("table").after(seed % 4));
 
         for made in 0..20 {
             // Meanwhile, the earlier appends are being written back.
@@ -164,7 +175,7 @@ fn failed_sync_of_another_file_makes_written_back_groups_suspect() {
 #[test]
 fn files_truncated_at_their_data_end_keep_later_writes() {
     let world = SimulatedWorld::new(82);
-    let (engine, mut served) = open(&world);
+    let (engine, mut served) = open_with_files(&world);
     let mut workload = Workload::new(82);
     assert!(append_everywhere(&world, &mut served, &mut workload).is_empty());
     world.close(engine);
@@ -189,7 +200,7 @@ fn files_truncated_at_their_data_end_keep_later_writes() {
 fn write_that_fails_during_close_blocks_no_other_partition() {
     for spared in (0..PARTITIONS as u64).step_by(40) {
         let world = SimulatedWorld::new(83 + spared);
-        let (engine, mut served) = open(&world);
+        let (engine, mut served) = open_with_files(&world);
         let mut workload = Workload::new(83);
         while engine.metrics().shards[0].stored_groups == 0 {
             assert!(append_everywhere(&world, &mut served, &mut workload).is_empty());

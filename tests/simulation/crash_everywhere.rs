@@ -20,7 +20,7 @@ const CRASHES_PER_SEED: u64 = 25;
 const SHORT_SEEDS: std::ops::Range<u64> = 0..3;
 
 /// The limit on the operations of a short run, which bounds the test's duration.
-const SHORT_OPERATIONS_MAX: u64 = 400;
+const SHORT_OPERATIONS_MAX: u64 = 600;
 
 /// The workload before the crash.
 #[derive(Clone, Copy, Debug)]

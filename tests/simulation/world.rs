@@ -12,7 +12,7 @@ use futures_util::future::{Either, select};
 use palisade_engine::error::{OpenError, ReadError};
 use palisade_engine::io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_engine::{Engine, EngineConfig, Offset, Partition, PartitionId, PartitionName, Read};
-use palisade_tests::simulated::open_simulated;
+use palisade_tests::simulated::{open_simulated, share_from_the_start};
 
 use crate::model::{Found, FoundBatch, Model};
 
@@ -41,14 +41,17 @@ const JOURNAL_BYTES: u64 = 256 << 10;
 /// Overrides the default seeds with one seed (`7`) or a range (`100..200`).
 const SEED_VARIABLE: &str = "PALISADE_SIMULATION_SEED";
 
-/// The seeds to run: those given, unless the environment names others.
-pub(crate) fn seeds(ordinary: Range<u64>) -> Range<u64> {
-    let Ok(text) = std::env::var(SEED_VARIABLE) else { return ordinary };
+/// In a world whose seed has this bit, the partitions have rows and start packed.
+const PACKED: u64 = 1 << 40;
+
+/// The seeds to run: those given, unless the environment names others. Each also runs packed.
+pub(crate) fn seeds(ordinary: Range<u64>) -> impl Iterator<Item = u64> {
     let number = |text: &str| text.trim().parse::<u64>().expect("a seed is a number");
-    match text.split_once("..") {
+    let seeds = std::env::var(SEED_VARIABLE).map_or(ordinary, |text| match text.split_once("..") {
         Some((start, end)) => number(start)..number(end),
         None => number(&text)..number(&text) + 1,
-    }
+    });
+    seeds.flat_map(|seed| [seed, seed ^ PACKED])
 }
 
 /// How a run crashes.
@@ -127,8 +130,11 @@ impl World {
     }
 
     async fn open_engine(&self) -> Result<Engine, OpenError> {
-        let environments =
+        let environments: Vec<_> =
             (0..self.shards).map(|_| self.machine.environment(ARENA_BYTES)).collect();
+        if self.seed & PACKED != 0 {
+            share_from_the_start(&environments[0].disk).await?;
+        }
         open_simulated(environments, self.config()).await
     }
 

@@ -28,6 +28,7 @@ use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Epoch, Partition, PartitionId, PartitionSpec,
 };
 
+use crate::simulated::share_from_the_start;
 use crate::workload::batch;
 use crate::world::{name, small_segments};
 
@@ -60,12 +61,23 @@ struct Node {
     arena_bytes: Cell<usize>,
 }
 
+/// What else is on a node, which decides where the replica's records go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Neighbourhood {
+    /// Nothing: straight to segment files.
+    Alone,
+    /// Busy partitions: through the journal to segment files.
+    Crowded,
+    /// The node shares its storage from the start: through the journal to packs.
+    Packed,
+}
+
 /// The nodes, numbered from 0.
 #[derive(Debug)]
 pub struct Cluster {
     seed: u64,
     rules: Rules,
-    is_crowded: bool,
+    neighbourhood: Neighbourhood,
     runtime: SimulatedRuntime,
     network: SimulatedNetwork,
     nodes: Vec<Node>,
@@ -96,17 +108,23 @@ impl Cluster {
     /// detect a missing rule.
     #[must_use]
     pub fn with_rules(seed: u64, nodes: u8, rules: Rules) -> Cluster {
-        Cluster::make(seed, nodes, rules, false)
+        Cluster::make(seed, nodes, rules, Neighbourhood::Alone)
     }
 
     /// Like [`Cluster::with_rules`], but each node also has busy unreplicated partitions, so that
     /// all small groups go through its journal.
     #[must_use]
     pub fn crowded(seed: u64, nodes: u8, rules: Rules) -> Cluster {
-        Cluster::make(seed, nodes, rules, true)
+        Cluster::make(seed, nodes, rules, Neighbourhood::Crowded)
     }
 
-    fn make(seed: u64, nodes: u8, rules: Rules, is_crowded: bool) -> Cluster {
+    /// Like [`Cluster::new`], but the replicas have rows in a table, and their records are packed.
+    #[must_use]
+    pub fn packed(seed: u64, nodes: u8) -> Cluster {
+        Cluster::make(seed, nodes, Rules::default(), Neighbourhood::Packed)
+    }
+
+    fn make(seed: u64, nodes: u8, rules: Rules, neighbourhood: Neighbourhood) -> Cluster {
         let runtime = SimulatedRuntime::new(seed);
         let network = SimulatedNetwork::new(&runtime);
         let node = |number: u8| Node {
@@ -118,7 +136,7 @@ impl Cluster {
         };
         let nodes = (1..=nodes).map(node).collect();
         let metadata = RefCell::default();
-        let cluster = Cluster { seed, rules, is_crowded, runtime, network, nodes, metadata };
+        let cluster = Cluster { seed, rules, neighbourhood, runtime, network, nodes, metadata };
         for node in 0..cluster.nodes.len() {
             cluster.start(node);
         }
@@ -189,6 +207,9 @@ impl Cluster {
         change(&mut config);
         let opened = self.run(async {
             let environment = machine.environment(arena_bytes.get());
+            if self.neighbourhood == Neighbourhood::Packed {
+                share_from_the_start(&environment.disk).await.expect("the disk has space");
+            }
             let engine =
                 Engine::open_on(vec![environment], config).await.expect("the engine opens");
             let address = self.address(node);
@@ -197,7 +218,7 @@ impl Cluster {
         });
         opened.gate().set_peers(self.addresses());
         engine.replace(Some(opened));
-        if self.is_crowded {
+        if self.neighbourhood == Neighbourhood::Crowded {
             (0..OWN_PARTITIONS).for_each(|index| self.keep_busy(node, index));
         }
     }

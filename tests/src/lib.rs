@@ -15,6 +15,7 @@ pub mod neighbours;
 pub mod real;
 pub mod simulated;
 pub mod simulation;
+pub mod slow_partitions;
 pub mod workload;
 pub mod world;
 
@@ -25,6 +26,7 @@ pub use log::{Damage, ReadLog, read_log};
 pub use neighbours::Neighbours;
 pub use real::RealWorld;
 pub use simulated::{Crash, FailureContext, SimulatedWorld, crash_everywhere, crash_in};
+pub use slow_partitions::SlowPartitions;
 pub use workload::{Workload, batch};
 pub use world::World;
 

@@ -10,6 +10,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 use palisade_engine::error::OpenError;
 use palisade_engine::id::Position;
 use palisade_engine::io::Environment;
+use palisade_engine::io::disk::{Disk, DiskError};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{
     PowerLoss, SimulatedDisk, SimulatedMachine, SimulatedRuntime, SimulatedStorage,
@@ -31,6 +32,18 @@ pub fn open_simulated(
     config: EngineConfig,
 ) -> LocalBoxFuture<'static, Result<Engine, OpenError>> {
     Box::pin(Engine::open_on(environments, config))
+}
+
+/// Creates `shared/` in the data directory, so that even the first partitions get rows and are
+/// packed.
+///
+/// # Errors
+///
+/// An injected fault.
+pub async fn share_from_the_start(disk: &SimulatedDisk) -> Result<(), DiskError> {
+    let directory = Path::new(DIRECTORY);
+    disk.create_directory(directory).await?;
+    disk.create_directory(&directory.join("shared")).await
 }
 
 const ARENA_BYTES: usize = 8 << 20;

@@ -215,17 +215,17 @@ fn bench_larger_than_the_disk_is_refused() {
 }
 
 #[test]
-fn more_partitions_than_open_files_are_refused() {
+fn more_partitions_than_open_files_are_served() {
     let scratch = scratch();
 
     let output = Command::new("sh")
-        .args(["-c", "ulimit -n 64 && exec \"$@\"", "sh", env!("CARGO_BIN_EXE_palisade")])
-        .args(["bench", "partitions", "--partitions", "100", "--keep", "1m", "--data-dir"])
+        .args(["-c", "ulimit -n 256 && exec \"$@\"", "sh", env!("CARGO_BIN_EXE_palisade")])
+        .args(["bench", "partitions", "--partitions", "1000", "--keep", "16m"])
+        .args(["--runtime", "200ms", "--rounds", "1", "--data-dir"])
         .arg(scratch.path())
         .output()
         .unwrap();
 
-    assert!(!output.status.success());
-    assert!(String::from_utf8_lossy(&output.stderr).contains("limit of 64"), "{output:?}");
+    assert!(output.status.success(), "{output:?}");
     assert_empty(scratch.path());
 }

@@ -159,10 +159,7 @@ impl Catalog {
             self.release_name(&record.name, id);
             self.deleted.insert(*id);
         }
-        let is_used = self.by_id.range(all_of(id.stream)).next().is_some()
-            || self.creating.range(all_of(id.stream)).next().is_some()
-            || self.missing.range(all_of(id.stream)).next().is_some()
-            || self.offline.iter().any(|(offline, _)| offline.stream == id.stream);
+        let is_used = self.has_stream(id.stream);
         if !is_used {
             self.deleted.retain(|deleted| deleted.stream != id.stream);
             self.streams.retain(|_, ids| {
@@ -171,6 +168,14 @@ impl Catalog {
             });
         }
         !is_used
+    }
+
+    /// Returns whether any partition, usable or not, has this stream id.
+    pub(super) fn has_stream(&self, stream: StreamId) -> bool {
+        self.by_id.range(all_of(stream)).next().is_some()
+            || self.creating.range(all_of(stream)).next().is_some()
+            || self.missing.range(all_of(stream)).next().is_some()
+            || self.offline.iter().any(|(offline, _)| offline.stream == stream)
     }
 
     pub(super) fn get(&self, id: &PartitionId) -> Option<&Arc<PartitionRecord>> {

@@ -44,6 +44,7 @@ pub struct EngineConfig {
     /// resolved when the engine opens.
     pub data_directory: PathBuf,
     /// The number of shard threads, at most [`SHARDS_MAX`]. The default is one for each core.
+    /// Opening a directory with another number copies its packs.
     pub shards: usize,
     /// Whether each shard is pinned to a core; `true` by default.
     ///

@@ -10,12 +10,11 @@ use std::sync::Arc;
 use super::Engine;
 use super::config::EngineConfig;
 use super::open_error::OpenError;
-use crate::format::{DirectoryMode, FormatError, Identity};
+use crate::format::{DirectoryMode, FormatError, IDENTITY, Identity};
 use crate::id::{BLOCK_BYTES, NodeId, Position, StorageId};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode, WriteMode};
-
-/// The name of the identity file.
-pub(crate) const IDENTITY: &str = "identity";
+use crate::partition::STREAMS;
+use crate::shared::SHARED;
 
 /// An exclusive lock that keeps other engines out of the data directory until it is dropped.
 #[derive(Debug)]
@@ -96,7 +95,10 @@ impl Engine {
         // Only bytes in the first sector change, so a power cut leaves either the old or the new
         // id.
         let file = &lock.identity.0;
-        let written = file.write_all_at(&Identity { storage: to, ..found }.encode(), 0);
+        let changed = Identity { storage: to, ..found };
+        let has_tables = Identity::announces_shared(&bytes);
+        let block = if has_tables { changed.encode_shared() } else { changed.encode() };
+        let written = file.write_all_at(&block, 0);
         let synced = written.and_then(|()| file.sync_all());
         Ok(synced.map_err(|source| disk_error(DiskOperation::Write, &path, source))?)
     }
@@ -201,7 +203,8 @@ fn allocate_block<D: Disk>(disk: &D, path: &Path) -> Result<crate::io::arena::Ex
 
 async fn has_streams<D: Disk>(disk: &D, directory: &Path) -> Result<bool, DiskError> {
     let entries = disk.list(directory).await?;
-    Ok(entries.iter().any(|entry| entry.name == crate::partition::STREAMS))
+    let has = |name| entries.iter().any(|entry| entry.name == name);
+    Ok(has(STREAMS) || (has(SHARED) && !disk.list(&directory.join(SHARED)).await?.is_empty()))
 }
 
 fn new_identity(config: &EngineConfig, storage: StorageId) -> Identity {

@@ -16,7 +16,7 @@ use super::shard_task::EnvironmentType;
 use super::shards::{ShardHandle, ShardIndex};
 use super::{Engine, EngineShared, OpenEngine, Running};
 use crate::format::Identity;
-use crate::id::{PartitionId, StorageId};
+use crate::id::{JournalId, PartitionId, StorageId, StreamId};
 use crate::io::blocking::BlockingRuntime;
 use crate::io::clock::Clock;
 use crate::io::cores::pin_to_core;
@@ -26,12 +26,13 @@ use crate::io::ring::RingRuntime;
 use crate::io::transport::Transport;
 use crate::io::{Environment, FailedSyncs, ShardMain, SystemClock, ThreadOptions};
 use crate::journal::JournalFault;
-use crate::partition::{FileBudget, GateState, ReplyPool, SetAside};
+use crate::partition::{FileBudget, GateState, OpenLogError, ReplyPool, SetAside};
 use crate::replica::rules::Rule;
 use crate::shard::{
     EndOnDrop, Mailbox, PartitionOpened, Request, Shard, ShardCounters, ShardKey, ShardOpened,
-    ShardSetup,
+    ShardSetup, shard_of,
 };
+use crate::shared::{FileIo, reshard};
 
 /// The report of what the engine found and recovered when it opened.
 #[derive(Clone, Debug, Default)]
@@ -71,8 +72,8 @@ impl Engine {
     ///
     /// The call blocks until recovery is done, even inside an asynchronous runtime. A relative path
     /// is resolved now, so the process may change its working directory later. The engine raises
-    /// the whole process's soft limit on open files to the hard limit, because each partition in
-    /// use needs up to two file descriptors.
+    /// the whole process's soft limit on open files to the hard limit, because each hot
+    /// partition needs up to two file descriptors.
     ///
     /// # Errors
     ///
@@ -170,7 +171,7 @@ impl Engine {
         let plan =
             Plan::new(bounded(config), clock, SIMULATED_AT_ONCE, EnvironmentType::of::<D, T>());
         let storage = plan.new_storage();
-        let identity = claim(&first.disk, &plan.config, storage).await?;
+        let identity = prepare_directory(first, &plan.config, storage).await?;
         let mut opened = Vec::new();
         for (index, environment) in environments.into_iter().enumerate() {
             let (started, answer) = oneshot::channel();
@@ -191,6 +192,21 @@ impl Engine {
         }
         Ok(plan.finish(identity, opened, false, Running::default()))
     }
+}
+
+/// Checks or writes the directory's identity, and divides its tables among this engine's shards.
+async fn prepare_directory<D: Disk, T: Transport>(
+    environment: &Environment<D, T>,
+    config: &EngineConfig,
+    storage: StorageId,
+) -> Result<Identity, OpenError> {
+    let identity = claim(&environment.disk, config, storage).await?;
+    let io = FileIo::new(&environment.disk, &environment.runtime, None);
+    let seed = config.seed.unwrap_or_else(system_seed) ^ environment.clock.wall().0;
+    let (directory, random) = (&config.data_directory, fastrand::Rng::with_seed(seed));
+    let resharded = Box::pin(reshard(&io, directory, config.shards, shard_of, random)).await;
+    resharded.map_err(OpenLogError::from)?;
+    Ok(identity)
 }
 
 /// Returns how many partitions each shard opens concurrently if the process may have `files_max`
@@ -274,6 +290,7 @@ struct Plan {
     failed_syncs: Arc<FailedSyncs>,
     shards: Vec<ShardHandle>,
     counters: Vec<Arc<ShardCounters>>,
+    table_creation: Arc<tokio::sync::Mutex<()>>,
     seed: u64,
     opened_at_once: usize,
     environment: EnvironmentType,
@@ -304,6 +321,7 @@ impl Plan {
             clock,
             gate,
             failed_syncs,
+            table_creation: Arc::default(),
             shards,
             counters,
             seed,
@@ -336,6 +354,7 @@ impl Plan {
             gate: self.gate.clone(),
             limits: self.config.limits,
             directory: self.config.data_directory.clone(),
+            table_creation: self.table_creation.clone(),
             seed: self.seed.wrapping_add(0x9e37_79b9_7f4a_7c15u64.wrapping_mul(index as u64 + 1)),
         }
     }
@@ -419,6 +438,33 @@ impl Plan {
         Ok(answer)
     }
 
+    /// Lets each shard forget its deleted partitions of the streams that no shard has any more.
+    fn forget_deleted_streams(&self, deleted: Vec<BTreeSet<StreamId>>, catalog: &Catalog) {
+        for (shard, mut streams) in self.shards.iter().zip(deleted) {
+            streams.retain(|stream| !catalog.has_stream(*stream));
+            if !streams.is_empty() {
+                // If the shard has already ended, the next open finds them again.
+                let _ = shard.mailbox.send(Request::ForgetStreams(streams));
+            }
+        }
+    }
+
+    fn remove_old_files(
+        &self,
+        report: &OpenReport,
+        journals: Vec<JournalId>,
+        promise_batches: Vec<PathBuf>,
+    ) {
+        if !journals.is_empty() || !promise_batches.is_empty() {
+            let faults = report.journal_faults.iter().filter(|fault| fault.kind.is_damage());
+            let kept: BTreeSet<_> = faults.map(|fault| fault.journal).collect();
+            let (damaged, whole) = journals.into_iter().partition(|id| kept.contains(id));
+            let retire = Request::RemoveOldJournals { damaged, whole, promise_batches };
+            // If the shard has already ended, the next open removes these files.
+            let _ = self.shards[0].mailbox.send(retire);
+        }
+    }
+
     fn finish(
         self,
         identity: Identity,
@@ -440,8 +486,10 @@ impl Plan {
         let keeps_all =
             opened.iter().any(|shard| !shard.missing.is_empty() || shard.keeps_old_journals);
         let random = self.stream_ids(opened.iter().any(|shard| shard.had_streams));
+        let mut deleted_streams = Vec::new();
         for shard in opened {
             records.extend(shard.records);
+            deleted_streams.push(shard.deleted.iter().map(|id| id.stream).collect::<BTreeSet<_>>());
             catalog.add_deleted(shard.deleted);
             shard.missing.iter().for_each(|id| catalog.add_missing(*id));
             report.missing.extend(shard.missing);
@@ -457,6 +505,7 @@ impl Plan {
         // If several partitions share a name, the one with the highest promise gets it.
         records.sort_by_key(|record| record.status.promised());
         records.into_iter().for_each(|record| catalog.insert(record));
+        self.forget_deleted_streams(deleted_streams, &catalog);
         catalog.ambiguous_names().for_each(|error| tracing::error!("{error}"));
         // After a change in the number of shards, several shards can report the same journal.
         report
@@ -476,14 +525,7 @@ impl Plan {
             journals.clear();
         }
         promise_batches.append(&mut lists);
-        if !journals.is_empty() || !promise_batches.is_empty() {
-            let faults = report.journal_faults.iter().filter(|fault| fault.kind.is_damage());
-            let kept: BTreeSet<_> = faults.map(|fault| fault.journal).collect();
-            let (damaged, whole) = journals.into_iter().partition(|id| kept.contains(id));
-            let retire = Request::RemoveOldJournals { damaged, whole, promise_batches };
-            // If the shard has already ended, the next open removes these files.
-            let _ = self.shards[0].mailbox.send(retire);
-        }
+        self.remove_old_files(&report, journals, promise_batches);
         let shared = EngineShared {
             random: Mutex::new(random),
             environment: self.environment,
@@ -552,7 +594,7 @@ impl ShardMain for ShardThread {
         let identity = match self.identity {
             Identification::Known(identity) => identity,
             Identification::Claim { config, storage, claimed } => {
-                let answer = claim(&environment.disk, &config, storage).await;
+                let answer = prepare_directory(&environment, &config, storage).await;
                 let identity = answer.as_ref().ok().copied();
                 // The opening thread is waiting for this before it starts the other shards.
                 drop(claimed.send(answer));

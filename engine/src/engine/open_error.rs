@@ -132,6 +132,19 @@ pub enum OpenError {
         /// The decoding error.
         source: FormatError,
     },
+    /// Both copies of a shard's table are unreadable, or the number of shards has changed and a
+    /// damaged pack cannot be copied.
+    #[error(
+        "{}: {source}; restore it from a backup, or give the node an empty directory; a damaged \
+         pack needs neither with the previous number of shards",
+        path.display()
+    )]
+    BadSharedFile {
+        /// The file.
+        path: PathBuf,
+        /// The decoding error.
+        source: FormatError,
+    },
     /// The file system has no space for the writes that opening needs.
     #[error(
         "{source}; free some space on the file system of {} or choose another directory",
@@ -221,6 +234,12 @@ impl From<OpenLogError> for OpenError {
                     OpenError::NewerVersion { path, source }
                 }
                 source => OpenError::BadCopyList { path, source },
+            },
+            OpenLogError::Shared { path, source } => match source {
+                source @ FormatError::NewerVersion { .. } => {
+                    OpenError::NewerVersion { path, source }
+                }
+                source => OpenError::BadSharedFile { path, source },
             },
             OpenLogError::Disk(error) => error.into(),
             OpenLogError::SetAside(set_aside) => OpenError::SetAside { path: set_aside.path },

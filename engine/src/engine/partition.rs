@@ -287,7 +287,8 @@ impl Partition {
     /// Memory-maps the closed segment that contains `offset`, on the calling thread.
     ///
     /// Returns `None` if the offset is in the active segment or in a partly damaged one. See
-    /// [`MappedSegment`] for the costs and risks of a map.
+    /// [`MappedSegment`] for the costs and risks of a map. A segment in the shard's packs is first
+    /// copied to a file of its own.
     ///
     /// # Errors
     ///

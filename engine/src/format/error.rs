@@ -30,6 +30,10 @@ pub enum Structure {
     Identity,
     /// A frame between replicas.
     ReplicaMessage,
+    /// One commit of a shard's table.
+    Table,
+    /// The summary or one block of a pack's index.
+    PackIndex,
 }
 
 impl std::fmt::Display for Structure {
@@ -47,6 +51,8 @@ impl std::fmt::Display for Structure {
             Structure::Descriptor => "descriptor",
             Structure::Identity => "data directory identity",
             Structure::ReplicaMessage => "replica message",
+            Structure::Table => "table",
+            Structure::PackIndex => "pack index",
         })
     }
 }

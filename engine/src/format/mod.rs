@@ -18,9 +18,12 @@ pub mod group;
 pub mod identity;
 pub mod journal;
 pub mod ledger;
+pub(crate) mod pack;
+mod packed_segment;
 pub mod record_batch;
 pub mod segment_header;
 pub mod stored_batch;
+pub(crate) mod table;
 
 pub use batch::{
     BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp, Producer,
@@ -41,13 +44,22 @@ pub use descriptor::{Descriptor, Member, Policy, REPLICAS_MAX, ReplicaSet};
 pub use error::{FormatError, Structure};
 pub use footer::{Footer, INDEX_ENTRIES_MAX, IndexEntry};
 pub use group::{Chain, DurableMark, GROUP_BYTES_MAX, GROUP_HEADER_BYTES, GroupHeader};
+pub(crate) use identity::IDENTITY;
 pub use identity::{DirectoryMode, Identity};
 pub use journal::{
     FIRST_FRAME_POSITION, FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FRAME_HEADER_BYTES, FrameEntry,
     FrameHeader, FrameSequence, JournalHeader, JournalMark,
 };
 pub use ledger::{LedgerEntry, decode_ledger, encode_ledger};
+pub(crate) use packed_segment::PackedSegment;
 pub use record_batch::{BatchError, RECORDS_PER_BATCH_MAX, RecordBatch, RecordBatchBuilder};
 pub(crate) use record_batch::{check_payload, write_batch};
 pub use segment_header::{FIRST_GROUP_POSITION, SegmentHeader};
 pub use stored_batch::{Records, StoredBatch};
+
+/// Compares the encoding of a private structure with its file in `engine/tests/golden`.
+#[cfg(test)]
+fn assert_golden(name: &str, bytes: &[u8]) {
+    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
+    assert!(std::fs::read(&path).unwrap() == bytes, "{name} differs");
+}

@@ -387,7 +387,7 @@ impl DiskError {
     }
 
     /// Copies the error as closely as possible; [`std::io::Error`] is not `Clone`.
-    pub(super) fn duplicate(&self) -> DiskError {
+    pub(crate) fn duplicate(&self) -> DiskError {
         let source = match self.source.raw_os_error() {
             Some(code) => std::io::Error::from_raw_os_error(code),
             None => std::io::Error::new(self.source.kind(), self.source.to_string()),

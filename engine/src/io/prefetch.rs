@@ -3,11 +3,11 @@
 /// The size of a cache line.
 const LINE_BYTES: usize = 64;
 
-/// Starts loading `bytes` from the address of `value`, without waiting for them. With a constant
+/// Starts loading `bytes` from the address `value`, without waiting for them. With a constant
 /// size, this is one instruction per cache line.
 #[inline(always)]
-pub(crate) fn prefetch<T>(value: &T, bytes: usize) {
-    let start = std::ptr::from_ref(value).cast::<i8>();
+pub(crate) fn prefetch<T>(value: *const T, bytes: usize) {
+    let start = value.cast::<i8>();
     for line in 0..bytes.div_ceil(LINE_BYTES) {
         prefetch_line(start.wrapping_add(line * LINE_BYTES));
     }

@@ -130,6 +130,18 @@ impl<O> LiveFrames<O> {
         self.entries.get(id).owner.as_ref()
     }
 
+    /// The owner of an entry, if it is that owner's oldest. No entry below `first` has an owner.
+    pub(crate) fn owner_if_oldest(&self, id: EntryId, first: EntryId) -> Option<&O> {
+        let entry = self.entries.get(id);
+        let previous = entry.previous.filter(|previous| *previous >= first);
+        entry.owner.as_ref().filter(|_| previous.is_none_or(|it| self.owner(it).is_none()))
+    }
+
+    /// The first entry that is not durable.
+    pub(crate) fn durable_end(&self) -> EntryId {
+        self.durable.entry
+    }
+
     /// Yields one partition's entries from `newest` back to, but not below, `oldest`.
     pub(crate) fn chain(
         &self,

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::format::{
-    BatchHeader, BatchKind, FIRST_FRAME_POSITION, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FormatError,
+    BatchHeader, FIRST_FRAME_POSITION, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FormatError,
     FrameEntry, FrameHeader, FrameSequence, JournalHeader,
 };
 use crate::id::{BLOCK_BYTES, JournalId, Offset, PartitionId, Position};
@@ -174,9 +174,7 @@ fn parts_of(
     while at < batches.len() {
         let rest = &batches[at..];
         let header = BatchHeader::decode(rest).ok().filter(|header| {
-            header.stamp.base_offset == base_offset
-                && header.kind == BatchKind::Records
-                && header.total_bytes() <= rest.len()
+            header.stamp.base_offset == base_offset && header.total_bytes() <= rest.len()
         });
         let bytes = header.map_or(rest.len(), |header| header.total_bytes());
         let next_offset = header.map(|header| header.next_offset());

@@ -29,9 +29,11 @@ const JOURNAL_BYTES_MIN: u64 = 128 << 10;
 /// The state of the journal's file.
 #[derive(Debug)]
 enum JournalFile<F> {
-    /// The file has not been needed yet, or its creation failed.
+    /// The file has not been needed yet, or its creation may be tried again.
     NotCreated,
     Creating,
+    /// The creation has failed recently.
+    Unavailable,
     Ready {
         file: F,
         space: Space,
@@ -113,14 +115,24 @@ impl<D: Disk, O> Journal<D, O> {
         is_due
     }
 
-    /// Records the result of creating the file. After a failure (`None`), creation may be tried
-    /// again.
+    /// Records the result of creating the file. A failure is `None`.
     pub(crate) fn finish_create(&mut self, file: Option<D::File>) {
         let space = Space::new(self.file_bytes);
         self.file = match file {
             Some(file) => JournalFile::Ready { file, space, is_freezing: false },
-            None => JournalFile::NotCreated,
+            None => JournalFile::Unavailable,
         };
+    }
+
+    /// Lets a failed creation be tried again.
+    pub(crate) fn allow_create(&mut self) {
+        if matches!(self.file, JournalFile::Unavailable) {
+            self.file = JournalFile::NotCreated;
+        }
+    }
+
+    pub(crate) fn is_being_created(&self) -> bool {
+        matches!(self.file, JournalFile::Creating)
     }
 
     /// Stops accepting entries. The open frame is still written, and all frames stay live.

@@ -1,15 +1,17 @@
-//! Lists the contents of a data directory from its identity and checkpoints alone.
+//! Lists the contents of a data directory from its identity, checkpoint files and tables alone.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use super::tables::Tables;
 use super::task::{OfflineError, Task};
-use crate::engine::IDENTITY;
+use crate::format::IDENTITY;
 use crate::format::{BelievedCheckpoint, DirectoryMode, Identity, SlotsError, believe_slots};
 use crate::id::{BLOCK_BYTES, PartitionName, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use crate::io::runtime::Runtime;
 use crate::partition::{CHECKPOINT, list_streams};
+use crate::shared::FileIo;
 
 /// The contents of a data directory, according to its checkpoints.
 #[derive(Debug)]
@@ -23,7 +25,7 @@ pub struct DirectoryContents {
 /// One partition in a data directory.
 #[derive(Debug)]
 pub struct PartitionContents {
-    /// The partition's directory.
+    /// The partition's directory. A partition without segment files may have none.
     pub path: PathBuf,
     /// The decoded checkpoint, or why it is unreadable. The field is hidden because it exposes the
     /// on-disk format.
@@ -38,6 +40,13 @@ pub enum CheckpointError {
     /// Neither slot of the checkpoint is valid.
     #[error(transparent)]
     Slots(#[from] SlotsError),
+    /// The table of a whole shard is unreadable. The entry stands for all its partitions, and its
+    /// path is the table's.
+    #[error("{reason}")]
+    Table {
+        /// The error message.
+        reason: String,
+    },
     /// A disk operation failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
@@ -54,10 +63,13 @@ impl PartitionContents {
         })
     }
 
-    /// Returns the path of the checkpoint file.
+    /// Returns the path of the checkpoint file. A partition with a row in a table has none.
     #[must_use]
     pub fn checkpoint_path(&self) -> PathBuf {
-        self.path.join(CHECKPOINT)
+        match self.checkpoint {
+            Err(CheckpointError::Table { .. }) => self.path.clone(),
+            _ => self.path.join(CHECKPOINT),
+        }
     }
 }
 
@@ -69,26 +81,30 @@ impl Task for Inspect {
     async fn run<D: Disk>(
         self,
         disk: D,
-        _runtime: Rc<dyn Runtime>,
+        runtime: Rc<dyn Runtime>,
         directory: &Path,
     ) -> Result<DirectoryContents, OfflineError> {
-        contents_of(&disk, directory).await
+        Ok(contents_of(&disk, &runtime, directory).await?.0)
     }
 }
 
 pub(super) async fn contents_of<D: Disk>(
     disk: &D,
+    runtime: &Rc<dyn Runtime>,
     directory: &Path,
-) -> Result<DirectoryContents, OfflineError> {
+) -> Result<(DirectoryContents, Tables<D>), OfflineError> {
     let path = directory.join(IDENTITY);
     let identity = read_file(disk, &path).await?;
     let identity =
         Identity::decode(&identity).map_err(|source| OfflineError::Identity { path, source })?;
     let layout = list_streams(disk, directory).await?.unwrap_or_default();
-    let mut partitions = Vec::new();
-    for found in layout.streams.into_iter().flat_map(|stream| stream.partitions) {
+    let (tables, mut partitions) =
+        Tables::load(FileIo::new(disk, runtime, None), directory).await?;
+    let directories = layout.streams.into_iter().flat_map(|stream| stream.partitions);
+    for found in directories.filter(|found| !tables.has_row(&found.id)) {
         let checkpoint = match read_file(disk, &found.path.join(CHECKPOINT)).await {
             Ok(slots) => believe_slots(&slots).map_err(CheckpointError::from),
+            Err(error) if error.is_missing() && tables.deleted.contains(&found.path) => continue,
             Err(error) if error.is_missing() && !found.is_link => {
                 believe_slots(&[]).map_err(Into::into)
             }
@@ -101,7 +117,7 @@ pub(super) async fn contents_of<D: Disk>(
             .push(PartitionContents { path: error.path.clone(), checkpoint: Err(error.into()) });
     }
     partitions.sort_by_cached_key(|it| (it.name().is_none(), it.name(), it.path.clone()));
-    Ok(DirectoryContents { identity, partitions })
+    Ok((DirectoryContents { identity, partitions }, tables))
 }
 
 /// Finds a partition by its name, or by its id written as a name.

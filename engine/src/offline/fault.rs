@@ -72,6 +72,8 @@ pub enum FaultKind {
         /// The error message.
         reason: String,
     },
+    /// One copy of a shard's table is damaged, and the other one is used. The next open repairs it.
+    TableCopy,
     /// The files of a replica that this cluster node had are gone, including its promise.
     Missing,
     /// The node's list of replicas cannot be read, so a missing replica would go unnoticed.
@@ -108,6 +110,7 @@ impl FaultKind {
             | FaultKind::EndDiffers { .. }
             | FaultKind::CheckpointUnreadable { .. }
             | FaultKind::Missing
+            | FaultKind::TableCopy
             | FaultKind::DuplicateName { .. }
             | FaultKind::CopyListUnreadable { .. }
             | FaultKind::CheckpointSlot { .. } => true,
@@ -129,6 +132,7 @@ impl FaultKind {
             FaultKind::EndDiffers { .. } => "end_differs",
             FaultKind::CheckpointUnreadable { .. } => "checkpoint_unreadable",
             FaultKind::CheckpointSlot { .. } => "checkpoint_slot",
+            FaultKind::TableCopy => "table_copy",
             FaultKind::Missing => "missing",
             FaultKind::CopyListUnreadable { .. } => "copy_list_unreadable",
             FaultKind::Torn => "torn",
@@ -178,6 +182,9 @@ impl fmt::Display for FaultKind {
             }
             FaultKind::CheckpointSlot { reason } => {
                 write!(f, "one slot is damaged, the other is used: {reason}")
+            }
+            FaultKind::TableCopy => {
+                write!(f, "damaged; the table's other copy is used, and the next open repairs it")
             }
             FaultKind::Missing => {
                 write!(f, "gone; this node's replica is offline until the directory is restored")

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use bytes::BytesMut;
 use rustix::fs::OFlags;
 
-use crate::engine::IDENTITY;
+use crate::format::IDENTITY;
 use crate::format::{BATCH_HEADER_BYTES, BatchHeader, FormatError, StoredBatch};
 use crate::id::{BLOCK_BYTES, Offset, PartitionName, Position};
 use crate::io::open_regular;

@@ -40,6 +40,7 @@ mod fault;
 mod kept;
 mod read;
 mod segments;
+mod tables;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -70,4 +71,15 @@ use std::path::Path;
 /// read.
 pub fn inspect(directory: &Path) -> Result<DirectoryContents, OfflineError> {
     task::run(directory, contents::Inspect)
+}
+
+/// Returns the number of shards among which a data directory's packs are divided, or `None` if it
+/// has no packs. Opening the directory with another number copies them.
+///
+/// # Errors
+///
+/// Returns an [`OfflineError`] if `directory` is not a data directory, is in use, or cannot be
+/// read.
+pub fn shard_count(directory: &Path) -> Result<Option<usize>, OfflineError> {
+    task::run(directory, tables::CountShards)
 }

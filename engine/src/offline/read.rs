@@ -8,9 +8,10 @@ use bytes::Bytes;
 
 use super::contents::{contents_of, find};
 use super::segments::{LogSegment, segments_of};
+use super::tables::Tables;
 use super::task::{self, OfflineError, Task};
 use super::verify::journal_of;
-use crate::format::{Checkpoint, JournalMark, StoredBatch};
+use crate::format::{Checkpoint, ClosedSegment, JournalMark, StoredBatch};
 use crate::id::{Offset, PartitionName};
 use crate::io::disk::{Disk, DiskFile, OpenMode};
 use crate::io::runtime::Runtime;
@@ -79,14 +80,15 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         runtime: Rc<dyn Runtime>,
         directory: &Path,
     ) -> Result<ReadOutcome, OfflineError> {
-        let contents = contents_of(&disk, directory).await?;
+        let (mut contents, mut tables) = contents_of(&disk, &runtime, directory).await?;
+        tables.replay(&mut contents.partitions).await?;
         let partition = find(&contents, directory, &self.name)?;
         let believed = partition.checkpoint.as_ref().map_err(|error| OfflineError::Checkpoint {
             path: partition.checkpoint_path(),
             reason: error.to_string(),
         })?;
         let checkpoint = &believed.checkpoint;
-        let segments = segments_of(&disk, &partition.path, checkpoint).await?;
+        let segments = segments_of(&disk, &partition.path, checkpoint, &tables).await?;
         let stored = segments.last().map_or(checkpoint.next_offset, |segment| segment.end.offset);
         // Includes the records that are only in the journal.
         let mark = journal_of(checkpoint);
@@ -110,9 +112,12 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         }
         for segment in segments.iter().filter(|segment| segment.end.offset > from) {
             let from = from.max(segment.base_offset);
-            let flow =
-                read_segment(&disk, &partition.path, checkpoint, segment, from, &mut self.visit);
-            if flow.await?.is_break() {
+            let (path, visit) = (&partition.path, &mut self.visit);
+            let flow = match &segment.packed {
+                Some(packed) => read_packed(&tables, checkpoint, packed, from, visit).await?,
+                None => read_segment(&disk, path, checkpoint, segment, from, visit).await?,
+            };
+            if flow.is_break() {
                 return Ok(ReadOutcome { log_start, end });
             }
         }
@@ -121,7 +126,10 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
             match following {
                 ReplayItem::Batch(header, batch) => {
                     let batch = StoredBatch::from_checked(Bytes::copy_from_slice(batch), *header);
-                    if header.next_offset() > from && (self.visit)(&batch).is_break() {
+                    if !batch.is_marker()
+                        && header.next_offset() > from
+                        && (self.visit)(&batch).is_break()
+                    {
                         return Ok(ReadOutcome { log_start, end });
                     }
                 }
@@ -141,6 +149,24 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
             }
         }
     }
+}
+
+async fn read_packed<D: Disk>(
+    tables: &Tables<D>,
+    checkpoint: &Checkpoint,
+    segment: &ClosedSegment,
+    mut from: Offset,
+    visit: &mut impl FnMut(&StoredBatch) -> ControlFlow<()>,
+) -> Result<ControlFlow<()>, OfflineError> {
+    while from < segment.end_offset {
+        for batch in tables.read(&checkpoint.partition, segment, from..segment.end_offset).await? {
+            if visit(&batch).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+            from = batch.next_offset();
+        }
+    }
+    Ok(ControlFlow::Continue(()))
 }
 
 /// Reads a journal and syncs it, so that the records that were read are durable.

@@ -3,9 +3,11 @@
 
 use std::path::Path;
 
+use super::tables::Tables;
 use super::task::OfflineError;
 use crate::format::{
-    Chain, Checkpoint, DurableMark, FIRST_GROUP_POSITION, NextSegment, SegmentPoint,
+    Chain, Checkpoint, ClosedSegment, DurableMark, FIRST_GROUP_POSITION, NextSegment,
+    PackedSegment, SegmentPoint,
 };
 use crate::id::{Offset, SegmentId};
 use crate::io::disk::{Disk, OpenMode};
@@ -20,8 +22,22 @@ pub(super) struct LogSegment {
     pub(super) segment: SegmentId,
     pub(super) base_offset: Offset,
     pub(super) end: SegmentEnd,
-    /// The missing range, if another program has truncated the file.
+    /// The missing range, if another program has truncated the file or damaged a pack.
     pub(super) gap: Option<DamagedRange>,
+    /// Set if the segment has no file.
+    pub(super) packed: Option<ClosedSegment>,
+}
+
+impl LogSegment {
+    fn of_closed(closed: &ClosedSegment) -> LogSegment {
+        LogSegment {
+            segment: closed.segment,
+            base_offset: closed.base_offset,
+            end: SegmentEnd { position: closed.end_position, offset: closed.end_offset },
+            gap: None,
+            packed: closed.is_packed().then_some(*closed),
+        }
+    }
 }
 
 /// The result of scanning one segment beyond the checkpoint's durable point.
@@ -53,7 +69,7 @@ pub(super) async fn scan_tail<D: Disk>(
     directory: &Path,
     checkpoint: &Checkpoint,
 ) -> Result<Vec<TailScan>, OfflineError> {
-    let Some(active) = checkpoint.active.filter(|_| !checkpoint.clean) else {
+    let Some(active) = checkpoint.active.filter(|it| !checkpoint.clean && !it.is_packed()) else {
         return Ok(Vec::new());
     };
     let next = match checkpoint.next {
@@ -107,30 +123,34 @@ pub(super) async fn segments_of<D: Disk>(
     disk: &D,
     directory: &Path,
     checkpoint: &Checkpoint,
+    tables: &Tables<D>,
 ) -> Result<Vec<LogSegment>, OfflineError> {
-    let mut segments: Vec<LogSegment> = checkpoint
-        .closed
-        .iter()
-        .map(|closed| LogSegment {
-            segment: closed.segment,
-            base_offset: closed.base_offset,
-            end: SegmentEnd { position: closed.end_position, offset: closed.end_offset },
-            gap: None,
-        })
-        .collect();
+    let mut segments: Vec<_> = checkpoint.closed.iter().map(LogSegment::of_closed).collect();
+    if let Some(packed) = checkpoint.active.as_ref().and_then(PackedSegment::of_active) {
+        let gap = tables.doubt(&checkpoint.partition);
+        segments.push(LogSegment { gap, ..LogSegment::of_closed(&packed.as_closed()) });
+        return Ok(segments);
+    }
     let tail = scan_tail(disk, directory, checkpoint).await?;
     if tail.is_empty()
         && let Some(active) = checkpoint.active
     {
         let end = SegmentEnd { position: active.durable.position, offset: active.durable.offset };
         let base_offset = active.base_offset;
-        segments.push(LogSegment { segment: active.segment, base_offset, end, gap: None });
+        segments.push(LogSegment {
+            segment: active.segment,
+            base_offset,
+            end,
+            gap: None,
+            packed: None,
+        });
     }
     segments.extend(tail.into_iter().map(|walk| LogSegment {
         segment: walk.segment,
         base_offset: walk.base_offset,
         end: SegmentEnd { position: walk.report.end.position, offset: walk.report.end.offset },
         gap: walk.gap(directory),
+        packed: None,
     }));
     Ok(segments)
 }

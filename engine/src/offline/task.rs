@@ -224,7 +224,7 @@ impl<T: Task> ShardMain for TaskMain<T> {
 /// Takes a shared lock. Several offline tasks can hold it at once, but not while an engine has the
 /// directory open.
 fn lock(directory: &Path) -> Result<LockedFile, OfflineError> {
-    let path = directory.join(crate::engine::IDENTITY);
+    let path = directory.join(crate::format::IDENTITY);
     let file = open_regular(&path, OFlags::RDONLY).map_err(|source| match source.kind() {
         std::io::ErrorKind::NotFound | std::io::ErrorKind::NotADirectory => {
             OfflineError::NotADataDirectory { path: directory.to_owned() }

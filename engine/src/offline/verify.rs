@@ -8,10 +8,11 @@ use std::rc::Rc;
 use super::contents::{PartitionContents, contents_of, duplicates_of, find};
 use super::fault::{Fault, FaultKind};
 use super::segments::{scan_tail, segments_of};
+use super::tables::Tables;
 use super::task::{self, OfflineError, Task};
 use crate::format::{
     ActiveSegment, BelievedCheckpoint, Chain, Checkpoint, ClosedSegment, DurableMark,
-    FIRST_GROUP_POSITION, JournalMark, SegmentPoint,
+    FIRST_GROUP_POSITION, JournalMark, PackedSegment, SegmentPoint,
 };
 use crate::id::{JournalId, Offset, PartitionName, Position, SegmentId};
 use crate::io::disk::{Disk, DiskError, OpenMode};
@@ -43,7 +44,7 @@ pub struct PartitionReport {
     pub path: PathBuf,
     /// The partition's name, unless its checkpoint is unreadable.
     pub name: Option<PartitionName>,
-    /// The number of segment files scanned.
+    /// The number of segments scanned.
     pub segments: u64,
     /// The bytes of groups scanned.
     pub bytes: u64,
@@ -98,7 +99,8 @@ impl Task for Verify {
         runtime: Rc<dyn Runtime>,
         directory: &Path,
     ) -> Result<VerifyReport, OfflineError> {
-        let contents = contents_of(&disk, directory).await?;
+        let (mut contents, mut tables) = contents_of(&disk, &runtime, directory).await?;
+        tables.replay(&mut contents.partitions).await?;
         let chosen = match &self.only {
             Some(name) => vec![find(&contents, directory, name)?],
             None => contents.partitions.iter().collect(),
@@ -123,7 +125,7 @@ impl Task for Verify {
             }
         }
         for partition in chosen {
-            let mut walked = verify_partition(&disk, partition, &journals).await?;
+            let mut walked = verify_partition(&disk, &tables, partition, &journals).await?;
             let named =
                 partition.name().map(|name| duplicates_of(&contents, &name)).unwrap_or_default();
             if let Some(other) = named.into_iter().find(|other| *other != partition.path) {
@@ -135,6 +137,11 @@ impl Task for Verify {
         if self.only.is_none() {
             let missing = missing_copies(&disk, directory, &report.partitions).await?;
             report.partitions.extend(missing);
+        }
+        for path in tables.damaged_copies {
+            let kind = FaultKind::TableCopy;
+            let faults = vec![Fault { path: path.clone(), positions: None, kind }];
+            report.partitions.push(PartitionReport { faults, ..PartitionReport::new(path, None) });
         }
         Ok(report)
     }
@@ -165,17 +172,20 @@ async fn missing_copies<D: Disk>(
         Err(ReplicaListError::Disk(error)) => return Err(error.into()),
     };
     let places = listed.keys().map(|id| partition_directory(directory, id));
-    let missing = places.filter(|path| !found.iter().any(|found| found.path == *path));
+    let found: BTreeSet<_> = found.iter().map(|found| &found.path).collect();
+    let missing = places.filter(|path| !found.contains(path));
     Ok(missing.map(|path| gone(path, FaultKind::Missing)).collect())
 }
 
 async fn verify_partition<D: Disk>(
     disk: &D,
+    tables: &Tables<D>,
     partition: &PartitionContents,
     journals: &BTreeMap<JournalId, Replay>,
 ) -> Result<PartitionReport, OfflineError> {
     let mut walk = PartitionVerifier {
         disk,
+        tables,
         directory: &partition.path,
         report: PartitionReport::new(partition.path.clone(), partition.name()),
     };
@@ -187,12 +197,18 @@ async fn verify_partition<D: Disk>(
             }
             for closed in &checkpoint.closed {
                 let path = segment_path(&partition.path, closed.segment);
-                let walked = walk.closed(checkpoint, closed).await;
+                let walked = match closed.is_packed() {
+                    true => walk.packed(checkpoint, closed).await,
+                    false => walk.closed(checkpoint, closed).await,
+                };
                 walk.report_if_unreadable(path, walked)?;
             }
             if let Some(active) = &checkpoint.active {
                 let path = segment_path(&partition.path, active.segment);
-                let walked = walk.active(checkpoint, active).await;
+                let walked = match PackedSegment::of_active(active) {
+                    Some(packed) => walk.packed(checkpoint, &packed.as_closed()).await,
+                    None => walk.active(checkpoint, active).await,
+                };
                 walk.report_if_unreadable(path, walked)?;
             }
             walk.journal(checkpoint, journals).await?;
@@ -210,13 +226,42 @@ async fn verify_partition<D: Disk>(
     Ok(walk.report)
 }
 
-struct PartitionVerifier<'a, D> {
+struct PartitionVerifier<'a, D: Disk> {
     disk: &'a D,
+    tables: &'a Tables<D>,
     directory: &'a Path,
     report: PartitionReport,
 }
 
 impl<D: Disk> PartitionVerifier<'_, D> {
+    /// Verifies a packed segment from the log start on. Garbage collection removes the rest.
+    async fn packed(
+        &mut self,
+        checkpoint: &Checkpoint,
+        segment: &ClosedSegment,
+    ) -> Result<(), OfflineError> {
+        self.report.segments += 1;
+        let mut from = segment.base_offset.max(checkpoint.log_start);
+        while from < segment.end_offset {
+            match self.tables.read(&checkpoint.partition, segment, from..segment.end_offset).await {
+                Ok(batches) => {
+                    for batch in batches {
+                        self.report.records += u64::from(batch.records());
+                        self.report.bytes += batch.bytes().len() as u64;
+                        from = batch.next_offset();
+                    }
+                }
+                Err(SegmentReadError::Corrupt { path, positions, offsets }) => {
+                    from = offsets.end;
+                    self.fault(path, Some(positions), FaultKind::Corrupt { offsets });
+                }
+                Err(SegmentReadError::Disk(error)) => return Err(error.into()),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
     async fn closed(
         &mut self,
         checkpoint: &Checkpoint,
@@ -309,7 +354,7 @@ impl<D: Disk> PartitionVerifier<'_, D> {
         else {
             return Ok(());
         };
-        let segments = match segments_of(self.disk, self.directory, checkpoint).await {
+        let segments = match segments_of(self.disk, self.directory, checkpoint, self.tables).await {
             // The segment has already been reported as unreadable, and the log end is unknown.
             Err(error) if error.is_limited_to_one_file() => return Ok(()),
             segments => segments?,
@@ -348,7 +393,12 @@ impl<D: Disk> PartitionVerifier<'_, D> {
             .chain(checkpoint.active.map(|active| active.segment))
             .chain(checkpoint.next.map(|next| next.segment))
             .collect();
-        let mut entries = self.disk.list(self.directory).await?;
+        let mut entries = match self.disk.list(self.directory).await {
+            Err(error) if error.is_missing() && self.tables.has_row(&checkpoint.partition) => {
+                Vec::new()
+            }
+            entries => entries?,
+        };
         entries.sort_by(|one, other| one.name.cmp(&other.name));
         for entry in entries {
             let is_ours = entry.name == crate::partition::CHECKPOINT

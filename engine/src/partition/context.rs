@@ -5,7 +5,7 @@
 
 use std::cell::RefCell;
 use std::path::PathBuf;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use atomic_waker::AtomicWaker;
@@ -20,6 +20,7 @@ use crate::io::transport::Transport;
 use crate::partition::fencing::admission_clock::AdmissionClock;
 use crate::partition::fencing::gate::GateState;
 use crate::partition::lifecycle::retention_scheduler::RetentionScheduler;
+use crate::partition::store::packs::shared_store::{SharedPlace, SharedStore};
 use crate::partition::store::shard_store::ShardStore;
 use crate::partition::write::pipeline::SpareQueues;
 use crate::resources::{
@@ -27,6 +28,7 @@ use crate::resources::{
     MemoryBudget, ReadQueue, ReadQueueLimits, ResourceWaits, RunQueue, ShardLimits, ShardMember,
     WatchLists,
 };
+use crate::shared::{FileIo, Reclaim};
 
 /// The environment and the resources that the partitions of one shard share. `L` is the type of a
 /// partition's log.
@@ -66,7 +68,7 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
     #[expect(clippy::too_many_arguments, reason = "each argument is a separate part of the shard")]
     pub(crate) fn new<T: Transport>(
         environment: &Environment<D, T>,
-        directory: PathBuf,
+        (directory, place): (PathBuf, SharedPlace),
         identity: Identity,
         gate: Arc<GateState>,
         limits: ShardLimits,
@@ -81,7 +83,7 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
         let mut random =
             fastrand::Rng::with_seed(seed ^ clock.wall().0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let journal = JournalId(random.u64(1..));
-        Rc::new(ShardContext {
+        Rc::new_cyclic(|this: &Weak<Self>| ShardContext {
             read_queue: ReadQueue::new(
                 ReadQueueLimits::of(&limits, arena.capacity_bytes()),
                 clock.clone(),
@@ -95,7 +97,11 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
             ),
             connections: Connections::new(environment, &identity),
             run_queue: RunQueue::new(waker),
-            store: ShardStore::new(disk, runtime.clone(), journal, limits.journal_bytes),
+            store: ShardStore::new(disk, runtime.clone(), journal, limits.journal_bytes, {
+                let io = FileIo::new(disk, runtime, Some(this.clone()));
+                // Another random id, without another draw.
+                SharedStore::new(io, place, journal.0.rotate_left(32))
+            }),
             retention: RetentionScheduler::default(),
             waits: ResourceWaits::default(),
             members: Members::default(),
@@ -203,7 +209,18 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
 
     /// Closes the files of all partitions that are open only because they may be needed later.
     pub(crate) fn close_idle_files(&self) {
+        self.store.shared.close_cached_files();
         self.members.all().iter().for_each(|log| log.close_idle_files());
+    }
+}
+
+impl<D: Disk, L: ShardMember> Reclaim for ShardContext<D, L> {
+    fn evict_cached(&self) -> bool {
+        self.memory.evict_one()
+    }
+
+    fn close_cached_files(&self) {
+        self.close_idle_files();
     }
 }
 

@@ -107,10 +107,16 @@ impl<D: Disk> PartitionLog<D> {
     /// is in the CPU cache. `status` is this log's, passed in so that both loads start at once.
     #[inline]
     pub(crate) fn prefetch(&self, status: &SharedStatus) {
+        Self::prefetch_start(self);
+        prefetch(status, SharedStatus::APPEND_BYTES);
+    }
+
+    /// Starts loading the most used fields of a log, which need not exist any more.
+    #[inline]
+    pub(crate) fn prefetch_start(log: *const Self) {
         // One word more for the flag of the `RefCell`.
         let store = offset_of!(Self, state) + size_of::<usize>() + offset_of!(LogState<D>, store);
-        prefetch(self, store + LogStore::<D>::APPEND_BYTES);
-        prefetch(status, SharedStatus::APPEND_BYTES);
+        prefetch(log, store + LogStore::<D>::APPEND_BYTES);
     }
 
     /// The partition's id.

@@ -9,7 +9,7 @@
 //! | `fencing` | promises, grants, leases, roles | `Fence`, `Role` |
 //! | `replication` | leader, follower, reconciliation, self-election | `Leader`, `Follower` |
 //! | `lifecycle` | start, trim, retention, truncation, close | `Lifecycle` |
-//! | `store` | journal, segments, checkpoints, recovery, repair | `LogStore`, `SegmentSet` |
+//! | `store` | journal, packs, segments, checkpoints, recovery | `LogStore`, `SegmentSet` |
 
 mod api;
 mod context;
@@ -52,8 +52,8 @@ pub(crate) use log::PartitionLog;
 pub use replication::lag_meter::ReplicaLag;
 pub use sequencing::watermarks::Watermarks;
 pub(crate) use store::{
-    BATCHED_PROMISES_MIN, CHECKPOINT, FoundPartition, LIST_EXTENSION, MapSource, OpenLogError,
-    REPLICA_LISTS_DIRECTORY, ReplicaListError, SET_ASIDE, STREAMS, find_partitions, list_streams,
+    CHECKPOINT, FoundPartition, LIST_EXTENSION, MapSource, OpenLogError, REPLICA_LISTS_DIRECTORY,
+    ReplicaListError, SET_ASIDE, STREAMS, SharedPlace, find_partitions, list_streams,
     listed_replicas, lists_in, parse_kept_name, partition_directory, read_list, remove_stream,
     replace_file, segment_read_error,
 };

@@ -56,6 +56,15 @@ pub(crate) struct LogCounters {
     /// Groups written back from the journal to segments.
     pub(crate) written_back_groups: Counter,
     pub(crate) rolls: Counter,
+    /// The packs that exist, and the bytes of their batches.
+    pub(crate) packs: Counter,
+    pub(crate) pack_bytes: Counter,
+    /// Packs written from the journal. The next field counts the bytes that merges and garbage
+    /// collection have copied.
+    pub(crate) packs_written: Counter,
+    pub(crate) pack_bytes_rewritten: Counter,
+    /// Packed partitions that have moved to segment files.
+    pub(crate) promotions: Counter,
     /// Preallocated bytes without records in active segments. The next fields count next segments
     /// and the journal file.
     pub(crate) unfilled_bytes: Counter,

@@ -27,7 +27,7 @@ pub struct ShardLimits {
     pub tail_bytes_max: usize,
     /// The size of the shard's journal, a write-ahead log in which small appends to different
     /// partitions share one synchronous write. It is created when a second partition starts
-    /// appending. 0 turns it off. Default: 64 MiB.
+    /// appending. 0 turns it off, and then every partition needs segment files. Default: 64 MiB.
     pub journal_bytes: u64,
     /// The total size of the files of deleted segments that are kept for reuse, which avoids
     /// zero-filling new ones. 0 turns recycling off. Default: 256 MiB.

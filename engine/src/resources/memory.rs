@@ -170,7 +170,8 @@ impl<L: ShardMember> MemoryBudget<L> {
         self.arena.could_lend(2 * bytes)
     }
 
-    fn evict_one(&self) -> bool {
+    /// Evicts one cached item. Returns `false` if there is none.
+    pub(crate) fn evict_one(&self) -> bool {
         self.read_ahead.evict_oldest() || self.evict_oldest()
     }
 

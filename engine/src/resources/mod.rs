@@ -29,7 +29,7 @@ pub(crate) use connections::Connections;
 pub(crate) use counters::{Counter, LogCounters};
 pub(crate) use file_budget::{FileBudget, FilePermit};
 pub(crate) use file_cleaner::FileCleaner;
-pub(crate) use gauge::{Gauge, GaugeGuard};
+pub(crate) use gauge::Gauge;
 pub(crate) use journal_writer::JournalWriter;
 pub(crate) use limits::{LIMIT_RETRY_AFTER, SEQUENTIAL_READERS_MAX, ShardLimits};
 pub(crate) use linger::Linger;

@@ -54,6 +54,10 @@ impl ResourceWaits {
         self.closing_since.set(Some(now));
     }
 
+    pub(crate) fn is_opening(&self) -> bool {
+        !self.has_opened.get()
+    }
+
     pub(crate) fn is_closing(&self) -> bool {
         self.closing_since.get().is_some()
     }

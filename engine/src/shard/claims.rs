@@ -34,6 +34,10 @@ impl Claims {
         }
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.held.borrow().len()
+    }
+
     pub(super) fn is_held(&self, id: &PartitionId) -> bool {
         self.held.borrow().contains(id)
     }

@@ -16,6 +16,9 @@ use crate::partition::{
     PartitionSpec, partition_directory, remove_stream,
 };
 
+/// The most partitions on one shard. It bounds the shard's memory, and the time of its open.
+const PARTITIONS_MAX: usize = 250_000;
+
 /// The initial state of a partition that is created.
 #[derive(Clone, Debug)]
 pub(super) enum InitialState {
@@ -148,6 +151,10 @@ impl<D: Disk> Shard<D> {
         if self.is_closing.get() {
             return Err(CreateError::Closed);
         }
+        // Each claim is a creation that may still succeed, this one included.
+        if self.slots.borrow().len() + self.claims.count() > PARTITIONS_MAX {
+            return Err(CreateError::TooManyPartitions { partitions_max: PARTITIONS_MAX });
+        }
         self.check_directory_syncs()?;
         let created = PartitionLog::create(self.context.clone(), spec, initial.promise()).await;
         let created = created.map_err(Arc::new);
@@ -224,6 +231,9 @@ impl<D: Disk> Shard<D> {
             tracing::warn!(partition = %id, %error,
                 "cannot update the replica list; the next open will report the deleted replica \
                  as missing");
+        }
+        if is_stream_unused {
+            self.context.forget_streams(&[id.stream].into());
         }
         let (disk, directory) = (&self.context.disk, &self.context.directory);
         let remove = async || remove_stream(disk, directory, id.stream).await;

@@ -15,28 +15,26 @@ use super::shard::{CREATED_AT_ONCE, Shard};
 use crate::id::{Epoch, PartitionId};
 use crate::io::disk::Disk;
 use crate::partition::{
-    BATCHED_PROMISES_MIN, DESCRIPTOR_RETRY_AFTER, FirstPromise, HeldTerm, PartitionLog,
-    PromiseError, PromiseRequest, UnknownLog,
+    DESCRIPTOR_RETRY_AFTER, FirstPromise, HeldTerm, PartitionLog, PromiseError, PromiseRequest,
+    UnknownLog,
 };
 
 /// The most promises in progress at once. Each takes a few KiB of memory while it waits for its
-/// batch.
+/// commit.
 const PROMISED_AT_ONCE: usize = 4096;
 
 impl<D: Disk> Shard<D> {
-    /// Makes the promises, batched into shared durable writes if there are many. Returns the
-    /// results in request order.
+    /// Makes the promises, which share commits of the table. Returns the results in request order.
     pub(super) async fn promise_all(
         self: &Rc<Self>,
         requests: Vec<PromiseRequest>,
     ) -> Vec<PromiseAnswer> {
-        // Create the missing partitions first, so that all promises then land in the same batch.
+        // Create the missing partitions first, so that all promises then land in the same commit.
         let found = stream::iter(&requests).map(|request| self.find_or_create(request));
         let found: Vec<_> = found.buffered(CREATED_AT_ONCE).collect().await;
         let partitions: Vec<_> = requests.iter().map(|request| request.partition).collect();
         let listed =
             self.list(&partitions).await.map_err(|error| CreateError::of_disk(error.into()));
-        let is_shared = requests.len() >= BATCHED_PROMISES_MIN;
         let promises =
             stream::iter(requests.into_iter().zip(found)).map(async |(request, found)| {
                 let is_listed = self.replica_list.is_listed(&request.partition);
@@ -47,13 +45,10 @@ impl<D: Disk> Shard<D> {
                 if let (false, Err(error)) = (is_listed, &listed) {
                     return PromiseAnswer::refused(create_error(error.clone()));
                 }
-                PromiseAnswer {
-                    promised: log.promise(request, is_shared).await,
-                    record: Some(record),
-                }
+                PromiseAnswer { promised: log.promise(request).await, record: Some(record) }
             });
         // Without this, Tokio's cooperative budget starts only 128 promises at a time, and the
-        // first batch would have only those.
+        // first commit would have only those.
         unconstrained(promises.buffered(PROMISED_AT_ONCE).collect()).await
     }
 
@@ -108,6 +103,8 @@ fn create_error(error: CreateError) -> PromiseError {
         }
         CreateError::Missing { .. } => PromiseError::Unknown { reason: UnknownLog::Missing },
         CreateError::Busy { retry_after } => PromiseError::Busy { retry_after },
+        // Like a full disk, the limit lasts until something is deleted.
+        CreateError::TooManyPartitions { .. } => PromiseError::DiskFull,
         CreateError::Disk(error) if error.is_full() => PromiseError::DiskFull,
         CreateError::Disk(error) => PromiseError::Stopped { error: Arc::clone(&error) },
         CreateError::TooFewFiles { .. } => {

@@ -125,6 +125,13 @@ pub enum CreateError {
         /// The directory of the offline partition.
         path: std::path::PathBuf,
     },
+    /// The partition's shard has as many partitions as one may have. Delete some, or open the
+    /// engine with more shards.
+    #[error("the shard already has {partitions_max} partitions, which is the limit")]
+    TooManyPartitions {
+        /// The limit.
+        partitions_max: usize,
+    },
     /// The shard's mailbox is full, or the shard is at another limit. Retry after `retry_after`.
     #[error("the shard is at a limit; try again in {retry_after:?}")]
     Busy {
@@ -157,6 +164,7 @@ impl CreateError {
             OpenLogError::Newer { source, .. }
             | OpenLogError::NewerData { source, .. }
             | OpenLogError::Promises { source, .. }
+            | OpenLogError::Shared { source, .. }
             | OpenLogError::ReplicaList { source, .. } => {
                 CreateError::NotReopened { id, reason: SetAsideReason::NewerVersion(source) }
             }

@@ -162,6 +162,8 @@ pub(crate) enum Request {
         whole: Vec<JournalId>,
         promise_batches: Vec<PathBuf>,
     },
+    /// Forgets the deleted partitions of streams that have no partition left.
+    ForgetStreams(std::collections::BTreeSet<crate::id::StreamId>),
 }
 
 impl Request {
@@ -194,7 +196,7 @@ impl Request {
             // The connection closes with the engine.
             Request::Replicate { outbox, .. } => outbox.close(),
             // The next open finds the journals again.
-            Request::Spawn(_) | Request::RemoveOldJournals { .. } => {}
+            Request::Spawn(_) | Request::RemoveOldJournals { .. } | Request::ForgetStreams(_) => {}
         }
     }
 }
@@ -221,6 +223,7 @@ impl std::fmt::Debug for Request {
             Request::Learners { .. } => "Learners",
             Request::Spawn(_) => "Spawn",
             Request::RemoveOldJournals { .. } => "RemoveOldJournals",
+            Request::ForgetStreams(_) => "ForgetStreams",
         })
     }
 }

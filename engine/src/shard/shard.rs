@@ -5,12 +5,15 @@
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::future::Future;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 
+use futures_util::future::{Either, select};
 use futures_util::stream::{self, StreamExt};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -32,16 +35,16 @@ use crate::io::transport::Transport;
 use crate::journal::{JournalFault, list_journals, remove_unfinished_journals};
 use crate::partition::{
     AppendError, ChangeError, FileBudget, FoundPartition, GateState, GrantError, LogContext,
-    OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, SharedStatus,
-    find_partitions,
+    OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, SharedPlace,
+    SharedStatus, find_partitions,
 };
+use crate::shared::{FileIo, Layout};
 
 /// The number of partitions that close concurrently, so that they share fsyncs.
-const CLOSED_AT_ONCE: usize = 64;
+const CLOSED_AT_ONCE: usize = 1024;
 
-/// The number of partitions that are created concurrently. They share fsyncs, and each keeps a file
-/// open.
-pub(super) const CREATED_AT_ONCE: usize = 256;
+/// The number of partitions that are created concurrently, and so share a commit of the table.
+pub(super) const CREATED_AT_ONCE: usize = 1024;
 
 /// Returns the shard that a partition belongs to. The partitions of one stream are spread evenly.
 pub(crate) fn shard_of(id: &PartitionId, shards: usize) -> usize {
@@ -65,6 +68,8 @@ pub(crate) struct ShardSetup {
     pub(crate) gate: Arc<GateState>,
     pub(crate) limits: ShardLimits,
     pub(crate) directory: PathBuf,
+    /// Held while a shard creates the directory of its table.
+    pub(crate) table_creation: Arc<tokio::sync::Mutex<()>>,
     pub(crate) seed: u64,
 }
 
@@ -135,9 +140,15 @@ impl<D: Disk> Shard<D> {
         setup: ShardSetup,
         identity: Identity,
     ) -> Result<(Rc<Shard<D>>, ShardOpened), OpenLogError> {
+        let io = FileIo::new(&environment.disk, &environment.runtime, None);
+        let layout = Layout::find(&io, &setup.directory).await?;
+        let index = u32::try_from(setup.index).expect("there are few shards");
+        let current = layout.flatten().unwrap_or(Layout::first(setup.shards));
+        let mut directory = current.shard(&setup.directory, index);
+        directory.creation = setup.table_creation.clone();
         let context = LogContext::new(
             &environment,
-            setup.directory.clone(),
+            (setup.directory.clone(), SharedPlace { directory, is_in_use: layout.is_some() }),
             identity,
             setup.gate.clone(),
             setup.limits,
@@ -177,6 +188,7 @@ impl<D: Disk> Shard<D> {
         opened.stale_promise_batches = stale_promise_batches;
         opened.keeps_old_journals = shard.context.keeps_old_journals();
         (opened.missing, opened.stale_lists) = shard.update_replica_list(stale).await?;
+        Box::pin(shard.context.merge_tiny_packs()).await;
         shard.context.end_opening(shard.setup.file_budget);
         Ok((shard, opened))
     }
@@ -325,11 +337,12 @@ impl<D: Disk> Shard<D> {
         drop(self.listing.lock().await);
         let logs = self.logs();
         let mut report = ShardReport::default();
-        let closed: Vec<_> = stream::iter(logs)
-            .map(|log| async move { (log.id(), log.close().await) })
-            .buffer_unordered(CLOSED_AT_ONCE)
-            .collect()
-            .await;
+        let closes = stream::iter(logs).map(|log| async move { (log.id(), log.close().await) });
+        let closes = closes.buffer_unordered(CLOSED_AT_ONCE).collect::<Vec<_>>();
+        let closed = match select(pin!(closes), pin!(self.pump_while_closing())).await {
+            Either::Left((closed, _)) => closed,
+            Either::Right((never, _)) => match never {},
+        };
         for (id, closed) in closed {
             match closed {
                 Ok(_) | Err(ChangeError::Closed) => report.clean += 1,
@@ -337,10 +350,10 @@ impl<D: Disk> Shard<D> {
             }
         }
         self.context.connections.close();
+        self.context.store.shared.close().await;
         self.context.store.cleaner().finished().await;
         if report.unclean.is_empty() {
             self.context.remove_journal().await;
-            self.context.remove_own_promise_batches().await;
         } else if self.context.counters.stopped.get() > 0 {
             // The background task that records the failure may not have run yet.
             self.context.note_failure().await;
@@ -348,6 +361,25 @@ impl<D: Disk> Shard<D> {
         report.unclean.sort();
         for reply in self.setup.mailbox.take_closers() {
             drop(reply.send(Ok(report.clone())));
+        }
+    }
+
+    /// Keeps writing journal frames, because a packed partition drains only through them.
+    async fn pump_while_closing(&self) -> Infallible {
+        let run_queue = &self.context.run_queue;
+        loop {
+            run_queue.end_linger(PartitionLog::schedule_submit);
+            while let Some(log) = run_queue.pop() {
+                log.submit();
+            }
+            self.context.pump_journal();
+            self.context.runtime.turn().await;
+            std::future::poll_fn(|task| {
+                self.setup.mailbox.register(task.waker());
+                let has_work = run_queue.has_work() || run_queue.has_lingering();
+                if has_work { Poll::Ready(()) } else { Poll::Pending }
+            })
+            .await;
         }
     }
 
@@ -497,6 +529,7 @@ impl<D: Disk> Shard<D> {
                     self.context.remove_old_journals(&damaged, &whole).await;
                 }));
             }
+            Request::ForgetStreams(streams) => self.context.forget_streams(&streams),
             Request::Spawn(task) => {
                 let task = task(self.environment.as_ref());
                 self.context.runtime.spawn_guest(task);

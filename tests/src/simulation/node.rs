@@ -24,6 +24,7 @@ use super::grants;
 use super::history::{Event, NodeRun};
 use super::metadata::{LEASE, Push};
 use super::world::Cluster;
+use crate::simulated::share_from_the_start;
 
 const REPLICA_PORT: u16 = 7_003;
 
@@ -155,7 +156,14 @@ impl Node {
             agent.check_old_copy().await;
             let id = agent.first_registration().await;
             let config = node.config(&cluster, id);
-            match Engine::open_on(environments, config).await {
+            let open = async {
+                // In two runs of three, the replicas are packed, as most of a large node's are.
+                if !cluster.seed().is_multiple_of(3) {
+                    share_from_the_start(&environments[0].disk).await?;
+                }
+                Engine::open_on(environments, config).await
+            };
+            match open.await {
                 Ok(engine) => agent.run(id, engine).await,
                 Err(error) => {
                     cluster.note_text(format!("{} fails to open: {error}", node.name));
@@ -212,7 +220,7 @@ impl Node {
         config.arena_bytes = ARENA_BYTES;
         config.settings.segment_bytes = SEGMENT_BYTES;
         config.settings.first_segment_bytes = SEGMENT_BYTES;
-        config.limits.journal_bytes = 1 << 20;
+        config.limits.journal_bytes = if cluster.seed() % 3 == 1 { 128 << 10 } else { 1 << 20 };
         config.limits.tail_bytes_max = 64 << 10;
         config.storage = Some(StorageId(self.storage_id().0.as_u128()));
         let node = NodeId::new(id.0).expect("the metadata counts nodes from 1");

@@ -67,7 +67,6 @@ fn measure(
     let baseline_bytes = if compares_with_one { disk_bytes(1, write.keep) } else { 0 };
     let needed_bytes = disk_bytes(partitions, write.keep).saturating_add(baseline_bytes);
     let scratch = Scratch::new(common, needed_bytes)?;
-    check::open_files(partitions)?;
     let host = Host::of(scratch.path());
     let stored = (batch_bytes as u64).div_ceil(write.batch);
     let target = |side, name: &str, count| -> anyhow::Result<Target> {

@@ -4,7 +4,7 @@ use anyhow::{anyhow, bail};
 
 use super::args::CommonArgs;
 use super::meter::Measured;
-use crate::outcome::{Refusal, UsageError};
+use crate::outcome::UsageError;
 
 const RUNTIME_MAX_S: u64 = 3_600;
 const PARTITIONS_MAX: u64 = 100_000;
@@ -38,18 +38,6 @@ pub(crate) fn partitions(count: u64) -> anyhow::Result<()> {
         bail!(UsageError(format!("--partitions must be from 1 to {PARTITIONS_MAX}")));
     }
     Ok(())
-}
-
-/// Refuses more partitions than the open-file limit allows. The engine would refuse too, but only
-/// after all of them have been created.
-pub(crate) fn open_files(partitions: u64) -> anyhow::Result<()> {
-    match rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum {
-        Some(limit) if partitions >= limit => bail!(Refusal(format!(
-            "{partitions} partitions need more open files than the limit of {limit}; raise it \
-             (ulimit -n), or use fewer --partitions"
-        ))),
-        _ => Ok(()),
-    }
 }
 
 pub(crate) fn rate(rate: Option<u64>) -> anyhow::Result<()> {

@@ -14,14 +14,22 @@ use anyhow::{Context, anyhow};
 use palisade_engine::Engine;
 use palisade_engine::engine::{EngineBuilder, OpenError};
 use palisade_engine::id::PartitionName;
-use palisade_engine::offline::OfflineError;
+use palisade_engine::offline::{self, OfflineError};
 
 use crate::cli::Io;
 use crate::outcome::{Refusal, UsageError};
 
-/// Opens a directory as a standalone engine with one shard. This runs crash recovery if needed.
+/// Opens a directory as a standalone engine. This runs crash recovery if needed.
 fn open_standalone(directory: &Path, io: Io) -> anyhow::Result<Engine> {
-    open_engine(directory, Engine::builder(directory).shards(1).io(io.into()))
+    open_engine(directory, builder_of(directory).io(io.into()))
+}
+
+/// Returns a builder that keeps the directory's shard count, because another count would copy its
+/// packs. A directory without packs gets one shard.
+fn builder_of(directory: &Path) -> EngineBuilder {
+    // The directory may not exist yet. Opening it reports any other error.
+    let shards = offline::shard_count(directory).ok().flatten();
+    Engine::builder(directory).shards(shards.unwrap_or(1))
 }
 
 /// Opens a directory. If it is in use, belongs to another cluster or cannot be written, the error

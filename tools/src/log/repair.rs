@@ -2,14 +2,13 @@
 
 use std::io::{self, Write};
 
-use palisade_engine::Engine;
 use palisade_engine::engine::{Coordinator, IoChoice, JournalFault, OpenReport, PartitionOpened};
 use palisade_engine::format::DirectoryMode;
 use palisade_engine::offline;
 use palisade_engine::partition::{LostRecords, Recovery, SetAside};
 use serde_json::{Value, json};
 
-use super::{close_engine, offline_error, open_engine, open_standalone};
+use super::{builder_of, close_engine, offline_error, open_engine, open_standalone};
 use crate::cli::{Io, LogRepairArgs};
 use crate::outcome::Outcome;
 
@@ -20,7 +19,7 @@ pub(crate) async fn run(args: &LogRepairArgs, json: bool) -> anyhow::Result<Outc
         DirectoryMode::Standalone => open_standalone(directory, Io::Auto)?,
         DirectoryMode::Cluster { cluster } => {
             let coordinator = Coordinator { node: identity.node, cluster };
-            let builder = Engine::builder(directory).shards(1).io(IoChoice::Auto);
+            let builder = builder_of(directory).io(IoChoice::Auto);
             open_engine(directory, builder.coordinator(coordinator))?
         }
     };

@@ -103,7 +103,7 @@ fn to_json(partition: &PartitionContents) -> Value {
                     json!({
                         "segment": closed.segment.to_string(),
                         "offset": closed.base_offset.0, "offset_end": closed.end_offset.0,
-                        "bytes": closed.end_position.0,
+                        "bytes": closed.end_position.0, "packed": closed.is_packed(),
                     })
                 })
                 .collect();

@@ -29,13 +29,9 @@ impl<D: Disk> PartitionLog<D> {
     ///
     /// Writes from lower epochs may still complete later, but do not count: this replica neither
     /// acknowledges nor reports them.
-    ///
-    /// `is_shared` means that many partitions are promising at once, so that they can share a
-    /// promise batch.
     pub(crate) async fn promise(
         self: &Rc<Self>,
         request: PromiseRequest,
-        is_shared: bool,
     ) -> Result<Promised, PromiseError> {
         let PromiseRequest { epoch, descriptor, settings, .. } = request;
         if descriptor.term != epoch.term() {
@@ -60,7 +56,7 @@ impl<D: Disk> PartitionLog<D> {
         if is_durable || !self.context.gate.rules.keeps(Rule::PromiseDurable) {
             self.apply_promise(epoch, descriptor);
         } else {
-            self.persist_promise(epoch, descriptor, is_shared).await.map_err(promise_error)?;
+            self.persist_promise(epoch, descriptor).await.map_err(promise_error)?;
         }
         let state = self.state.borrow();
         // The log may have stopped while the promise was being written.

@@ -22,7 +22,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let _paused = self.pause();
         self.reject_queued(&AppendError::Closed);
-        let drained = self.drain().await;
+        let drained = self.drain_journal().await;
         if let Err(error @ ChangeError::TooFewFiles { .. }) = drained {
             // The log stays open, because only a running log writes the batches it has admitted.
             self.state.borrow_mut().lifecycle.set_deleting(false);

@@ -21,7 +21,7 @@ impl<D: Disk> PartitionLog<D> {
         request: PromiseRequest,
     ) -> Result<(), PromiseError> {
         let epoch = request.epoch;
-        self.promise(request, false).await?;
+        self.promise(request).await?;
         let _changing = self.changing.lock().await;
         let _paused = self.pause();
         self.drain().await.map_err(promise_error)?;

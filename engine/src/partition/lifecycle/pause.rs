@@ -30,8 +30,7 @@ impl<D: Disk> PartitionLog<D> {
         Paused { log: self.clone(), was_paused }
     }
 
-    /// Waits until every admitted batch is durable in a segment and no segment is being
-    /// preallocated or closed.
+    /// Waits until every admitted batch is durable and no segment is being preallocated or closed.
     ///
     /// A standalone log gives up if that work runs out of file descriptors. A log under a
     /// coordinator keeps waiting, because an election may depend on the drain and has its own
@@ -46,7 +45,7 @@ impl<D: Disk> PartitionLog<D> {
                 if let Some(error) = state.lifecycle.stopped() {
                     return Err(ChangeError::Stopped { error: error.clone() });
                 }
-                if state.store.is_drained() {
+                if state.store.is_drained(&self.context) {
                     return Ok(());
                 }
             }
@@ -55,6 +54,20 @@ impl<D: Disk> PartitionLog<D> {
                 return Err(ChangeError::TooFewFiles { error });
             }
             progress.await;
+        }
+    }
+
+    /// Drains the log, and waits until the journal holds none of its entries. A change that drops
+    /// entries needs that, or recovery would replay them.
+    pub(crate) async fn drain_journal(self: &Rc<Self>) -> Result<(), ChangeError> {
+        let failures = self.flush_failures();
+        loop {
+            self.drain().await?;
+            if !self.state.borrow().store.needs_journal() {
+                return Ok(());
+            }
+            self.request_flush_for_change(failures)?;
+            self.progress.notified().await;
         }
     }
 

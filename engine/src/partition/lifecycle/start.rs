@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::state::NoSpace;
+use super::task_flags::Task;
 use crate::format::{Descriptor, GROUP_HEADER_BYTES, Member, Policy, ReplicaSet};
 use crate::id::{BLOCK_BYTES, Epoch, NodeId};
 use crate::io::disk::{Disk, DiskError};
@@ -86,9 +87,6 @@ impl<D: Disk> PartitionLog<D> {
             // and most need neither future.
             Box::pin(self.open_store(purpose)).await?;
         }
-        // Stay counted until the end, so that partitions that activate later still see enough
-        // others to batch with.
-        let _counted = activation.is_some().then(|| self.context.store.count_activation());
         let promise =
             activation.as_ref().map(|activation| (activation.epoch, activation.descriptor.clone()));
         self.persist_start(promise, is_starting).await?;
@@ -148,7 +146,9 @@ impl<D: Disk> PartitionLog<D> {
     async fn allocate_marker_buffer(&self, descriptor: &Descriptor) -> crate::io::arena::Extent {
         let bytes =
             GROUP_HEADER_BYTES + crate::format::BATCH_HEADER_BYTES + descriptor.encode().len();
-        let buffer_bytes = bytes.next_multiple_of(BLOCK_BYTES).max(4 * BLOCK_BYTES);
+        // The first appends share the marker's write. Packed logs start by the thousand.
+        let blocks_min = if self.state.borrow().store.is_packed() { 1 } else { 4 };
+        let buffer_bytes = bytes.next_multiple_of(BLOCK_BYTES).max(blocks_min * BLOCK_BYTES);
         self.context.memory.allocate_waiting(buffer_bytes).await
     }
 
@@ -173,6 +173,21 @@ impl<D: Disk> PartitionLog<D> {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             log.context.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+            log.clear_disk_full();
+            log.resume();
+        }));
+    }
+
+    /// Rejects appends for a while, because less than `needed_bytes` of the disk are free.
+    pub(crate) fn reject_for_space_later(self: &Rc<Self>, needed_bytes: u64) {
+        if !self.tasks.claim(Task::RejectForSpace) {
+            return;
+        }
+        let log = self.clone();
+        self.context.runtime.spawn(Box::pin(async move {
+            log.reject_for_disk_full(log.measure_space(needed_bytes).await);
+            log.context.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+            log.tasks.finish(Task::RejectForSpace);
             log.clear_disk_full();
             log.resume();
         }));

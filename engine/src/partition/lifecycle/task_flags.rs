@@ -19,6 +19,8 @@ pub(crate) enum Task {
     ClearLostTail,
     /// Retry after a lack of memory.
     Resume,
+    /// Reject appends while the shard's packs lack disk space.
+    RejectForSpace,
 }
 
 /// The tasks that one partition has scheduled.

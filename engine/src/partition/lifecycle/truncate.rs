@@ -33,7 +33,7 @@ impl<D: Disk> PartitionLog<D> {
         let _changing = self.changing.lock().await;
         self.check_truncation(to)?;
         let _paused = self.pause();
-        self.drain().await?;
+        self.drain_journal().await?;
         self.check_truncation(to)?;
         if to == self.state.borrow().sequencer.watermarks().log_end {
             // No record is dropped, only epochs that have none (scenario L12 in `docs/TESTING.md`).
@@ -68,7 +68,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         self.check_truncation_by(epoch, at)?;
         let _paused = self.pause();
-        self.drain().await?;
+        self.drain_journal().await?;
         self.check_truncation_by(epoch, at)?;
         let log_end = self.state.borrow().sequencer.watermarks().log_end;
         tracing::info!(partition = %self.id, %at, %log_end, %epoch,
@@ -125,7 +125,7 @@ impl<D: Disk> PartitionLog<D> {
         let to = reset.to;
         let _changing = self.changing.lock().await;
         let _paused = self.pause();
-        self.drain().await?;
+        self.drain_journal().await?;
         let (last, floor) = {
             let state = self.state.borrow();
             (state.sequencer.points().last(), state.truncation_floor())

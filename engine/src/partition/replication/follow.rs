@@ -213,7 +213,7 @@ impl<D: Disk> PartitionLog<D> {
         while let Some(entry) = message.entries.front() {
             let bytes = entry.bytes.len();
             let is_full = state.store.buffered_bytes() >= self.context.limits.gathered_bytes_max;
-            if is_full || !state.store.has_space(bytes) {
+            if is_full || !state.store.has_space(&self.context, bytes) {
                 state.store.want_space(bytes);
                 return Step::Blocked;
             }

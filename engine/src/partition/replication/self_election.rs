@@ -84,7 +84,7 @@ impl<D: Disk> PartitionLog<D> {
             let (epoch, sets) = next_ballot(&descriptor, promised, committed, own)?;
             (epoch, sets, descriptor)
         };
-        self.persist_promise(epoch, descriptor.clone(), false).await.map_err(grant_error)?;
+        self.persist_promise(epoch, descriptor.clone()).await.map_err(grant_error)?;
         let mut state = self.state.borrow_mut();
         let own = Answer { member: own, last: state.sequencer.durable_point() };
         state.role.begin_election(SelfElection::new(epoch, sets, own));

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 use crate::format::Checkpoint;
-use crate::id::Epoch;
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::store::checkpoint::file::CheckpointStore;
 use crate::partition::store::read::open_segments::ReadSegments;
@@ -26,8 +25,13 @@ pub(crate) struct StoreFiles<D: Disk> {
     pub(super) preallocated: Cell<Preallocated>,
     /// The checkpoint on disk is marked clean, so the next open reads no segment.
     is_clean: Cell<bool>,
-    /// The highest promise that is durable in a promise batch but not yet in the checkpoint.
-    batched_promise: Cell<Option<Epoch>>,
+    /// The checkpoint is a row of the shard's table, and not a file.
+    is_in_table: bool,
+    has_directory: Cell<bool>,
+    /// The row lacks runs of a pack.
+    is_unsaved: Cell<bool>,
+    /// The partition is in the shard's list of hot partitions.
+    is_hot: Cell<bool>,
     permit: RefCell<Option<FilePermit>>,
     /// Why background work last gave up waiting for a file descriptor.
     shortage: RefCell<Option<Arc<DiskError>>>,
@@ -37,16 +41,20 @@ impl<D: Disk> StoreFiles<D> {
     pub(super) fn new(
         checkpoints: CheckpointStore,
         is_clean: bool,
+        has_directory: bool,
         open_segments_max: usize,
     ) -> StoreFiles<D> {
         StoreFiles {
+            is_in_table: checkpoints.is_in_table(),
             checkpoints: Mutex::new(checkpoints),
             read_segments: ReadSegments::new(open_segments_max),
             recycled: RecycledFiles::default(),
             repairs: Repairs::default(),
             preallocated: Cell::default(),
             is_clean: Cell::new(is_clean),
-            batched_promise: Cell::new(None),
+            has_directory: Cell::new(has_directory),
+            is_unsaved: Cell::new(false),
+            is_hot: Cell::new(false),
             permit: RefCell::default(),
             shortage: RefCell::default(),
         }
@@ -60,7 +68,7 @@ impl<D: Disk> StoreFiles<D> {
     /// Returns whether the state on disk is complete and marked clean, so that a close has nothing
     /// to write.
     pub(crate) fn is_clean(&self) -> bool {
-        self.is_clean.get() && !self.has_batched_promise()
+        self.is_clean.get()
     }
 
     /// Closes the files that are open for reading, and drops the read-ahead.
@@ -85,22 +93,45 @@ impl<D: Disk> StoreFiles<D> {
 
     pub(super) fn end_checkpoint(&self, written: &Checkpoint) {
         self.is_clean.set(written.clean);
-        self.batched_promise
-            .set(self.batched_promise.get().filter(|shared| *shared > written.promise));
     }
 
     /// Records that a reopened log has taken over the files, so this one has nothing left to write.
     pub(super) fn abandon(&self) {
         self.is_clean.set(true);
-        self.batched_promise.set(None);
     }
 
-    pub(super) fn has_batched_promise(&self) -> bool {
-        self.batched_promise.get().is_some()
+    pub(super) fn is_in_table(&self) -> bool {
+        self.is_in_table
     }
 
-    pub(super) fn note_batched_promise(&self, epoch: Epoch) {
-        self.batched_promise.set(Some(epoch));
+    pub(super) fn has_directory(&self) -> bool {
+        self.has_directory.get()
+    }
+
+    pub(super) fn note_directory(&self) {
+        self.has_directory.set(true);
+    }
+
+    /// Records that the row lacks runs of a pack. Returns `false` if that was known.
+    pub(super) fn mark_unsaved(&self) -> bool {
+        !self.is_unsaved.replace(true)
+    }
+
+    pub(super) fn is_unsaved(&self) -> bool {
+        self.is_unsaved.get()
+    }
+
+    /// Records that a row with all runs is being written. Returns whether the last one lacks some.
+    pub(super) fn take_unsaved(&self) -> bool {
+        self.is_unsaved.take()
+    }
+
+    pub(super) fn is_hot(&self) -> bool {
+        self.is_hot.get()
+    }
+
+    pub(super) fn set_hot(&self, is_hot: bool) {
+        self.is_hot.set(is_hot);
     }
 
     /// Takes a permit to keep a segment open, unless the partition has one. Returns `false` if none

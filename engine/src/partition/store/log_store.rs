@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::tail_cache::TailCache;
+use crate::format::pack::Run;
 use crate::format::{BatchHeader, BatchStamp, ClosedSegment, FIRST_GROUP_POSITION};
 use crate::id::{Offset, Position, SegmentId};
 use crate::io::arena::Extent;
@@ -15,9 +16,10 @@ use crate::io::disk::Disk;
 use crate::partition::lifecycle::retention::SegmentSpan;
 use crate::partition::log::LogContext;
 use crate::partition::store::journal::backlog::JournalBacklog;
+use crate::partition::store::packs::PACKED_GROUP_BYTES_MAX;
 use crate::partition::store::segments::drop_plan::DropPlan;
 use crate::partition::store::segments::open_segment::WritableSegment;
-use crate::partition::store::segments::segment_set::SegmentSet;
+use crate::partition::store::segments::segment_set::{Promotion, SegmentSet};
 use crate::partition::store::write::buffer::WriteBuffer;
 use crate::partition::store::write::group::GroupEnd;
 use crate::partition::store::write::in_flight::InFlight;
@@ -69,7 +71,7 @@ pub(crate) fn batch_bytes_fitting(buffer_bytes: usize) -> usize {
 impl<D: Disk> LogStore<D> {
     /// How much of the start of the store a journaled append touches.
     pub(crate) const APPEND_BYTES: usize =
-        offset_of!(Self, segments) + size_of::<Option<WritableSegment<D>>>();
+        offset_of!(Self, segments) + SegmentSet::<D>::APPEND_BYTES;
 
     /// The store of a log that ends at `end`, all of it in `segments`.
     pub(super) fn new(segments: SegmentSet<D>, end: LogPoint) -> LogStore<D> {
@@ -91,7 +93,10 @@ impl<D: Disk> LogStore<D> {
     /// The size of the buffer to open before a batch of `batch_bytes`; `None` if it fits into the
     /// open one.
     pub(crate) fn buffer_needed(&self, batch_bytes: usize) -> Option<usize> {
-        self.buffer.extent_bytes_needed(batch_bytes)
+        match self.segments.is_packed() {
+            true => self.buffer.extent_bytes_within(batch_bytes, PACKED_GROUP_BYTES_MAX),
+            false => self.buffer.extent_bytes_needed(batch_bytes),
+        }
     }
 
     /// Opens a buffer for the entries from `base_offset` on.
@@ -121,7 +126,17 @@ impl<D: Disk> LogStore<D> {
 
     /// Returns whether disk space is allocated for everything buffered and one more batch. An
     /// append therefore fails on a full disk before it gets an offset, never after.
-    pub(crate) fn has_space(&self, batch_bytes: usize) -> bool {
+    #[inline]
+    pub(crate) fn has_space(&self, context: &LogContext<D>, batch_bytes: usize) -> bool {
+        match self.segments.is_packed() {
+            true => {
+                self.segments.promotion() != Promotion::Switching && context.can_pack(batch_bytes)
+            }
+            false => self.has_file_space(batch_bytes),
+        }
+    }
+
+    fn has_file_space(&self, batch_bytes: usize) -> bool {
         let Some(active) = self.segments.active() else { return false };
         let journaled = self.journaled.padded_bytes();
         let needed = (self.buffer.padded_bytes_with(batch_bytes) + journaled) as u64;
@@ -149,16 +164,27 @@ impl<D: Disk> LogStore<D> {
     }
 
     /// Returns how far completed writes make the log durable beyond `durable`.
-    pub(crate) fn durable_beyond(&self, durable: Offset) -> Option<LogPoint> {
+    pub(crate) fn durable_beyond(&self, durable: LogPoint) -> Option<LogPoint> {
         self.journaled.durable_beyond(durable)
     }
 
-    /// Returns whether every entry is durable in a segment and no segment is being preallocated or
-    /// closed.
-    pub(crate) fn is_drained(&self) -> bool {
+    /// Returns whether new entries go to the shard's packs.
+    pub(crate) fn is_packed(&self) -> bool {
+        self.segments.is_packed()
+    }
+
+    /// Returns whether the journal has entries that no segment or pack has yet.
+    pub(crate) fn needs_journal(&self) -> bool {
+        !self.journaled.is_empty()
+    }
+
+    /// Returns whether every entry is durable and no segment is being preallocated or closed. Only
+    /// a packed log may still need the journal then.
+    pub(crate) fn is_drained(&self, context: &LogContext<D>) -> bool {
+        let is_durable = || self.journaled.is_durable(&context.store.journal.borrow().frames);
         self.buffer.is_empty()
             && self.in_flight.is_empty()
-            && self.journaled.is_empty()
+            && (self.journaled.is_empty() || (self.segments.is_packed() && is_durable()))
             && !self.segments.is_rolling()
             && self.segments.full_segment().is_none()
     }
@@ -216,7 +242,24 @@ impl<D: Disk> LogStore<D> {
         let journaled = self.journaled.first_time(&context.store.journal.borrow().frames);
         let writer = self.segments.active().map(|active| &active.writer);
         let active = writer.filter(|writer| writer.point().offset > writer.base_offset());
-        active.map(SegmentWriter::first_time).into_iter().chain(journaled)
+        let packed = self.segments.packed().filter(|it| it.end_offset > it.base_offset);
+        let first_time = active.map(SegmentWriter::first_time).or(packed.map(|it| it.first_time));
+        first_time.into_iter().chain(journaled)
+    }
+
+    /// Records that the entries up to `after`, which `run` describes, are in pack `sequence`.
+    pub(super) fn mark_packed(
+        &mut self,
+        after: LogPoint,
+        sequence: u64,
+        first: WallTime,
+        run: &Run,
+    ) {
+        assert!(self.segments_end == run.base_offset, "entries are packed in order");
+        self.segments_end = after.end;
+        self.segments.extend_packed(sequence, first, run);
+        // The cached entries would keep their frames in memory.
+        self.tail.get_mut().start_at(after);
     }
 
     /// Assigns a group its position in the active segment.
@@ -253,7 +296,7 @@ impl<D: Disk> LogStore<D> {
     /// The segment that must be extended before the longest waiting batch can be its first group.
     pub(super) fn short_segment(&self) -> Option<ShortSegment> {
         let wanted_bytes = self.segments.wanted_bytes();
-        if !self.is_next_first() || self.has_space(wanted_bytes) {
+        if !self.is_next_first() || self.has_file_space(wanted_bytes) {
             return None;
         }
         let active = self.segments.active()?;

@@ -1,4 +1,4 @@
-//! The storage of a log: the journal, segments and checkpoints, with their recovery and repair.
+//! The storage of a log: the journal, packs, segments and checkpoints, with recovery and repair.
 //!
 //! Code outside this folder does not know where the bytes of an entry are. The submodules are
 //! private, and a method is `pub(crate)` only if it is part of the boundary:
@@ -23,6 +23,7 @@ pub(super) mod files;
 mod journal;
 mod layout;
 pub(super) mod log_store;
+pub(super) mod packs;
 mod read;
 mod recovery;
 mod repair;
@@ -34,11 +35,12 @@ mod write;
 
 // The shard and the offline tools open, list and remove partitions with these.
 pub(crate) use checkpoint::file::{CHECKPOINT, OpenLogError, replace_file};
-pub(crate) use checkpoint::promise_batch::BATCHED_PROMISES_MIN;
 pub(crate) use layout::{STREAMS, list_streams, partition_directory, remove_stream};
+pub(crate) use packs::shared_store::SharedPlace;
 pub(crate) use read::disk_read::segment_read_error;
 pub(crate) use read::map::MapSource;
-pub(crate) use recovery::open::{FoundPartition, find_partitions};
+pub(crate) use recovery::found::FoundPartition;
+pub(crate) use recovery::open::find_partitions;
 pub(crate) use replica_lists::{
     LIST_EXTENSION, REPLICA_LISTS_DIRECTORY, ReplicaListError, listed_replicas, lists_in, read_list,
 };

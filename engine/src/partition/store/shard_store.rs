@@ -11,11 +11,12 @@ use crate::id::JournalId;
 use crate::io::disk::Disk;
 use crate::io::runtime::Runtime;
 use crate::journal::{Journal, Replay};
-use crate::partition::store::checkpoint::promise_queue::PromiseBatches;
+use crate::partition::store::checkpoint::found_promises::FoundPromises;
 use crate::partition::store::journal::write_back_queue::WriteBack;
+use crate::partition::store::packs::shared_store::SharedStore;
 use crate::partition::store::segments::allocator::SegmentAllocator;
 use crate::partition::store::write::work::WriteWork;
-use crate::resources::{FileCleaner, Gauge, GaugeGuard, JournalWriter, SharedSyncs, TaskPool};
+use crate::resources::{FileCleaner, Gauge, JournalWriter, SharedSyncs, Signal, TaskPool};
 
 /// The fraction (1/n) of the arena that journal frames may use.
 const JOURNAL_MEMORY_SHARE: usize = 4;
@@ -25,7 +26,10 @@ pub(crate) struct ShardStore<D: Disk, L> {
     pub(super) journal: JournalWriter<D, L>,
     pub(super) write_back: WriteBack<D, L>,
     pub(super) tasks: TaskPool<WriteWork<D, L>>,
-    pub(super) promise_batches: PromiseBatches<L>,
+    /// Notified when the creation of the journal ends.
+    pub(super) journal_created: Signal,
+    pub(crate) shared: SharedStore<D, L>,
+    pub(super) found_promises: FoundPromises,
     pub(super) syncs: SharedSyncs<D>,
     pub(super) cleaner: Rc<FileCleaner<D>>,
     pub(super) allocator: SegmentAllocator,
@@ -49,13 +53,16 @@ impl<D: Disk, L> ShardStore<D, L> {
         runtime: Rc<dyn Runtime>,
         journal: JournalId,
         journal_bytes: u64,
+        shared: SharedStore<D, L>,
     ) -> ShardStore<D, L> {
         let memory_bytes = disk.arena().capacity_bytes() / JOURNAL_MEMORY_SHARE;
         ShardStore {
             journal: JournalWriter::new(Journal::new(journal, journal_bytes, memory_bytes)),
             write_back: WriteBack::default(),
             tasks: TaskPool::default(),
-            promise_batches: PromiseBatches::default(),
+            journal_created: Signal::default(),
+            shared,
+            found_promises: FoundPromises::default(),
             syncs: SharedSyncs::new(disk.clone()),
             cleaner: FileCleaner::new(disk.clone(), runtime),
             allocator: SegmentAllocator::default(),
@@ -71,12 +78,6 @@ impl<D: Disk, L> ShardStore<D, L> {
     /// Removes files that are no longer part of any log.
     pub(crate) fn cleaner(&self) -> &Rc<FileCleaner<D>> {
         &self.cleaner
-    }
-
-    /// Counts a partition that activates an epoch. Many such partitions share one write for their
-    /// promises.
-    pub(crate) fn count_activation(&self) -> GaugeGuard<'_> {
-        self.promise_batches.activating().enter()
     }
 
     /// Returns whether a write is in flight that is short enough to poll for.

@@ -121,7 +121,17 @@ impl TailCache {
 
     /// The offset after the last cached group.
     pub(crate) fn end(&self) -> Offset {
-        self.groups.back().map_or(self.start.end, |group| group.next_offset)
+        self.end_point().end
+    }
+
+    pub(crate) fn end_point(&self) -> LogPoint {
+        self.groups.back().map_or(self.start, CachedGroup::after)
+    }
+
+    /// Makes the cache start at `point`, whether or not it had the entries up to there.
+    pub(crate) fn start_at(&mut self, point: LogPoint) {
+        while self.groups.pop_front_if(|group| group.after() <= point).is_some() {}
+        self.start = point;
     }
 
     /// Adds the batches of a group that was just framed.

@@ -25,8 +25,7 @@ impl<D: Disk> PartitionLog<D> {
         mut state: RefMut<'_, LogState<D>>,
         committed_before: Offset,
     ) {
-        let durable = state.sequencer.watermarks().durable;
-        if let Some(point) = state.store.durable_beyond(durable) {
+        if let Some(point) = state.store.durable_beyond(state.sequencer.durable_point()) {
             self.note_durable(&mut state, point);
         }
         if state.role.is_leader() {

@@ -59,7 +59,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         if state.lifecycle.is_admitting()
             && state.pipeline.waiting() == 0
-            && state.store.has_space(batch.bytes())
+            && state.store.has_space(&self.context, batch.bytes())
             && self.context.load.appends.get() < limits.appends_in_flight_max
             && state.store.buffered_bytes() < limits.gathered_bytes_max
         {
@@ -158,7 +158,7 @@ impl<D: Disk> PartitionLog<D> {
                 if !state.lifecycle.is_admitting() || is_full {
                     return;
                 }
-                if !state.store.has_space(bytes) {
+                if !state.store.has_space(&self.context, bytes) {
                     state.store.want_space(bytes);
                     return;
                 }

@@ -1,5 +1,5 @@
-//! A partition's checkpoint file: two slots that hold the same state. When the state outgrows a
-//! slot, a larger file replaces it.
+//! Where a partition's checkpoint is stored: in a row of the shard's table, or in a file with two
+//! slots that hold the same state. When the state outgrows a slot, a larger file replaces it.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,9 @@ use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::journal::ReplayError;
 use crate::partition::api::open_report::{SetAside, SetAsideReason};
 use crate::partition::context::ShardContext;
+use crate::partition::store::layout::partition_directory;
 use crate::resources::ShardMember;
+use crate::shared::{Row, SharedError, TableChange};
 
 /// The name of the checkpoint file.
 pub(crate) const CHECKPOINT: &str = "checkpoint";
@@ -39,6 +41,9 @@ pub(crate) enum OpenLogError {
     /// open.
     #[error("{}: {source}", path.display())]
     ReplicaList { path: PathBuf, source: FormatError },
+    /// A table is unreadable, or a pack that must be copied. The engine does not open.
+    #[error("{}: {source}", path.display())]
+    Shared { path: PathBuf, source: FormatError },
     /// An I/O error that affects all partitions. The engine does not open.
     #[error(transparent)]
     Disk(#[from] DiskError),
@@ -49,6 +54,15 @@ impl From<ReplayError> for OpenLogError {
         match error {
             ReplayError::Disk(error) => OpenLogError::Disk(error),
             ReplayError::Newer { path, source } => OpenLogError::NewerData { path, source },
+        }
+    }
+}
+
+impl From<SharedError> for OpenLogError {
+    fn from(error: SharedError) -> OpenLogError {
+        match error {
+            SharedError::Disk(error) => OpenLogError::Disk(error),
+            SharedError::Invalid { path, source, .. } => OpenLogError::Shared { path, source },
         }
     }
 }
@@ -69,25 +83,45 @@ impl OpenLogError {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Place {
+    /// A file of this size. With 0, the next checkpoint goes to a new file.
+    File(u64),
+    Table,
+    /// The row was deleted or belongs to a reopened log, and must not be written again.
+    Retired,
+}
+
 /// Writes one partition's checkpoints and tracks their sequence number.
 #[derive(Debug)]
 pub(crate) struct CheckpointStore {
-    directory: PathBuf,
     /// The sequence number of the last checkpoint written.
     sequence: u64,
     /// The committed offset in that checkpoint.
     committed: Offset,
-    file_bytes: u64,
+    place: Place,
 }
 
 impl CheckpointStore {
     /// Creates the store of a partition that has no checkpoint yet.
-    pub(crate) fn new(directory: &Path) -> CheckpointStore {
-        CheckpointStore {
-            directory: directory.to_owned(),
-            sequence: 0,
-            committed: Offset::ZERO,
-            file_bytes: 0,
+    pub(crate) fn new(is_in_table: bool) -> CheckpointStore {
+        let place = if is_in_table { Place::Table } else { Place::File(0) };
+        CheckpointStore { sequence: 0, committed: Offset::ZERO, place }
+    }
+
+    /// Creates the store of a partition that has `row` in the table.
+    pub(crate) fn of_row(row: &Checkpoint) -> CheckpointStore {
+        CheckpointStore { sequence: row.sequence, committed: row.committed, place: Place::Table }
+    }
+
+    pub(crate) fn is_in_table(&self) -> bool {
+        !matches!(self.place, Place::File(_))
+    }
+
+    /// Makes all further writes of a row do nothing.
+    pub(crate) fn retire(&mut self) {
+        if self.place == Place::Table {
+            self.place = Place::Retired;
         }
     }
 
@@ -115,13 +149,12 @@ impl CheckpointStore {
                         "one slot of the checkpoint is torn or damaged; using the other one");
                 }
                 let store = CheckpointStore {
-                    directory: directory.to_owned(),
                     sequence: believed.checkpoint.sequence,
                     committed: believed.checkpoint.committed,
                     // An incarnation's first checkpoint goes to a new file. A killed process may
                     // still have a write in flight to this file, and the file's name may not be
                     // durable.
-                    file_bytes: 0,
+                    place: Place::File(0),
                 };
                 Ok((store, believed.checkpoint))
             }
@@ -144,19 +177,42 @@ impl CheckpointStore {
 
     /// Makes the next checkpoint go to a new file, even if it fits in the current one.
     pub(crate) fn start_new_file(&mut self) {
-        self.file_bytes = 0;
+        if let Place::File(file_bytes) = &mut self.place {
+            *file_bytes = 0;
+        }
     }
 
-    /// Durably writes a checkpoint to both slots, so that later damage to one slot cannot expose an
-    /// older state. After an error, either the old or the new checkpoint may be on disk.
+    /// Durably writes a checkpoint twice, so that later damage in one place cannot expose an older
+    /// state. After an error, either the old or the new checkpoint may be on disk.
     pub(crate) async fn write<D: Disk, L: ShardMember>(
         &mut self,
         context: &ShardContext<D, L>,
         checkpoint: &Checkpoint,
     ) -> Result<(), DiskError> {
         assert!(checkpoint.sequence == self.next_sequence());
-        let path = self.directory.join(CHECKPOINT);
-        match place_checkpoint(checkpoint, self.file_bytes) {
+        match self.place {
+            Place::Retired => return Ok(()),
+            Place::Table => {
+                let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));
+                self.sequence += 1;
+                context.store.shared.table.commit([row]).await?;
+            }
+            // Boxed, or the future of each of thousands of rows would include this one's size.
+            Place::File(bytes) => Box::pin(self.write_file(context, checkpoint, bytes)).await?,
+        }
+        self.committed = checkpoint.committed;
+        context.counters.checkpoints.add(1);
+        Ok(())
+    }
+
+    async fn write_file<D: Disk, L: ShardMember>(
+        &mut self,
+        context: &ShardContext<D, L>,
+        checkpoint: &Checkpoint,
+        file_bytes: u64,
+    ) -> Result<(), DiskError> {
+        let path = partition_directory(&context.directory, &checkpoint.partition).join(CHECKPOINT);
+        match place_checkpoint(checkpoint, file_bytes) {
             SlotWrite::InPlace { slots } => {
                 let open = async || context.disk.open(&path, OpenMode::Write).await;
                 let file = context.with_file_descriptor(open).await?;
@@ -173,11 +229,9 @@ impl CheckpointStore {
                 self.sequence += 2;
                 self.start_new_file();
                 replace_file(context, &path, &bytes).await?;
-                self.file_bytes = bytes.len() as u64;
+                self.place = Place::File(bytes.len() as u64);
             }
         }
-        self.committed = checkpoint.committed;
-        context.counters.checkpoints.add(1);
         Ok(())
     }
 }

@@ -1,8 +1,7 @@
-//! The durable metadata of a partition: its checkpoint file and batched promises.
+//! The durable metadata of a partition: its checkpoint, in a file or in a row of the table.
 
 pub(crate) mod committed_saver;
 pub(crate) mod file;
+pub(crate) mod found_promises;
 pub(crate) mod persist;
-pub(crate) mod promise_batch;
-pub(crate) mod promise_queue;
 pub(crate) mod snapshot;

@@ -2,15 +2,14 @@
 //!
 //! These methods are the boundary. Their callers do not know which file holds the state.
 
-use std::rc::Rc;
-
 use super::snapshot::CheckpointIntent;
 use crate::format::Descriptor;
 use crate::id::Epoch;
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::api::change::ChangeError;
 use crate::partition::log::PartitionLog;
-use crate::partition::store::layout::delete_partition_directory;
+use crate::partition::store::layout::{delete_partition_directory, unless_missing};
+use crate::shared::TableChange;
 
 impl<D: Disk> PartitionLog<D> {
     /// Makes the current state durable. An error other than a lack of space or descriptors stops
@@ -19,27 +18,20 @@ impl<D: Disk> PartitionLog<D> {
         self.checkpoint_change(CheckpointIntent::default()).await
     }
 
-    /// Makes a promise durable and records it. With `is_shared`, many partitions promise at once
-    /// and may share one write.
+    /// Makes a promise durable and records it.
     pub(crate) async fn persist_promise(
-        self: &Rc<Self>,
+        &self,
         epoch: Epoch,
         descriptor: Descriptor,
-        is_shared: bool,
     ) -> Result<(), ChangeError> {
-        if is_shared && self.batch_promise(epoch, &descriptor).await {
-            self.files.note_batched_promise(epoch);
-            self.apply_promise(epoch, descriptor);
-            return Ok(());
-        }
         let intent =
             CheckpointIntent { promise: Some((epoch, descriptor)), ..CheckpointIntent::default() };
         // Boxed, or the future of each of thousands of promises would include this one's size.
         Box::pin(self.checkpoint_change(intent)).await
     }
 
-    /// Makes a promise durable by itself and records it. The caller decides whether an error stops
-    /// the log.
+    /// Like [`persist_promise`](Self::persist_promise), but the caller decides whether an error
+    /// stops the log.
     pub(crate) async fn write_promise(
         &self,
         epoch: Epoch,
@@ -55,17 +47,11 @@ impl<D: Disk> PartitionLog<D> {
     /// Makes the promise durable before the first write of an epoch, and marks a starting log's
     /// checkpoint as not clean.
     pub(crate) async fn persist_start(
-        self: &Rc<Self>,
+        &self,
         promise: Option<(Epoch, Descriptor)>,
         is_starting: bool,
     ) -> Result<(), DiskError> {
-        let is_written = match &promise {
-            Some((epoch, descriptor)) if !is_starting => {
-                self.batch_activation_promise(*epoch, descriptor).await
-            }
-            _ => false,
-        };
-        if !is_written && (is_starting || promise.is_some()) {
+        if is_starting || promise.is_some() {
             let written = Box::pin(
                 self.write_checkpoint(CheckpointIntent { promise, ..CheckpointIntent::default() }),
             )
@@ -111,10 +97,36 @@ impl<D: Disk> PartitionLog<D> {
         let _files = self.files.repairs.lock_files().await;
         let _changing = self.changing.lock().await;
         self.wait_for_rolls().await;
-        let delete = async || delete_partition_directory(&self.context.disk, &self.directory).await;
-        if let Err(error) = self.context.with_file_descriptor(delete).await {
+        // A full disk may have kept the log from draining.
+        self.state
+            .borrow_mut()
+            .store
+            .journaled
+            .abandon(&mut self.context.store.journal.borrow_mut().frames);
+        if let Err(error) = self.delete_row_and_directory().await {
             return Err(self.failed(error).await);
         }
+        Ok(())
+    }
+
+    async fn delete_row_and_directory(&self) -> Result<(), DiskError> {
+        let (context, shared) = (&self.context, &self.context.store.shared);
+        if self.files.is_in_table() {
+            let mut store = self.files.checkpoints.lock().await;
+            shared.table.commit([TableChange::Deleted(self.id)]).await?;
+            store.retire();
+        }
+        if !self.files.has_directory() {
+            // An earlier incarnation may have left an empty one.
+            if let Err(error) = unless_missing(context.disk.remove_directory(&self.directory).await)
+            {
+                tracing::warn!(%error, "cannot remove a deleted partition's directory");
+            }
+            return Ok(());
+        }
+        let delete = async || delete_partition_directory(&context.disk, &self.directory).await;
+        context.with_file_descriptor(delete).await?;
+        shared.unshared.subtract(usize::from(!self.files.is_in_table()));
         Ok(())
     }
 }

@@ -1,5 +1,6 @@
 //! Builds a checkpoint from a partition's current state and writes it.
 
+use super::file::CheckpointStore;
 use crate::format::{Checkpoint, Descriptor};
 use crate::id::Epoch;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
@@ -30,7 +31,23 @@ impl<D: Disk> PartitionLog<D> {
         &self,
         intent: CheckpointIntent,
     ) -> Result<(), DiskError> {
+        self.write_locked(&mut *self.files.checkpoints.lock().await, intent).await
+    }
+
+    /// Writes the row if it lacks runs of a pack.
+    pub(in crate::partition::store) async fn save_row(&self) -> Result<(), DiskError> {
         let mut store = self.files.checkpoints.lock().await;
+        match self.files.is_unsaved() {
+            true => self.write_locked(&mut store, CheckpointIntent::default()).await,
+            false => Ok(()),
+        }
+    }
+
+    async fn write_locked(
+        &self,
+        store: &mut CheckpointStore,
+        intent: CheckpointIntent,
+    ) -> Result<(), DiskError> {
         let (promise, is_closing) = (intent.promise.clone(), intent.is_closing);
         let checkpoint = self.snapshot(&self.state.borrow(), store.next_sequence(), intent);
         if checkpoint.clean && !is_closing {
@@ -42,7 +59,12 @@ impl<D: Disk> PartitionLog<D> {
         }
 
         self.files.begin_checkpoint();
-        store.write(&self.context, &checkpoint).await?;
+        let was_unsaved = self.files.take_unsaved();
+        let written = store.write(&self.context, &checkpoint).await;
+        if written.is_err() && was_unsaved {
+            self.files.mark_unsaved();
+        }
+        written?;
         self.files.end_checkpoint(&checkpoint);
         // Apply the promise before releasing the lock, or the next checkpoint would record a lower
         // one.
@@ -84,21 +106,37 @@ impl<D: Disk> PartitionLog<D> {
         ChangeError::Stopped { error: stopped.expect("the log has stopped") }
     }
 
-    pub(in crate::partition::store) async fn measure_space(&self, needed_bytes: u64) -> NoSpace {
-        let space = self.context.disk.space(&self.directory).await;
+    pub(crate) async fn measure_space(&self, needed_bytes: u64) -> NoSpace {
+        let space = self.context.disk.space(self.space_path()).await;
         let available_bytes = space.map_or(0, |space| space.available_bytes);
-        NoSpace { path: self.directory.as_path().into(), available_bytes, needed_bytes }
+        NoSpace { path: self.space_path().into(), available_bytes, needed_bytes }
+    }
+
+    /// A directory on the file system that the partition's next records go to.
+    pub(in crate::partition::store) fn space_path(&self) -> &std::path::Path {
+        let is_packed = self.state.borrow().store.segments.is_packed();
+        if self.files.has_directory() && !is_packed {
+            &self.directory
+        } else {
+            &self.context.directory
+        }
+    }
+
+    /// Publishes the state of the segments after it has changed.
+    pub(in crate::partition::store) fn publish_segments(&self, state: &LogState<D>) {
+        self.publish_size(state);
+        self.publish_damage(state);
+        self.note_changed();
     }
 
     /// Publishes the number and total size of the segments.
-    pub(in crate::partition::store) fn publish_segments(&self, state: &LogState<D>) {
+    pub(in crate::partition::store) fn publish_size(&self, state: &LogState<D>) {
         let closed: u64 =
             state.store.segments.closed().iter().map(|closed| closed.end_position.0).sum();
         let segments = &state.store.segments;
         let count = segments.closed().len() + segments.written().count();
+        let count = count + usize::from(segments.is_packed());
         self.status.set_segments(count, closed + segments.written_bytes());
-        self.publish_damage(state);
-        self.note_changed();
     }
 
     fn snapshot(&self, state: &LogState<D>, sequence: u64, intent: CheckpointIntent) -> Checkpoint {

@@ -36,7 +36,7 @@ struct JournalOnly {
 /// The oldest journal-only entries, which become one group of a segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WriteBackPlan {
-    newest: EntryId,
+    pub(crate) newest: EntryId,
     /// The entry after them.
     next: Option<EntryId>,
     pub(crate) bytes: usize,
@@ -54,6 +54,8 @@ pub(crate) struct JournalBacklog {
     is_write_back_wanted: bool,
     /// The partition's last group went to the journal and not to a segment.
     is_journaling: bool,
+    /// The log has stopped or was deleted, and its entries have no owner any more.
+    is_abandoned: bool,
 }
 
 impl JournalBacklog {
@@ -143,16 +145,22 @@ impl JournalBacklog {
     /// Records that the frame of a journal-only entry is durable.
     pub(crate) fn mark_durable(&mut self, span: EntrySpan) {
         let entries = self.journal_only.as_mut().expect("the entry is journal-only");
-        assert!(entries.durable_end.end < span.next_offset, "entries become durable in order");
-        entries.durable_end = LogPoint::new(span.epoch, span.next_offset);
+        let after = LogPoint::new(span.epoch, span.next_offset);
+        assert!(entries.durable_end < after, "entries become durable in order");
+        entries.durable_end = after;
     }
 
     /// Returns how far durable frames extend a log that is durable up to `durable`.
-    pub(crate) fn durable_beyond(&self, durable: Offset) -> Option<LogPoint> {
-        let entries = self.journal_only.as_ref()?;
-        (entries.base_offset..entries.durable_end.end)
-            .contains(&durable)
-            .then_some(entries.durable_end)
+    pub(crate) fn durable_beyond(&self, durable: LogPoint) -> Option<LogPoint> {
+        let JournalOnly { base_offset, durable_end, .. } = *self.journal_only.as_ref()?;
+        let is_beyond = durable.end < durable_end.end
+            || (durable.end == durable_end.end && durable.epoch < durable_end.epoch);
+        (base_offset <= durable.end && is_beyond).then_some(durable_end)
+    }
+
+    /// Returns whether every journal-only entry is in a durable frame.
+    pub(crate) fn is_durable<O>(&self, frames: &LiveFrames<O>) -> bool {
+        self.journal_only.as_ref().is_none_or(|entries| frames.is_durable(entries.newest))
     }
 
     /// Adds the sealed entries that end after `cache` and at or below `log_end` to the cache.
@@ -163,9 +171,11 @@ impl JournalBacklog {
         log_end: Offset,
     ) {
         let Some(entries) = &self.journal_only else { return };
-        let cached_end = cache.end();
+        let cached_end = cache.end_point();
         let chain = frames.chain(entries.newest, entries.oldest).map(|(_, entry)| entry);
-        let missing = chain.take_while(|entry| entry.span.next_offset > cached_end);
+        // A marker takes no offset, so only its epoch shows that it comes after the cache.
+        let key = |span: EntrySpan| (span.next_offset, span.epoch);
+        let missing = chain.take_while(|it| key(it.span) > (cached_end.end, cached_end.epoch));
         let missing = missing.filter(|entry| entry.span.next_offset <= log_end);
         cache.extend_newest_first(missing.filter_map(|entry| {
             let EntrySpan { base_offset, next_offset, epoch } = entry.span;
@@ -225,14 +235,38 @@ impl JournalBacklog {
         plan: WriteBackPlan,
         target: &mut [u8],
     ) -> Epoch {
-        let entries = self.journal_only.take().expect("the plan has entries");
+        let oldest = self.journal_only.as_ref().expect("the plan has entries").oldest;
         let mut end = plan.bytes;
-        for (_, entry) in frames.chain(plan.newest, entries.oldest) {
+        for (_, entry) in frames.chain(plan.newest, oldest) {
             target[end - entry.bytes()..end].copy_from_slice(frames.batches(entry));
             end -= entry.bytes();
         }
         assert!(end == 0, "the plan counts every entry");
-        frames.disown(plan.newest, entries.oldest);
+        let (after, hold) = self.take_planned(frames, plan);
+        self.writing_back.push_back((after.end, hold));
+        after.epoch
+    }
+
+    /// Releases the entries below `end`, which are durable in a pack. Returns the point after them.
+    pub(crate) fn release_packed<O>(
+        &mut self,
+        frames: &mut LiveFrames<O>,
+        end: EntryId,
+    ) -> LogPoint {
+        let plan = self.plan_write_back(frames, usize::MAX, |id| id < end);
+        self.take_planned(frames, plan.expect("the partition is in the pack")).0
+    }
+
+    /// Removes the planned entries. Returns the point after them, and the hold on their frames.
+    fn take_planned<O>(
+        &mut self,
+        frames: &mut LiveFrames<O>,
+        plan: WriteBackPlan,
+    ) -> (LogPoint, FrameHold) {
+        let entries = self.journal_only.take().expect("the plan has entries");
+        if !self.is_abandoned {
+            frames.disown(plan.newest, entries.oldest);
+        }
         let EntrySpan { next_offset, epoch, .. } = frames.entry(plan.newest).span;
         self.journal_only = plan.next.map(|oldest| JournalOnly {
             oldest,
@@ -241,13 +275,14 @@ impl JournalBacklog {
             bytes: entries.bytes - plan.bytes,
             ..entries
         });
-        self.writing_back.push_back((next_offset, entries.hold));
-        epoch
+        (LogPoint::new(epoch, next_offset), entries.hold)
     }
 
-    /// Records that the log has stopped and writes nothing back. It keeps its frames.
-    pub(crate) fn abandon<O>(&self, frames: &mut LiveFrames<O>) {
-        if let Some(entries) = &self.journal_only {
+    /// Records that the log has ended and writes nothing back. It keeps its frames.
+    pub(crate) fn abandon<O>(&mut self, frames: &mut LiveFrames<O>) {
+        if !std::mem::replace(&mut self.is_abandoned, true)
+            && let Some(entries) = &self.journal_only
+        {
             frames.disown(entries.newest, entries.oldest);
         }
     }

@@ -57,10 +57,14 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Makes room in the open frame for a batch that may skip the write buffer: the first one of
-    /// this frame, in a partition whose last group was journaled. Returns whether it may.
+    /// this frame, in a partition whose last group was journaled, or any batch of a packed
+    /// partition. Returns whether it may.
     #[inline]
     pub(crate) fn reserve_in_frame(&self, state: &LogState<D>, batch_bytes: usize) -> bool {
         let (context, store) = (&self.context, &state.store);
+        if store.segments.is_packed() {
+            return store.buffer.is_empty() && context.make_room_in_frame(batch_bytes);
+        }
         store.journaled.is_journaling()
             && batch_bytes <= UNBUFFERED_BYTES_MAX
             && store.buffer.is_empty()
@@ -81,12 +85,13 @@ impl<D: Disk> PartitionLog<D> {
         write: impl FnOnce(&mut [u8]),
     ) {
         let before = state.store.journaled.journal_only_bytes();
+        let is_packed = state.store.segments.is_packed();
         self.push_entry(state, span, bytes, write);
         self.context.run_queue.push_journal();
         // Segments are planned in blocks, so nothing new is due before a block has filled.
-        if before / BLOCK_BYTES != (before + bytes) / BLOCK_BYTES {
+        if before / BLOCK_BYTES != (before + bytes) / BLOCK_BYTES && !is_packed {
             self.schedule_submit();
-        } else if before == 0 {
+        } else if before == 0 && (!is_packed || state.has_duties()) {
             self.note_changed();
         }
     }
@@ -127,7 +132,8 @@ impl<D: Disk> PartitionLog<D> {
         let journal = &self.context.store.journal;
         while let Some(bytes) = state.store.buffer.oldest_bytes()
             && state.lifecycle.is_running()
-            && choose(self.route_inputs(state, state.store.buffer.bytes())) == Way::Journal
+            && (state.store.segments.is_packed()
+                || choose(self.route_inputs(state, state.store.buffer.bytes())) == Way::Journal)
         {
             if !journal.borrow().frames.has_room(bytes - GROUP_HEADER_BYTES) {
                 let bytes = state.store.buffer.bytes();
@@ -164,6 +170,12 @@ impl<D: Disk> LogState<D> {
 
     /// Returns whether the journal-only entries should be written back now.
     pub(in crate::partition::store) fn wants_write_back(&self) -> bool {
-        self.store.journaled.is_write_back_due() || self.lifecycle.is_paused() || self.has_waiting()
+        let is_due = self.store.journaled.is_write_back_due() || self.lifecycle.is_paused();
+        (is_due && !self.store.segments.is_packed()) || self.has_waiting()
+    }
+
+    /// Returns whether a new record can give the shard's watchdog something to do.
+    fn has_duties(&self) -> bool {
+        !self.role.is_sole() || self.settings.retention.is_limited()
     }
 }

@@ -59,12 +59,24 @@ impl<D: Disk> LogContext<D> {
                 }
             };
             context.memory.keep_spare(GROUP_BUFFER_BYTES_MAX);
-            if journal_file.is_none() {
+            let is_created = journal_file.is_some();
+            context.store.journal.borrow_mut().finish_create(journal_file);
+            context.store.journal_created.notify_waiters();
+            if !is_created {
                 context.counters.journal_file_bytes.set(0);
                 context.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+                context.store.journal.borrow_mut().allow_create();
             }
-            context.store.journal.borrow_mut().finish_create(journal_file);
         }));
+    }
+
+    /// Creates the journal if necessary. Returns whether it accepts entries.
+    pub(in crate::partition::store) async fn wait_for_journal(self: &Rc<Self>) -> bool {
+        self.create_journal_if_wanted();
+        if self.store.journal.borrow().is_being_created() {
+            self.store.journal_created.notified().await;
+        }
+        self.store.journal.borrow().is_ready()
     }
 
     /// Records, if the device still allows it, that an I/O error may have left a torn write. The

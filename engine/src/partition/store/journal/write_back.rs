@@ -107,9 +107,12 @@ impl<D: Disk> PartitionLog<D> {
 
 impl<D: Disk> LogContext<D> {
     /// Starts write-back of the oldest journaled groups while the journal needs space.
-    pub(super) fn write_back_if_due(&self) {
+    pub(super) fn write_back_if_due(self: &Rc<Self>) {
         while self.store.write_back.may_begin() {
             let Some((id, log)) = self.next_write_back() else { return };
+            if log.state.borrow().store.segments.is_packed() {
+                return self.flush_if_idle();
+            }
             log.state.borrow_mut().store.journaled.want_write_back();
             log.submit();
             if self.store.journal.borrow_mut().frames.next_write_back() == Some(id) {

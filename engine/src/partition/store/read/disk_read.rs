@@ -226,6 +226,15 @@ impl<D: Disk> PartitionLog<D> {
         self: &Rc<Self>,
         step: ReadStep,
     ) -> Result<Option<SegmentReadAnswer>, ReadError> {
+        let packed = self.state.borrow().store.segments.packed_at(step.from);
+        if let Some(segment) = packed {
+            return match step.blocking {
+                Blocking::MayWait => {
+                    Box::pin(self.read_packed_step(&segment, &step)).await.map(Some)
+                }
+                Blocking::ReadyOnly => Ok(None),
+            };
+        }
         let scans = &self.files.read_segments.scans;
         let mut scan = match step.payloads {
             PayloadCheck::Later => scans.take(step.from),
@@ -353,19 +362,7 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<SegmentSource<D>, ReadError> {
         let holder = {
             let state = self.state.borrow();
-            if let Some(range) = state
-                .store
-                .segments
-                .quarantined()
-                .iter()
-                .find(|range| range.offsets.contains(&offset))
-            {
-                return Err(ReadError::Corrupt {
-                    path: segment_path(&self.directory, range.segment),
-                    positions: range.positions.clone(),
-                    offsets: range.offsets.clone(),
-                });
-            }
+            self.check_quarantine(&state, offset)?;
             self.locate_segment(&state, offset, reach).ok_or_else(|| race_error(&state, offset))?
         };
         match holder {
@@ -392,8 +389,25 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Finds the segment that contains `offset`. Returns `None` if a trim or truncation has dropped
-    /// it, which can happen at any await after the caller chose the offset.
+    /// Fails if recovery has found `offset` to be lost.
+    pub(in crate::partition::store) fn check_quarantine(
+        &self,
+        state: &LogState<D>,
+        offset: Offset,
+    ) -> Result<(), ReadError> {
+        let segments = &state.store.segments;
+        let found = segments.quarantined().iter().find(|range| range.offsets.contains(&offset));
+        let Some(range) = found else { return Ok(()) };
+        let path = match segments.packed_at(offset) {
+            Some(_) => self.packs_path(),
+            None => segment_path(&self.directory, range.segment),
+        };
+        let (positions, offsets) = (range.positions.clone(), range.offsets.clone());
+        Err(ReadError::Corrupt { path, positions, offsets })
+    }
+
+    /// Finds the segment file that contains `offset`. Returns `None` if the offset is packed, or if
+    /// a trim or truncation has dropped it, which can happen at any await after the caller chose it.
     pub(super) fn locate_segment(
         &self,
         state: &LogState<D>,
@@ -407,7 +421,7 @@ impl<D: Disk> PartitionLog<D> {
         let found_index =
             state.store.segments.closed().partition_point(|closed| closed.end_offset <= offset);
         if let Some(closed) = state.store.segments.closed().get(found_index) {
-            if is_dropped(closed.base_offset) {
+            if is_dropped(closed.base_offset) || closed.is_packed() {
                 return None;
             }
             let pin = self.files.read_segments.pin(closed.segment);
@@ -548,7 +562,10 @@ fn raced<D: Disk>(state: &LogState<D>, read: &Read) -> Result<UncheckedAnswer, R
     Err(race_error(state, read.from))
 }
 
-fn race_error<D: Disk>(state: &LogState<D>, from: Offset) -> ReadError {
+pub(in crate::partition::store) fn race_error<D: Disk>(
+    state: &LogState<D>,
+    from: Offset,
+) -> ReadError {
     let log_start = state.sequencer.watermarks().log_start;
     if from < log_start {
         return ReadError::BelowLogStart { from, log_start };

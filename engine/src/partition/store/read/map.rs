@@ -27,11 +27,13 @@ pub(crate) struct MapSource {
 
 impl<D: Disk> PartitionLog<D> {
     /// Finds the closed segment that contains `offset`, for a caller to map. Returns `None` if
-    /// there is none or if part of it is quarantined.
+    /// there is none or if part of it is quarantined. A packed one is copied to a file first.
     pub(crate) async fn map_source(
         self: &Rc<Self>,
         offset: Offset,
     ) -> Result<Option<MapSource>, ReadError> {
+        self.check_read(&self.state.borrow(), offset)?;
+        self.unpack_closed(offset).await?;
         let (closed, pin) = {
             let state = self.state.borrow();
             self.check_read(&state, offset)?;
@@ -47,6 +49,7 @@ impl<D: Disk> PartitionLog<D> {
                 .iter()
                 .all(|range| range.segment != closed.segment);
             if !is_whole
+                || closed.is_packed()
                 || closed.base_offset > offset
                 || offset >= state.sequencer.watermarks().committed
             {

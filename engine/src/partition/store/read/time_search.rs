@@ -40,6 +40,16 @@ impl<D: Disk> PartitionLog<D> {
                     return Ok(found.map_or(committed, |found| found.max(offset).min(committed)));
                 }
             }
+            let packed = self.state.borrow().store.segments.packed_at(offset);
+            if let Some(segment) = packed {
+                match Box::pin(self.find_packed_time(&segment, offset, time)).await {
+                    Ok(Some(found)) => return Ok(self.clamp_found(found.max(offset))),
+                    Ok(None) => offset = segment.end_offset,
+                    Err(ReadError::BelowLogStart { .. }) => {}
+                    Err(error) => return Err(error),
+                }
+                continue;
+            }
             let source = match self.source_of(offset).await {
                 Ok(source) => source,
                 Err(ReadError::Corrupt { offsets, .. }) if offsets.end > offset => {
@@ -51,13 +61,15 @@ impl<D: Disk> PartitionLog<D> {
             };
             match self.find_time(&source, time).await? {
                 // The search may have started at a group below the log start.
-                Some(found) => {
-                    let marks = self.state.borrow().sequencer.watermarks();
-                    return Ok(found.max(offset).max(marks.log_start).min(marks.committed));
-                }
+                Some(found) => return Ok(self.clamp_found(found.max(offset))),
                 None => offset = source.end.offset.max(Offset(offset.0 + 1)),
             }
         }
+    }
+
+    fn clamp_found(&self, found: Offset) -> Offset {
+        let marks = self.state.borrow().sequencer.watermarks();
+        found.max(marks.log_start).min(marks.committed)
     }
 
     /// Finds the first record of a segment that was appended at or after `time`.

@@ -100,7 +100,7 @@ async fn scan_segments<D: Disk>(
     producers: &RefCell<Producers>,
 ) -> Result<Vec<ScannedSegment<D>>, OpenLogError> {
     let Some(active) = &checkpoint.active else { return Ok(Vec::new()) };
-    let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.last_chain);
+    let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.chain_after());
     let open = async |segment: SegmentId| {
         context.disk.open(&segment_path(directory, segment), OpenMode::Write).await
     };

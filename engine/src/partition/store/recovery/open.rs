@@ -1,4 +1,4 @@
-//! Finds, creates and opens partitions. A clean partition opens without reading its data. An
+//! Finds and opens partitions. A clean partition opens without reading its data. An
 //! unclean one is scanned from its last checkpoint, and its tail is fsynced and checkpointed before
 //! it is served.
 //!
@@ -6,30 +6,28 @@
 //! The next append starts a new segment with a new random id.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 
 use futures_util::stream;
 use futures_util::stream::{StreamExt, TryStreamExt};
 
+use super::found::{FoundDirectory, FoundPartition, name_of};
 use super::recover::{Recovered, recover};
-use crate::format::{Checkpoint, Doubt};
-use crate::id::{Epoch, Offset, PartitionId, PartitionIndex, PartitionName, SegmentId};
-use crate::io::disk::{
-    DirectoryEntry, DirectoryLook, Disk, DiskError, DiskFile, DiskOperation, OpenMode,
-};
+use crate::format::{Checkpoint, IDENTITY};
+use crate::id::{PartitionId, PartitionIndex};
+use crate::io::disk::{DirectoryLook, Disk, DiskError, DiskOperation};
 use crate::partition::api::open_report::{Recovery, SetAside, SetAsideReason};
-use crate::partition::api::promise::FirstPromise;
-use crate::partition::api::settings::PartitionSpec;
 use crate::partition::log::{LogContext, PartitionLog};
-use crate::partition::store::checkpoint::file::failed;
-use crate::partition::store::checkpoint::file::{CHECKPOINT, CheckpointStore, OpenLogError};
+use crate::partition::store::checkpoint::file::{
+    CHECKPOINT, CheckpointStore, OpenLogError, failed,
+};
 use crate::partition::store::layout::{
-    PartitionDirectory, STREAMS, StreamDirectory, create_partition_directory, empty_link,
-    empty_tombstone, list_streams, partition_directory, remove_stream, unless_missing,
+    PartitionDirectory, STREAMS, StreamDirectory, empty_link, empty_tombstone, list_streams,
+    remove_stream, unless_missing,
 };
 use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
-use crate::segment::{is_recycled_name, segment_id_of_name, segment_path};
+use crate::segment::segment_id_of_name;
 
 /// The partition directories inspected in one disk request. The overhead of a request is about that
 /// of inspecting one directory.
@@ -42,28 +40,7 @@ const INSPECTIONS_AT_ONCE: usize = 16;
 /// also waits for other programs' dirty data, so it is avoided for a few partitions.
 const SYNCED_TOGETHER_MIN: usize = 64;
 
-/// A partition directory with a checkpoint or segments, as found on disk and not yet opened.
-#[derive(Debug)]
-pub(crate) struct FoundPartition {
-    pub(crate) id: PartitionId,
-    directory: FoundDirectory,
-    checkpoint: Result<(CheckpointStore, Checkpoint), OpenLogError>,
-}
-
-impl FoundPartition {
-    /// The checkpoint that the partition will be opened from, if it is valid.
-    pub(crate) fn checkpoint_mut(&mut self) -> Option<&mut Checkpoint> {
-        self.checkpoint.as_mut().ok().map(|(_, checkpoint)| checkpoint)
-    }
-
-    fn unreadable(id: PartitionId, path: &Path, error: DiskError) -> FoundPartition {
-        let directory =
-            FoundDirectory { path: path.to_owned(), entries: Vec::new(), is_synced: false };
-        FoundPartition { id, directory, checkpoint: Err(failed(path, error)) }
-    }
-}
-
-/// One shard's share of `streams/`.
+/// One shard's partitions.
 #[derive(Debug, Default)]
 pub(crate) struct FoundStreams {
     pub(crate) partitions: Vec<FoundPartition>,
@@ -71,15 +48,6 @@ pub(crate) struct FoundStreams {
     pub(crate) deleted: Vec<PartitionId>,
     /// Whether a partition was ever created in the data directory.
     pub(crate) had_streams: bool,
-}
-
-#[derive(Debug)]
-struct FoundDirectory {
-    path: PathBuf,
-    entries: Vec<DirectoryEntry>,
-    /// Whether the directory and the checkpoint have been fsynced. A killed process may have left
-    /// them dirty.
-    is_synced: bool,
 }
 
 /// Finds the partitions of a data directory that match `is_ours`, and reads their checkpoints.
@@ -93,6 +61,24 @@ struct FoundDirectory {
 /// also fails on a stream's broken symbolic link, because it cannot know which names the link
 /// hides.
 pub(crate) async fn find_partitions<D: Disk>(
+    context: &Rc<LogContext<D>>,
+    is_ours: impl Fn(&PartitionId) -> bool,
+) -> Result<FoundStreams, OpenLogError> {
+    let mut found = find_directories(context, is_ours).await?;
+    context.open_table(&mut found).await?;
+    let mut unsynced: Vec<_> =
+        found.partitions.iter_mut().filter(|it| !it.directory.is_synced).collect();
+    if unsynced.len() >= SYNCED_TOGETHER_MIN {
+        sync_together(context, &mut unsynced).await;
+    }
+    if context.store.shared.table.exists() {
+        context.publish_packs();
+        context.maintain_shared_store();
+    }
+    Ok(found)
+}
+
+async fn find_directories<D: Disk>(
     context: &LogContext<D>,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<FoundStreams, OpenLogError> {
@@ -117,7 +103,7 @@ pub(crate) async fn find_partitions<D: Disk>(
             tracing::warn!(%error,
                 "cannot remove a deleted partition's files; the next open will retry");
         }
-        if !stream.partitions.is_empty() {
+        if !stream.partitions.is_empty() || context.store.shared.is_in_use() {
             deleted.extend(stream.tombstones.iter().map(|it| it.id).filter(&is_ours));
         }
         directories.extend(stream.partitions.into_iter().filter(|it| is_ours(&it.id)));
@@ -128,10 +114,7 @@ pub(crate) async fn find_partitions<D: Disk>(
         .map(|some| inspect_directories(context, some));
     let inspections = stream::iter(inspections).buffered(INSPECTIONS_AT_ONCE);
     let found: Vec<Vec<FoundPartition>> = inspections.try_collect().await?;
-    let mut partitions: Vec<_> = found.into_iter().flatten().collect();
-    if partitions.len() >= SYNCED_TOGETHER_MIN {
-        sync_together(context, &mut partitions).await;
-    }
+    let partitions = found.into_iter().flatten().collect();
     Ok(FoundStreams { partitions, deleted, had_streams: true })
 }
 
@@ -141,8 +124,9 @@ async fn finish_deletions<D: Disk>(
     stream: &StreamDirectory,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<(), DiskError> {
-    // Keep a symbolic link: another shard that is listing it now would report it as broken.
-    if stream.partitions.is_empty() && !stream.is_link {
+    // Keep a symbolic link: another shard that is listing it now would report it as broken. With
+    // tables, a stream may have partitions without directories.
+    if stream.partitions.is_empty() && !stream.is_link && !context.store.shared.is_in_use() {
         if is_ours(&PartitionId { stream: stream.id, index: PartitionIndex(0) }) {
             remove_stream(&context.disk, &context.directory, stream.id).await?;
         }
@@ -162,6 +146,12 @@ pub(crate) async fn find_partition<D: Disk>(
 ) -> Result<FoundPartition, OpenLogError> {
     let directory = PartitionDirectory { id, path: path.to_owned(), is_link: false };
     let found = inspect_directories(context, &[directory]).await?.pop();
+    if let Some(row) = context.row_of(&id) {
+        let found = found.filter(|found| {
+            found.directory.exists() || !row.closed.iter().all(|it| it.is_packed())
+        });
+        return Ok(FoundPartition::of_row(context, row, found));
+    }
     let missing = std::io::ErrorKind::NotFound.into();
     Ok(found.ok_or_else(|| {
         DiskError::new(DiskOperation::Open, &path.join(CHECKPOINT), None, missing)
@@ -198,8 +188,7 @@ async fn inspect_directories<D: Disk>(
         if let Err(newer @ OpenLogError::Newer { .. }) = checkpoint {
             return Err(newer);
         }
-        let directory = FoundDirectory { path: path.clone(), entries, is_synced: false };
-        found.push(FoundPartition { id: *id, directory, checkpoint });
+        found.push(FoundPartition::in_directory(*id, path, entries, checkpoint));
     }
     Ok(found)
 }
@@ -225,14 +214,17 @@ fn require_descriptors(inspections: Vec<DirectoryLook>) -> Result<Vec<DirectoryL
 
 /// Makes the checkpoints and directories of all partitions durable with one sync per file system.
 /// If that fails, each partition is fsynced on open, which attributes the error.
-async fn sync_together<D: Disk>(context: &LogContext<D>, found: &mut [FoundPartition]) {
+async fn sync_together<D: Disk>(context: &LogContext<D>, found: &mut [&mut FoundPartition]) {
     // Some directories may be on other file systems.
     let mut file_systems = BTreeMap::new();
     for found in found.iter().filter(|found| found.checkpoint.is_ok()) {
         let directory = &found.directory;
-        let checkpoint = directory.entries.iter().find(|entry| entry.name == CHECKPOINT);
-        let path = || directory.path.join(CHECKPOINT);
-        file_systems.entry(checkpoint.map(|entry| entry.file_system)).or_insert_with(path);
+        // An import has removed the checkpoint file of a partition with a row.
+        let is_there = |name: &str| (name == CHECKPOINT) == found.row().is_none();
+        let file = directory.entries.iter().find(|entry| is_there(&entry.name));
+        let path =
+            || file.map_or(context.directory.join(IDENTITY), |it| directory.path.join(&it.name));
+        file_systems.entry(file.map(|entry| entry.file_system)).or_insert_with(path);
     }
     if let Err(error) = context.disk.sync_all(file_systems.into_values().collect()).await {
         if !error.is_declined_sync() {
@@ -243,170 +235,83 @@ async fn sync_together<D: Disk>(context: &LogContext<D>, found: &mut [FoundParti
     found.iter_mut().for_each(|found| found.directory.is_synced = true);
 }
 
-impl FoundDirectory {
-    /// Fsyncs the checkpoint and the directory, so that a promise or truncation that is acted on
-    /// cannot be lost.
-    async fn sync<D: Disk>(&self, context: &LogContext<D>) -> Result<(), DiskError> {
-        if self.is_synced {
-            return Ok(());
-        }
-        let checkpoint = self.path.join(CHECKPOINT);
-        let open = async || context.disk.open(&checkpoint, OpenMode::Read).await;
-        context.with_file_descriptor(open).await?.sync().await?;
-        let sync = async || context.disk.sync_directory(&self.path).await;
-        context.with_file_descriptor(sync).await
-    }
-
-    /// Deletes the files in the recycling pool, because the previous incarnation may still have
-    /// writes in flight to them.
-    async fn remove_recycled<D: Disk>(&self, context: &LogContext<D>) -> Result<(), DiskError> {
-        for entry in self.entries.iter().filter(|entry| is_recycled_name(&entry.name)) {
-            match context.store.cleaner.remove(self.path.join(&entry.name)).await {
-                Err(error) if !error.is_missing() => return Err(error),
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// The segments that the checkpoint does not name: they were dropped, but their files were not
-    /// deleted.
-    fn unnamed(&self, checkpoint: &Checkpoint) -> Vec<SegmentId> {
-        let segments = self.entries.iter().filter_map(|entry| segment_id_of_name(&entry.name));
-        segments.filter(|segment| !checkpoint.names(*segment)).collect()
-    }
-
-    /// Returns whether the active segment's file still covers its durable end. Something else may
-    /// have truncated it since the clean close.
-    fn is_whole(&self, checkpoint: &Checkpoint) -> Result<bool, DiskError> {
-        let Some(active) = &checkpoint.active else { return Ok(true) };
-        let path = segment_path(&self.path, active.segment);
-        let file = self.entries.iter().find(|entry| path.ends_with(&entry.name));
-        let missing = || std::io::ErrorKind::NotFound.into();
-        let file =
-            file.ok_or_else(|| DiskError::new(DiskOperation::Open, &path, None, missing()))?;
-        Ok(file.length_bytes >= active.durable.position.0)
-    }
-}
-
 impl<D: Disk> PartitionLog<D> {
-    /// Durably creates a partition, optionally with its first promise.
-    pub(crate) async fn create(
-        context: Rc<LogContext<D>>,
-        spec: PartitionSpec,
-        promise: Option<FirstPromise>,
-    ) -> Result<Rc<PartitionLog<D>>, DiskError> {
-        let disk = &context.disk;
-        let streams = context.directory.join(STREAMS);
-        let directory = partition_directory(&context.directory, &spec.id);
-        let stream =
-            directory.parent().expect("a partition is in its stream's directory").to_owned();
-        create_partition_directory(disk, &context.directory, &spec.id).await?;
-        let mut store = CheckpointStore::new(&directory);
-        let mut checkpoint = first_checkpoint(&spec, store.next_sequence());
-        if let Some(FirstPromise { epoch, descriptor }) = promise {
-            checkpoint.loss_generation = descriptor.loss_generation;
-            checkpoint.promise = epoch;
-            checkpoint.descriptor = Some(descriptor);
-        }
-        if let Err(error) = store.write(&context, &checkpoint).await {
-            // Do not leave an empty directory, which could be mistaken for a partition without its
-            // checkpoint.
-            if let Err(error) = disk.remove_directory(&directory).await {
-                tracing::debug!(%error, "cannot remove the directory after a failed creation");
-            }
-            return Err(error);
-        }
-        // Fsync from the inside out: an entry is durable only if all its parent entries are.
-        let sync = async || {
-            for changed in [&stream, &streams, &context.directory] {
-                context.with_file_descriptor(async || disk.sync_directory(changed).await).await?;
-            }
-            Ok(())
-        };
-        context.store.syncs.sync_new(&directory.join(CHECKPOINT), sync).await?;
-        Ok(PartitionLog::from_checkpoint(context, directory, checkpoint, store))
-    }
-
     /// Opens a partition, and recovers it unless it was closed cleanly.
     pub(crate) async fn open(
         context: Rc<LogContext<D>>,
         found: FoundPartition,
     ) -> Result<(Rc<PartitionLog<D>>, Option<Recovery>, Vec<SetAside>), OpenLogError> {
-        let FoundPartition { id, directory: found, checkpoint } = found;
-        let directory = found.path.clone();
+        let FoundPartition { id, directory, checkpoint, recovery } = found;
         let (mut store, mut checkpoint) = checkpoint?;
         if checkpoint.partition != id {
-            return Err(OpenLogError::set_aside(&directory, SetAsideReason::UnknownFile));
+            return Err(OpenLogError::set_aside(&directory.path, SetAsideReason::UnknownFile));
         }
-        let (stream, index) = (checkpoint.stream_name.clone(), checkpoint.partition.index);
-        let name = PartitionName { stream, index };
-        let failed = |error| failed(&directory, error).of(name.clone());
-        found.sync(&context).await.map_err(failed)?;
-        found.remove_recycled(&context).await.map_err(failed)?;
-        let is_whole = found.is_whole(&checkpoint).map_err(failed)?;
-        let is_raised = context.store.promise_batches.raise_promise(&mut checkpoint);
-        if checkpoint.clean && is_whole {
-            let mut unnamed = found.unnamed(&checkpoint);
-            if is_raised || !unnamed.is_empty() {
-                // This writes a new file. A killed process's late write to the old file could still
-                // name these segments.
-                checkpoint.sequence = store.next_sequence();
-                match store.write(&context, &checkpoint).await {
-                    Err(error) if error.is_full() => {
-                        if is_raised {
-                            context.store.note_unsaved_recovery();
-                        }
-                        unnamed.clear();
-                    }
-                    written => written.map_err(failed)?,
-                }
-            }
-            let mut set_aside = Vec::new();
-            for segment in unnamed {
-                let aside =
-                    remove_or_set_aside(&context, &directory, id, segment, Removal::Later).await;
-                set_aside.extend(aside.map_err(failed)?);
-            }
-            let log = PartitionLog::from_checkpoint(context, directory, checkpoint, store);
-            log.publish_segments(&log.state.borrow());
-            return Ok((log, None, set_aside));
-        }
-        match recover(&context, &directory, checkpoint, &mut store).await {
-            Ok(Recovered { checkpoint, recovery, set_aside }) => {
-                let log = PartitionLog::from_checkpoint(context, directory, checkpoint, store);
-                log.publish_segments(&log.state.borrow());
-                Ok((log, Some(recovery), set_aside))
-            }
-            Err(error) => Err(error.of(name)),
-        }
+        let is_raised = context.store.found_promises.raise_promise(&mut checkpoint);
+        let is_only_a_row =
+            !directory.exists() && checkpoint.active.is_none_or(|it| it.is_packed());
+        let (checkpoint, scanned, set_aside) = if is_only_a_row && !is_raised {
+            (checkpoint, None, Vec::new())
+        } else {
+            let name = name_of(&checkpoint);
+            // Boxed, because most of 100,000 partitions do not need this future.
+            let opened =
+                Box::pin(open_files(&context, &directory, checkpoint, &mut store, is_raised));
+            opened.await.map_err(|error| error.of(name))?
+        };
+        let has_directory = directory.exists();
+        let log = PartitionLog::from_checkpoint(
+            context,
+            directory.path,
+            has_directory,
+            checkpoint,
+            store,
+        );
+        log.publish_segments(&log.state.borrow());
+        Ok((log, recovery.or(scanned), set_aside))
     }
 }
 
-fn first_checkpoint(spec: &PartitionSpec, sequence: u64) -> Checkpoint {
-    Checkpoint {
-        sequence,
-        partition: spec.id,
-        stream_name: spec.name.stream.clone(),
-        clean: true,
-        log_start: Offset::ZERO,
-        next_offset: Offset::ZERO,
-        committed: Offset::ZERO,
-        promise: Epoch::NONE,
-        descriptor: None,
-        loss_generation: 0,
-        epochs: Vec::new(),
-        producers: Vec::new(),
-        closed: Vec::new(),
-        quarantined: Vec::new(),
-        active: None,
-        next: None,
-        settings: spec.settings.bounded().to_stored(),
-        journal: None,
-        doubt: Doubt::default(),
-        committed_generation: 0,
-        boot: None,
+/// Checks a partition's directory against its checkpoint, and recovers its segment files if needed.
+/// `is_raised` means that the checkpoint on disk lacks the promise.
+async fn open_files<D: Disk>(
+    context: &LogContext<D>,
+    found: &FoundDirectory,
+    mut checkpoint: Checkpoint,
+    store: &mut CheckpointStore,
+    is_raised: bool,
+) -> Result<(Checkpoint, Option<Recovery>, Vec<SetAside>), OpenLogError> {
+    let directory = &found.path;
+    let failed = |error| failed(directory, error);
+    found.sync(context, !store.is_in_table()).await.map_err(failed)?;
+    found.remove_recycled(context).await.map_err(failed)?;
+    if !found.is_whole(&checkpoint).map_err(failed)? || !checkpoint.clean {
+        let Recovered { checkpoint, recovery, set_aside } =
+            recover(context, directory, checkpoint, store).await?;
+        return Ok((checkpoint, Some(recovery), set_aside));
     }
+    let mut unnamed = found.unnamed(&checkpoint);
+    if is_raised || !unnamed.is_empty() {
+        // This writes a new file. A killed process's late write to the old file could still name
+        // these segments.
+        checkpoint.sequence = store.next_sequence();
+        match store.write(context, &checkpoint).await {
+            Err(error) if error.is_full() => {
+                if is_raised {
+                    context.store.note_unsaved_recovery();
+                }
+                unnamed.clear();
+            }
+            written => written.map_err(failed)?,
+        }
+    }
+    let mut set_aside = Vec::new();
+    for segment in unnamed {
+        let partition = checkpoint.partition;
+        let aside =
+            remove_or_set_aside(context, directory, partition, segment, Removal::Later).await;
+        set_aside.extend(aside.map_err(failed)?);
+    }
+    Ok((checkpoint, None, set_aside))
 }
 
 impl<D: Disk> LogContext<D> {

@@ -14,7 +14,7 @@ use crate::partition::log::{LogContext, PartitionLog};
 
 /// The number of replicas that start concurrently: enough to share fsyncs.
 const STARTED_AT_ONCE: usize = 64;
-/// The polling interval while the shard is busy with appends or epoch activations.
+/// The polling interval while the shard is busy with appends.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
 /// After this many pauses a replica starts despite appends, which may never stop.
 const BUSY_PAUSES_MAX: u32 = 50;
@@ -50,7 +50,7 @@ impl<D: Disk> LogContext<D> {
     async fn start_when_idle(&self, log: Weak<PartitionLog<D>>) {
         let mut pauses = 0;
         let is_appending = |pauses| self.load.appends.get() > 0 && pauses < BUSY_PAUSES_MAX;
-        while !self.is_closing() && (self.store.promise_batches.is_busy() || is_appending(pauses)) {
+        while !self.is_closing() && is_appending(pauses) {
             self.runtime.sleep(BUSY_PAUSE).await;
             pauses += 1;
         }
@@ -61,10 +61,12 @@ impl<D: Disk> LogContext<D> {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Returns whether the log has closed segments but no active one.
+    /// Returns whether the log has closed segments but no active one. A log with a row starts
+    /// packed, which needs no file.
     fn lacks_segment(&self) -> bool {
         let state = self.state.borrow();
         state.lifecycle.is_idle()
+            && !self.files.is_in_table()
             && state.store.segments.active().is_none()
             && !state.store.segments.closed().is_empty()
     }

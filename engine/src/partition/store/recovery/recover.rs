@@ -79,7 +79,7 @@ pub(crate) async fn recover<D: Disk>(
         recovery.mended_headers += settled.map_err(|error| failed(directory, error))?;
         checkpoint.closed.push(segment.closed);
     }
-    let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.last_chain);
+    let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.chain_after());
     let segments_end = SegmentsEnd { end, before, gap };
     let spare = SpareSegment::of(context, directory, &checkpoint, &scanned);
     let replayed =
@@ -157,7 +157,7 @@ async fn make_tail_durable<D: Disk>(
 
 /// Returns the epoch history of a log that ends at `end`: the checkpoint's epochs, followed by
 /// those `found` by the scan.
-fn epochs_up_to(
+pub(super) fn epochs_up_to(
     end: Offset,
     remembered: &[EpochStart],
     found: &[EpochStart],
@@ -186,7 +186,7 @@ fn epochs_up_to(
 /// Returns whether the log's last write, in a segment or the journal, is torn although the machine
 /// has not rebooted and the shard had no I/O error. That indicates corruption rather than a crash.
 /// Source: `docs/design/crash-recovery.md`.
-async fn is_end_damaged<D: Disk>(
+pub(super) async fn is_end_damaged<D: Disk>(
     context: &LogContext<D>,
     checkpoint: &Checkpoint,
     scanned: &[ScannedSegment<D>],
@@ -211,7 +211,7 @@ async fn is_end_damaged<D: Disk>(
 
 /// Sets the lost-tail flag if a replicated log may have extended beyond `end`. The other replicas
 /// can supply the missing records.
-fn mark_lost_tail(recovery: &Recovery, checkpoint: &mut Checkpoint, end: Offset) {
+pub(super) fn mark_lost_tail(recovery: &Recovery, checkpoint: &mut Checkpoint, end: Offset) {
     let holes = checkpoint.quarantined.iter().filter(|hole| hole.offsets.end == end);
     let hole = holes.map(|hole| hole.offsets.start).min();
     let is_open = recovery.is_cut || recovery.is_end_damaged;

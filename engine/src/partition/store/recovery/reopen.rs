@@ -10,7 +10,7 @@ use crate::format::Checkpoint;
 use crate::io::disk::Disk;
 use crate::partition::fencing::role::StepDown;
 use crate::partition::log::{LogState, PartitionLog};
-use crate::partition::store::checkpoint::file::OpenLogError;
+use crate::partition::store::checkpoint::file::{CheckpointStore, OpenLogError};
 use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
 
 /// The polling interval while a frozen journal's last frames are in flight.
@@ -27,12 +27,16 @@ impl<D: Disk> PartitionLog<D> {
         let _files = self.files.repairs.lock_files().await;
         let _changing = self.changing.lock().await;
         self.wait_for_rolls().await;
+        let _flush = match self.files.is_in_table() {
+            true => Some(self.context.store.shared.lock_flush().await),
+            false => None,
+        };
         let mut checkpoints = self.files.checkpoints.lock().await;
         // Recovery replaces the file, even if the reopening then fails.
         checkpoints.start_new_file();
         self.release_recycled().await;
         self.wait_for_frames().await;
-        let recovered = self.recover_successor().await;
+        let recovered = self.recover_successor(&mut checkpoints).await;
         for fault in self.context.forget_replays().await {
             tracing::warn!(path = %fault.path.display(), positions = ?fault.positions,
                 "{}", fault.kind);
@@ -45,6 +49,8 @@ impl<D: Disk> PartitionLog<D> {
     /// Waits for the journal's frames in flight, if recovery has to read the journal. In that case
     /// this log's stop has frozen it, so no new frames follow.
     async fn wait_for_frames(&self) {
+        // A log that a full disk kept from draining at its close has not done that yet.
+        self.stop_store(&mut self.state.borrow_mut());
         self.context.submit_open_frame();
         while !self.state.borrow().store.journaled.is_empty()
             && self.context.store.journal.borrow().oldest_submitted().is_some()
@@ -53,10 +59,18 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    async fn recover_successor(&self) -> Result<Rc<PartitionLog<D>>, OpenLogError> {
+    async fn recover_successor(
+        &self,
+        checkpoints: &mut CheckpointStore,
+    ) -> Result<Rc<PartitionLog<D>>, OpenLogError> {
         let mut found = find_partition(&self.context, self.id, &self.directory).await?;
         if let Some(checkpoint) = found.checkpoint_mut() {
             self.state.borrow().amend(checkpoint);
+        }
+        if found.row().is_some() {
+            Box::pin(self.context.recover_row(&mut found)).await?;
+            // The row now has more than this log knows.
+            checkpoints.retire();
         }
         let (log, recovery, _logged) = PartitionLog::open(self.context.clone(), found).await?;
         let is_on_disk = self.files.is_clean() && !self.state.borrow().lifecycle.is_stopped();

@@ -117,6 +117,10 @@ impl<D: Disk> LogContext<D> {
         let mut needed = Vec::new();
         let mut without_checkpoint = Vec::new();
         for (partition, SetAside { path, .. }) in refused {
+            if let Some(row) = self.row_of(partition) {
+                needed.extend(row.journal.map(|mark| mark.journal));
+                continue;
+            }
             match CheckpointStore::load(self, path).await {
                 Ok((_, checkpoint)) => needed.extend(checkpoint.journal.map(|mark| mark.journal)),
                 Err(OpenLogError::SetAside(SetAside {
@@ -200,7 +204,7 @@ pub(crate) async fn append_replayed<D: Disk>(
 }
 
 /// Reports the records lost before, among and after the journal's records.
-fn note_lost(
+pub(super) fn note_lost(
     tail: &ReplayedTail<'_>,
     gap: Option<Gap>,
     partition: PartitionId,

@@ -27,12 +27,18 @@ impl<D: Disk> PartitionLog<D> {
     pub(super) fn from_checkpoint(
         context: Rc<LogContext<D>>,
         directory: PathBuf,
+        has_directory: bool,
         checkpoint: Checkpoint,
         store: CheckpointStore,
     ) -> Rc<PartitionLog<D>> {
         let id = checkpoint.partition;
         let name = PartitionName { stream: checkpoint.stream_name.clone(), index: id.index };
-        let files = StoreFiles::new(store, checkpoint.clean, context.limits.open_segments_max);
+        let files = StoreFiles::new(
+            store,
+            checkpoint.clean,
+            has_directory,
+            context.limits.open_segments_max,
+        );
         let state = restore(&context, checkpoint);
         PartitionLog::new(context, id, name, directory, state, files)
     }

@@ -40,6 +40,8 @@ pub(crate) enum RepairError {
     /// The segment has left the log, or the log has closed.
     #[error("the segment is no longer part of the log")]
     Gone,
+    #[error("the log was trimmed during the repair")]
+    Trimmed,
     /// The segment turned out to be intact.
     #[error("the segment is intact")]
     Intact,
@@ -68,7 +70,8 @@ pub(crate) struct Restored {
 
 /// The progress of a rebuild through a damaged segment.
 struct Rebuild<D: Disk> {
-    /// `None` if the whole file is missing.
+    old: ClosedSegment,
+    /// `None` if the segment is packed, or its whole file is missing.
     reader: Option<SegmentReader<D>>,
     _pin: SegmentPin,
     cursor: SegmentCursor,
@@ -96,6 +99,7 @@ impl<D: Disk> PartitionLog<D> {
         old: &ClosedSegment,
         segment: SegmentId,
         path: &Path,
+        even_if_intact: bool,
     ) -> Result<(ClosedSegment, Restored), RepairError> {
         let (mut rebuild, before) = self.begin_rebuild(old).await?;
         let has_records = rebuild.next < rebuild.end.offset;
@@ -110,6 +114,7 @@ impl<D: Disk> PartitionLog<D> {
             file_bytes: file_bytes.next_multiple_of(BLOCK_BYTES as u64),
             created: self.context.clock.wall(),
         };
+        self.create_directory().await?;
         let open = async || self.context.disk.open(path, OpenMode::CreateNew).await;
         let file = self.context.with_file_descriptor(open).await?;
         let failed_syncs = self.context.disk.failed_syncs().count();
@@ -133,11 +138,11 @@ impl<D: Disk> PartitionLog<D> {
         if group.len() > GROUP_HEADER_BYTES {
             writer.push(&group).await?;
         }
-        if rebuild.restored.records == 0 && rebuild.quarantined.is_empty() {
+        if rebuild.restored.records == 0 && rebuild.quarantined.is_empty() && !even_if_intact {
             return Err(RepairError::Intact);
         }
         // The following segment is chained to the old one, so keep its chain value.
-        let (closed, _) = writer.close(Some(old.last_chain)).await?;
+        let (closed, _) = writer.close(Some(old.chain_after())).await?;
         self.context.disk.failed_syncs().check_since(failed_syncs, path)?;
         Ok((closed, rebuild.restored))
     }
@@ -150,7 +155,7 @@ impl<D: Disk> PartitionLog<D> {
             let index = index.ok_or(RepairError::Gone)?;
             let earlier = index
                 .checked_sub(1)
-                .map(|earlier| state.store.segments.closed()[earlier].last_chain);
+                .map(|earlier| state.store.segments.closed()[earlier].chain_after());
             let of_this = state
                 .store
                 .segments
@@ -170,6 +175,7 @@ impl<D: Disk> PartitionLog<D> {
             Err(error) => return Err(error.into()),
         };
         let rebuild = Rebuild {
+            old: *old,
             reader,
             _pin: pin,
             cursor: SegmentCursor::first(old.base_offset),
@@ -215,11 +221,15 @@ impl<D: Disk> PartitionLog<D> {
         if let Some(known) = known {
             return Ok(LocalRead::LostUntil(known.end.min(rebuild.end.offset)));
         }
+        let behind = rebuild.quarantined.iter().map(|range| range.start);
+        let until = behind.filter(|start| *start > rebuild.next).min();
+        if rebuild.old.is_packed() {
+            let offsets = rebuild.next..until.unwrap_or(rebuild.end.offset);
+            return self.read_local_packed(&rebuild.old, offsets).await;
+        }
         let Some(reader) = &rebuild.reader else {
             return Ok(LocalRead::LostUntil(rebuild.end.offset));
         };
-        let behind = rebuild.quarantined.iter().map(|range| range.start);
-        let until = behind.filter(|start| *start > rebuild.next).min();
         let read = SegmentRead {
             from: rebuild.next,
             cursor: rebuild.cursor,
@@ -255,6 +265,23 @@ impl<D: Disk> PartitionLog<D> {
                 // The records are missing from the file, or the device cannot read them.
                 Ok(_) | Err(_) => Ok(LocalRead::LostUntil(read.end.offset)),
             };
+        }
+    }
+
+    async fn read_local_packed(
+        &self,
+        old: &ClosedSegment,
+        offsets: Range<Offset>,
+    ) -> Result<LocalRead, RepairError> {
+        let Range { start, end } = offsets;
+        match self.read_packed(old, offsets, WRITE_BACK_BYTES, ReadPriority::Background).await {
+            Ok(batches) => Ok(LocalRead::Batches(batches)),
+            Err(_) if !self.state.borrow().has_packed(old, start) => Err(RepairError::Trimmed),
+            Err(SegmentReadError::Corrupt { offsets, .. }) => Ok(LocalRead::LostUntil(offsets.end)),
+            Err(SegmentReadError::Disk(error)) if !error.is_out_of_files() => {
+                Ok(LocalRead::LostUntil(end))
+            }
+            Err(error) => Err(error.into()),
         }
     }
 

@@ -9,13 +9,15 @@ use std::rc::Rc;
 
 use super::rebuild_segment::{RepairError, Restored};
 use crate::format::{ClosedSegment, SegmentState};
-use crate::id::{NodeId, SegmentId};
+use crate::id::{NodeId, Offset, SegmentId};
 use crate::io::disk::Disk;
+use crate::partition::api::read::ReadError;
 use crate::partition::fencing::events::GateEvent;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
+use crate::partition::store::read::disk_read::segment_read_error;
 use crate::partition::store::segments::drop_plan::Replacement;
-use crate::resources::Duty;
+use crate::resources::{Duty, LIMIT_RETRY_AFTER};
 use crate::segment::{recycled_path, segment_path};
 
 impl<D: Disk> PartitionLog<D> {
@@ -23,8 +25,8 @@ impl<D: Disk> PartitionLog<D> {
     pub(in crate::partition::store) fn report_damage(self: &Rc<Self>, segment: SegmentId) {
         if self.files.repairs.report_damage(segment) {
             self.context.counters.damaged_segments.add(1);
-            tracing::error!(partition = %self.id,
-                path = %segment_path(&self.directory, segment).display(), "a segment is damaged");
+            tracing::error!(partition = %self.id, %segment,
+                directory = %self.directory.display(), "a segment is damaged");
             self.publish_damage(&self.state.borrow());
             self.repair_if_due();
         }
@@ -54,7 +56,7 @@ impl<D: Disk> PartitionLog<D> {
         let Some(segment) = next else { return };
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let restored = log.repair(segment).await;
+            let restored = log.repair(segment, false).await;
             log.end_repair(segment, restored);
         }));
     }
@@ -89,14 +91,40 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    async fn repair(self: &Rc<Self>, segment: SegmentId) -> Result<Restored, RepairError> {
+    /// Copies the closed segment that contains `offset` to a file of its own, if it is packed. A
+    /// damaged one stays packed.
+    pub(in crate::partition::store) async fn unpack_closed(
+        self: &Rc<Self>,
+        offset: Offset,
+    ) -> Result<(), ReadError> {
+        let packed = {
+            let segments = &self.state.borrow().store.segments;
+            segments.packed_at(offset).filter(|packed| segments.closed().contains(packed))
+        };
+        let Some(packed) = packed else { return Ok(()) };
+        match Box::pin(self.repair(packed.segment, true)).await {
+            Err(RepairError::Read(error)) => Err(segment_read_error(error)),
+            Err(RepairError::Disk(error)) => Err(ReadError::Disk(error.into())),
+            Err(RepairError::Change(_) | RepairError::Trimmed) => {
+                Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn repair(
+        self: &Rc<Self>,
+        segment: SegmentId,
+        even_if_intact: bool,
+    ) -> Result<Restored, RepairError> {
         let _files = self.files.repairs.lock_files().await;
         let old = self.close_damaged(segment).await?.ok_or(RepairError::Gone)?;
         let new = self.context.new_segment_id();
         // Until it is complete, the file has a name that the next open deletes.
         let unfinished = recycled_path(&self.directory, new);
         let put = async {
-            let (closed, restored) = self.rebuild_segment(&old, new, &unfinished).await?;
+            let (closed, restored) =
+                self.rebuild_segment(&old, new, &unfinished, even_if_intact).await?;
             self.swap_in_segment(&old, closed, &unfinished).await?;
             Ok(restored)
         };
@@ -126,7 +154,9 @@ impl<D: Disk> PartitionLog<D> {
         let _changing = self.changing.lock().await;
         let is_written = {
             let state = self.state.borrow();
-            !state.lifecycle.is_closed() && state.store.segments.find_written(segment).is_some()
+            let segments = &state.store.segments;
+            let is_packed = segments.packed().is_some_and(|packed| packed.segment == segment);
+            !state.lifecycle.is_closed() && (is_packed || segments.find_written(segment).is_some())
         };
         if is_written {
             self.roll_locked().await?;

@@ -4,9 +4,10 @@
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use crate::format::ClosedSegment;
+use crate::format::{ClosedSegment, PackedSegment};
 use crate::io::disk::{Disk, OpenMode};
 use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::read::disk_read::bytes_of;
 use crate::resources::ReadPriority;
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
@@ -48,11 +49,19 @@ impl<D: Disk> LogContext<D> {
         let logs: Vec<Weak<PartitionLog<D>>> =
             self.members.all().iter().map(Rc::downgrade).collect();
         for log in logs {
-            let closed =
-                log.upgrade().map(|log| log.state.borrow().store.segments.closed().to_vec());
+            let closed = log.upgrade().map(|log| {
+                let segments = &log.state.borrow().store.segments;
+                // A slow partition's packed segment may stay open for years.
+                let packed = segments.packed().map(PackedSegment::as_closed);
+                segments.closed().iter().copied().chain(packed).collect::<Vec<_>>()
+            });
             for closed in closed.unwrap_or_default() {
                 let Some(log) = log.upgrade().filter(|_| !self.is_closing()) else { break };
-                if log.is_damaged(&closed).await {
+                let is_damaged = match closed.is_packed() {
+                    true => log.is_packed_damaged(&closed).await,
+                    false => log.is_damaged(&closed).await,
+                };
+                if is_damaged {
                     log.report_damage(closed.segment);
                 }
             }
@@ -121,6 +130,31 @@ impl<D: Disk> PartitionLog<D> {
                     self.context.memory.wait_for_memory().await
                 }
                 Err(SegmentReadError::NewerVersion { .. }) => return false,
+                Err(error) => {
+                    tracing::error!(partition = %self.id, %error, "scrubbing found damage");
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    /// Like [`is_damaged`](Self::is_damaged), for a packed segment.
+    async fn is_packed_damaged(&self, segment: &ClosedSegment) -> bool {
+        let mut from =
+            segment.base_offset.max(self.state.borrow().sequencer.watermarks().log_start);
+        while from < segment.end_offset && !self.context.is_closing() {
+            let offsets = from..segment.end_offset;
+            match self.read_packed(segment, offsets, CHUNK_BYTES, ReadPriority::Background).await {
+                Ok(batches) => {
+                    let bytes = bytes_of(&batches) as u64;
+                    from = batches.last().map_or(segment.end_offset, |last| last.next_offset());
+                    self.context.counters.scrubbed_bytes.add(bytes);
+                    self.throttle_scrub(bytes).await;
+                }
+                Err(_) if !self.state.borrow().has_packed(segment, from) => return false,
+                Err(SegmentReadError::NewerVersion { .. }) => return false,
+                Err(SegmentReadError::Disk(error)) if error.is_out_of_files() => return false,
                 Err(error) => {
                     tracing::error!(partition = %self.id, %error, "scrubbing found damage");
                     return true;

@@ -24,8 +24,16 @@ fn allocated_end_of(length_bytes: u64) -> Position {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Opens the active and next segments that the checkpoint names, or creates an active segment.
+    /// Continues or begins a packed segment. Otherwise opens the active and next segments that the
+    /// checkpoint names, or creates an active segment.
     pub(crate) async fn open_store(self: &Rc<Self>, purpose: Purpose) -> Result<(), DiskError> {
+        if self.files.is_in_table() && self.open_packed().await? {
+            return Ok(());
+        }
+        Box::pin(self.open_files(purpose)).await
+    }
+
+    async fn open_files(&self, purpose: Purpose) -> Result<(), DiskError> {
         self.take_file_slot()?;
         self.open_stored_next().await?;
         let active =
@@ -52,7 +60,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Opens the checkpoint's next segment. If it is missing or invalid, a new one is preallocated
     /// later.
-    async fn open_stored_next(&self) -> Result<(), DiskError> {
+    pub(in crate::partition::store) async fn open_stored_next(&self) -> Result<(), DiskError> {
         let stored =
             self.state.borrow().store.segments.next().map(|next| next.checkpoint_entry.segment);
         let Some(segment) = stored else { return Ok(()) };
@@ -95,7 +103,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Creates a segment file of the planned size. No checkpoint names it yet.
-    pub(super) async fn preallocate_segment(
+    pub(in crate::partition::store) async fn preallocate_segment(
         &self,
         purpose: Purpose,
     ) -> Result<PreallocatedSegment<D>, DiskError> {
@@ -242,7 +250,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Measures the free disk space, and the space that the next segment needs.
     pub(crate) async fn space_for_next(&self) -> NoSpace {
         let wanted = self.plan_segment();
-        let needed = match self.context.disk.space(&self.directory).await {
+        let needed = match self.context.disk.space(self.space_path()).await {
             Ok(space) => choose_bytes(wanted, space).map_err(|little| little.needed_bytes),
             Err(_) => Ok(wanted.needed_bytes),
         };

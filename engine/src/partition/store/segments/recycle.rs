@@ -19,7 +19,14 @@ impl<D: Disk> LogContext<D> {
     pub(in crate::partition::store) async fn release_recycled(&self) -> u64 {
         let mut released_bytes = 0;
         for log in self.members.all() {
-            released_bytes += log.release_recycled().await;
+            let bytes = log.release_recycled().await;
+            // The file system frees the space only once the unlinks are durable.
+            if bytes > 0
+                && let Err(error) = self.disk.sync_directory(&log.directory).await
+            {
+                tracing::warn!(%error, "the space of recycled files may be freed late");
+            }
+            released_bytes += bytes;
         }
         released_bytes
     }

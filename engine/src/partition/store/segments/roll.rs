@@ -36,9 +36,12 @@ impl<D: Disk> PartitionLog<D> {
             let is_free = state.lifecycle.no_space().is_none()
                 && !state.store.segments.is_allocating()
                 && (state.store.segments.next().is_none()
+                    || state.store.segments.is_packed()
                     || state.short_segment().is_some()
                     || state.awaits_naming())
                 && state.needs_next();
+            let is_promoted =
+                is_free && state.store.segments.is_packed() && self.is_promotion_due(&state);
             let is_due = state.store.segments.active().is_some_and(|active| {
                 let file_bytes = active.writer.file_bytes();
                 let has_records = state
@@ -55,7 +58,7 @@ impl<D: Disk> PartitionLog<D> {
                     || state.has_waiting()
                     || self.files.recycled.has_files()
             });
-            if !is_free || !is_due {
+            if !is_free || !(is_due || is_promoted) {
                 return;
             }
             state.store.segments.begin_allocation();
@@ -74,6 +77,7 @@ impl<D: Disk> PartitionLog<D> {
         let segment = {
             let mut state = self.state.borrow_mut();
             let is_free = state.lifecycle.is_running()
+                && !state.store.segments.is_packed()
                 && !state.store.segments.has_open_roll()
                 && !state.store.segments.is_allocating();
             let Some(next) = state.store.segments.next().filter(|next| next.is_closed()) else {
@@ -155,6 +159,9 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     async fn prepare_next(self: &Rc<Self>) -> Result<(), DiskError> {
+        if self.state.borrow().store.segments.is_packed() {
+            return Box::pin(self.promote()).await;
+        }
         let short = self.state.borrow().short_segment();
         if let Some(short) = short {
             return self.extend_segment(short).await;
@@ -208,23 +215,29 @@ impl<D: Disk> PartitionLog<D> {
 
     pub(crate) async fn roll_locked(self: &Rc<Self>) -> Result<Offset, ChangeError> {
         let _paused = self.pause();
-        self.drain().await?;
+        self.drain_journal().await?;
+        let is_packed =
+            self.state.borrow().store.segments.packed().is_some_and(|it| !it.is_empty());
         let open = {
             let state = self.state.borrow();
             let log_end = state.sequencer.watermarks().log_end;
             let active =
                 state.store.segments.active().filter(|active| active.writer.point().group > 0);
-            let Some(active) = active else { return Ok(log_end) };
-            (active.file.clone(), active.writer.footer())
+            if active.is_none() && !is_packed {
+                return Ok(log_end);
+            }
+            active.map(|active| (active.file.clone(), active.writer.footer()))
         };
-        if let (Some(file), footer) = open
+        if let Some((Some(file), footer)) = open
             && let Err(error) = self.write_footer(&file, &footer).await
         {
             return Err(self.failed(error).await);
         }
         let log_end = {
             let mut state = self.state.borrow_mut();
-            state.store.segments.close_active();
+            if state.store.segments.close_packed().is_none() {
+                state.store.segments.close_active();
+            }
             state.lifecycle.make_idle();
             state.sequencer.watermarks().log_end
         };
@@ -258,12 +271,12 @@ impl<D: Disk> PartitionLog<D> {
         // The checkpoint may need this file's descriptor.
         drop(file);
         self.state.borrow_mut().store.segments.close_full();
-        self.write_closing_checkpoint().await
+        self.write_roll_checkpoint().await
     }
 
-    /// Writes the checkpoint that closes the full segment. It may outgrow its slot and need a
-    /// larger file. On a full disk it rejects appends and retries, which also delays the next roll.
-    async fn write_closing_checkpoint(&self) -> Result<(), DiskError> {
+    /// Writes the checkpoint that completes a roll or a promotion. It may need more space than the
+    /// last. On a full disk it rejects appends and retries, which also delays the next roll.
+    pub(in crate::partition::store) async fn write_roll_checkpoint(&self) -> Result<(), DiskError> {
         let mut is_refusing = false;
         let written = loop {
             match self.write_checkpoint(CheckpointIntent::default()).await {
@@ -291,7 +304,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Writes a segment's footer and fsyncs the file. On a full disk the footer is skipped: it is
     /// only a cache, and is rebuilt on demand.
-    async fn write_footer(
+    pub(in crate::partition::store) async fn write_footer(
         &self,
         file: &D::File,
         footer: &crate::format::Footer,

@@ -4,15 +4,19 @@
 //! closed ... closed | full | active | next
 //! ```
 //!
-//! At most one roll is missing from the checkpoint, so there is at most one full segment.
+//! At most one roll is missing from the checkpoint, so there is at most one full segment. A packed
+//! segment takes the place of the active one, and is closed without I/O.
 
 use super::drop_plan::{DropPlan, Replacement};
 use super::open_segment::{PreallocatedSegment, WritableSegment};
+use crate::format::pack::Run;
 use crate::format::{
-    ActiveSegment, Chain, ClosedSegment, DurableMark, NextSegment, QuarantinedRange, SegmentPoint,
+    ActiveSegment, Chain, ClosedSegment, DurableMark, NextSegment, PackedSegment, QuarantinedRange,
+    SegmentPoint,
 };
 use crate::id::{Offset, Position, SegmentId};
 use crate::io::arena::Extent;
+use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
 use crate::segment::{ReservedWrite, SparseIndex};
 
@@ -25,10 +29,22 @@ enum Allocation {
     Waiting,
 }
 
-/// The segment files of one partition. The active one comes first, because every append checks it.
+/// The progress of a packed log towards a segment file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Promotion {
+    None,
+    /// The log is hot.
+    Wanted,
+    /// The file exists. Appends wait until the journal's entries are packed and a row names it.
+    Switching,
+}
+
+/// The segments of one partition. Those that every append checks come first.
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct SegmentSet<D: Disk> {
+    promotion: Promotion,
+    packed: Option<PackedSegment>,
     active: Option<WritableSegment<D>>,
     closed: Vec<ClosedSegment>,
     quarantined: Vec<QuarantinedRange>,
@@ -46,6 +62,9 @@ pub(crate) struct SegmentSet<D: Disk> {
 }
 
 impl<D: Disk> SegmentSet<D> {
+    /// How much of the start of the set an append to a packed log touches.
+    pub(crate) const APPEND_BYTES: usize = std::mem::offset_of!(Self, active);
+
     pub(crate) fn new(
         closed: Vec<ClosedSegment>,
         quarantined: Vec<QuarantinedRange>,
@@ -56,7 +75,9 @@ impl<D: Disk> SegmentSet<D> {
             closed,
             quarantined,
             full_segment: None,
-            active: active.map(WritableSegment::resumed),
+            promotion: Promotion::None,
+            packed: active.and_then(PackedSegment::of_active),
+            active: active.filter(|active| !active.is_packed()).map(WritableSegment::resumed),
             next: next.map(PreallocatedSegment::stored),
             allocation: Allocation::None,
             is_closing_full: false,
@@ -85,6 +106,70 @@ impl<D: Disk> SegmentSet<D> {
         self.next.as_ref()
     }
 
+    /// The packed segment that takes appends.
+    pub(crate) fn packed(&self) -> Option<&PackedSegment> {
+        self.packed.as_ref()
+    }
+
+    #[inline]
+    pub(crate) fn is_packed(&self) -> bool {
+        self.packed.is_some()
+    }
+
+    /// The packed segment, closed or not, that has stored `offset`.
+    pub(crate) fn packed_at(&self, offset: Offset) -> Option<ClosedSegment> {
+        let closed = self.closed.get(self.closed.partition_point(|it| it.end_offset <= offset));
+        let found = closed.copied().or_else(|| self.packed.as_ref().map(PackedSegment::as_closed));
+        found.filter(|it| it.is_packed() && (it.base_offset..it.end_offset).contains(&offset))
+    }
+
+    pub(crate) fn promotion(&self) -> Promotion {
+        self.promotion
+    }
+
+    pub(crate) fn set_promotion(&mut self, promotion: Promotion) {
+        self.promotion = promotion;
+    }
+
+    /// Begins a packed segment at `base_offset`, unless one can be continued.
+    pub(crate) fn open_packed(&mut self, segment: SegmentId, base_offset: Offset) {
+        assert!(self.active.is_none(), "only one segment is active");
+        self.packed.get_or_insert(PackedSegment::empty(segment, base_offset));
+    }
+
+    pub(crate) fn extend_packed(&mut self, sequence: u64, first_time: WallTime, run: &Run) {
+        let packed = self.packed.as_mut().filter(|packed| packed.segment == run.segment);
+        packed.expect("the segment stays open during a flush").extend(sequence, first_time, run);
+    }
+
+    /// Closes the packed segment, or drops it if it is empty. Returns where it ends.
+    pub(crate) fn close_packed(&mut self) -> Option<Offset> {
+        let packed = self.packed.take()?;
+        self.closed.extend((!packed.is_empty()).then(|| packed.as_closed()));
+        Some(packed.end_offset)
+    }
+
+    /// Closes the packed segment, and continues in one with the id `next`.
+    pub(crate) fn roll_packed(&mut self, next: SegmentId) {
+        let end = self.close_packed().expect("the log is packed");
+        self.open_packed(next, end);
+    }
+
+    /// Closes the packed segment, and continues in the preallocated file.
+    pub(crate) fn leave_packs(&mut self) {
+        let end = self.close_packed().expect("the log is packed");
+        let next = self.next.take().expect("the file was preallocated");
+        self.activate(next, end);
+        self.forget_wanted_space();
+    }
+
+    /// Removes the segment files that have no groups.
+    pub(crate) fn take_unused(&mut self) -> Vec<SegmentId> {
+        let active = self.active.take_if(|active| active.writer.point().group == 0);
+        let next = self.next.take().map(|next| next.checkpoint_entry.segment);
+        active.map(|active| active.writer.segment()).into_iter().chain(next).collect()
+    }
+
     /// The active and the full segment.
     pub(crate) fn written(&self) -> impl Iterator<Item = &WritableSegment<D>> {
         self.active.iter().chain(self.full_segment.as_deref())
@@ -98,9 +183,10 @@ impl<D: Disk> SegmentSet<D> {
         self.written().find(|written| written.writer.segment() == segment)
     }
 
-    /// The bytes in the active and the full segment.
+    /// The bytes in the segments that are not closed.
     pub(crate) fn written_bytes(&self) -> u64 {
-        self.written().map(|written| written.writer.point().position.0).sum()
+        let packed = self.packed.map(|packed| packed.bytes);
+        self.written().map(|written| written.writer.point().position.0).chain(packed).sum()
     }
 
     pub(crate) fn needs_roll(&self) -> bool {
@@ -134,7 +220,8 @@ impl<D: Disk> SegmentSet<D> {
                 (Some(full_segment.as_active()), Some(active.as_next()))
             }
             (_, active) => (
-                active.as_ref().map(WritableSegment::as_active),
+                (active.as_ref().map(WritableSegment::as_active))
+                    .or_else(|| self.packed.as_ref().map(PackedSegment::as_active)),
                 self.next.as_ref().map(|next| next.checkpoint_entry),
             ),
         }
@@ -219,7 +306,7 @@ impl<D: Disk> SegmentSet<D> {
     /// Makes a new segment active at `base_offset`, after the closed ones.
     pub(crate) fn activate(&mut self, prepared: PreallocatedSegment<D>, base_offset: Offset) {
         assert!(self.active.is_none(), "only one segment is active");
-        let before = self.closed.last().map_or(Chain::default(), |closed| closed.last_chain);
+        let before = self.closed.last().map_or(Chain::default(), ClosedSegment::chain_after);
         self.active = Some(WritableSegment::begun(prepared, base_offset, before));
     }
 
@@ -228,6 +315,7 @@ impl<D: Disk> SegmentSet<D> {
     /// removed once no checkpoint names it.
     #[must_use]
     pub(crate) fn demote_empty_active(&mut self) -> Option<ClosedSegment> {
+        self.packed.take_if(|packed| packed.is_empty());
         let unused = self.active.take_if(|active| active.writer.point().group == 0)?;
         if self.next.is_some() {
             return Some(unused.as_closed());

@@ -12,7 +12,7 @@ use crate::partition::write::pipeline::AckAt;
 impl<D: Disk> PartitionLog<D> {
     /// Takes a slot in the budget before the first segment is opened. Fails with `EMFILE` if none
     /// is free.
-    pub(super) fn take_file_slot(&self) -> Result<(), DiskError> {
+    pub(in crate::partition::store) fn take_file_slot(&self) -> Result<(), DiskError> {
         let Some(budget) = self.context.waits.file_budget() else { return Ok(()) };
         if self.files.acquire_permit(budget) {
             return Ok(());
@@ -40,6 +40,8 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) fn fail_for_descriptors(&self, error: DiskError) {
         let error = Arc::new(error);
         self.reject_queued(&AppendError::TooFewFiles { error: error.clone() });
+        // A smaller batch may need no file.
+        self.state.borrow_mut().store.forget_wanted_space();
         if self.state.borrow().store.segments.needs_roll() {
             // These batches have offsets and are written once the roll succeeds, so their outcome
             // is unknown.

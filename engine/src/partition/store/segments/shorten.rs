@@ -7,7 +7,7 @@
 use super::drop_plan::DropPlan;
 use super::orphans::{Removal, remove_or_set_aside};
 use crate::format::{ClosedSegment, GroupHeader, ProducerEntry, SegmentState};
-use crate::id::{BLOCK_BYTES, Offset};
+use crate::id::{BLOCK_BYTES, Offset, SegmentId};
 use crate::io::disk::DiskFile;
 use crate::io::disk::{Disk, OpenMode};
 use crate::partition::api::change::ChangeError;
@@ -102,8 +102,12 @@ impl<D: Disk> PartitionLog<D> {
     /// that cannot be deleted now is deleted by the next open.
     pub(in crate::partition::store) async fn remove_segments(&self, segments: &[ClosedSegment]) {
         self.forget_damage(segments);
-        let left = self.recycle(segments).await;
-        for segment in &left {
+        let files: Vec<_> = segments.iter().filter(|it| !it.is_packed()).copied().collect();
+        self.remove_segment_files(&self.recycle(&files).await).await;
+    }
+
+    pub(in crate::partition::store) async fn remove_segment_files(&self, left: &[SegmentId]) {
+        for segment in left {
             let removed = remove_or_set_aside(
                 &self.context,
                 &self.directory,
@@ -138,6 +142,9 @@ impl<D: Disk> PartitionLog<D> {
             holder.filter(|closed| closed.base_offset < to && closed.end_offset > to)
         };
         let Some(closed) = holder else { return Ok(None) };
+        if closed.is_packed() {
+            return Ok(Some(ClosedSegment { end_offset: to, ..closed }));
+        }
         let path = segment_path(&self.directory, closed.segment);
         let disk = &self.context.disk;
         let open = async || disk.open(&path, OpenMode::Read).await;

@@ -68,6 +68,19 @@ impl WriteBuffer {
         Some(needed.max(usual.clamp(GROUP_BUFFER_BYTES_MIN, GROUP_BUFFER_BYTES_MAX)))
     }
 
+    /// Like [`extent_bytes_needed`](Self::extent_bytes_needed), for groups of at most `bytes_max`.
+    pub(crate) fn extent_bytes_within(
+        &self,
+        batch_bytes: usize,
+        bytes_max: usize,
+    ) -> Option<usize> {
+        let room =
+            |it: &BufferedGroup| it.extent.len().min(bytes_max).saturating_sub(it.filled_bytes);
+        let fits = self.groups.back().is_some_and(|group| room(group) >= batch_bytes);
+        let usual = if self.groups.is_empty() { 0 } else { bytes_max };
+        (!fits).then(|| WriteBuffer::extent_bytes_min(batch_bytes).max(usual))
+    }
+
     /// The size of the smallest group that holds a batch of this size.
     pub(crate) fn extent_bytes_min(batch_bytes: usize) -> usize {
         (GROUP_HEADER_BYTES + batch_bytes).next_multiple_of(BLOCK_BYTES)
@@ -168,6 +181,10 @@ impl WriteBuffer {
         let group = self.groups.pop_front()?;
         self.bytes -= group.filled_bytes;
         self.last_bytes = group.filled_bytes;
+        if group.has_marker && self.groups.is_empty() {
+            // Most partitions of a large shard buffer nothing but their markers.
+            self.groups.shrink_to_fit();
+        }
         Some(group)
     }
 

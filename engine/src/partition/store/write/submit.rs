@@ -13,6 +13,7 @@ use crate::io::disk::DiskFile;
 use crate::io::disk::{Disk, WriteMode};
 use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::store::segments::segment_set::Promotion;
 use crate::replica::LogPoint;
 
 /// With this many small groups in flight on the shard, epoch markers share an fsync. A failover
@@ -39,6 +40,15 @@ impl<D: Disk> PartitionLog<D> {
     /// Frames the next group for a segment, if one is due and a segment has space for it.
     fn next_write(self: &Rc<Self>, state: &mut LogState<D>) -> Option<GroupWrite<D>> {
         if !state.lifecycle.is_running() {
+            return None;
+        }
+        if state.store.segments.is_packed() {
+            if !state.store.buffer.is_empty() && self.context.store.journal.borrow().is_ready() {
+                self.wait_for_frame(state);
+            }
+            return None;
+        }
+        if state.store.segments.promotion() == Promotion::Switching {
             return None;
         }
         let route_inputs = self.route_inputs(state, state.store.buffer.bytes());

@@ -1,0 +1,34 @@
+//! The metrics of a shard's packs.
+
+use super::Engine;
+
+/// A snapshot of one shard's packs: the files that its slow partitions share.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PackMetrics {
+    /// The packs that exist.
+    pub packs: u64,
+    /// The bytes of batches in them, including garbage that has not been collected.
+    pub pack_bytes: u64,
+    /// Packs written from the journal since the engine opened.
+    pub flushes: u64,
+    /// Bytes that merges and garbage collection have copied.
+    pub rewritten_bytes: u64,
+    /// Partitions that have moved from the packs to segment files of their own.
+    pub promotions: u64,
+}
+
+impl Engine {
+    /// Returns the metrics of each shard's packs, without waiting for the shards.
+    #[must_use]
+    pub fn pack_metrics(&self) -> Vec<PackMetrics> {
+        let of_shards = self.shared.counters.iter().map(|counters| PackMetrics {
+            packs: counters.log.packs.get(),
+            pack_bytes: counters.log.pack_bytes.get(),
+            flushes: counters.log.packs_written.get(),
+            rewritten_bytes: counters.log.pack_bytes_rewritten.get(),
+            promotions: counters.log.promotions.get(),
+        });
+        of_shards.collect()
+    }
+}

@@ -1,0 +1,164 @@
+//! The tables and packs of a data directory. After a crash it runs the same replay as recovery to
+//! find where the packed segments end, but writes nothing.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use super::contents::{CheckpointError, PartitionContents};
+use super::task::{OfflineError, Task};
+use crate::format::{
+    BelievedCheckpoint, Checkpoint, ClosedSegment, FormatError, PackedSegment, StoredBatch,
+};
+use crate::id::{Offset, PartitionId};
+use crate::io::disk::Disk;
+use crate::io::runtime::Runtime;
+use crate::journal::DamagedRange;
+use crate::partition::partition_directory;
+use crate::segment::SegmentReadError;
+use crate::shared::{
+    FileIo, Layout, Pack, PackReader, PackedRead, PackedTail, SharedError, load_table, replay_packs,
+};
+
+/// The size of each read.
+const READ_BYTES: usize = 1 << 20;
+
+/// The packs of one shard.
+struct ShardPacks {
+    directory: PathBuf,
+    packs: Vec<Rc<Pack>>,
+}
+
+pub(super) struct Tables<D: Disk> {
+    reader: PackReader<D>,
+    shards: Vec<ShardPacks>,
+    /// For each partition with a row, its index in `shards`.
+    shard_of: BTreeMap<PartitionId, usize>,
+    /// The unreadable packs that may have held a partition's last records.
+    doubts: BTreeMap<PartitionId, DamagedRange>,
+    /// The directories that a deletion has not removed yet.
+    pub(super) deleted: Vec<PathBuf>,
+    pub(super) damaged_copies: Vec<PathBuf>,
+}
+
+impl<D: Disk> Tables<D> {
+    /// Reads the tables. Also returns their partitions, and one entry for each unreadable table.
+    pub(super) async fn load(
+        io: FileIo<D>,
+        data_directory: &Path,
+    ) -> Result<(Tables<D>, Vec<PartitionContents>), OfflineError> {
+        let layout = Layout::find(&io, data_directory).await?.flatten();
+        let (shards, shard_of, doubts, deleted, damaged_copies) = Default::default();
+        let reader = PackReader::new(io);
+        let mut tables = Tables { reader, shards, shard_of, doubts, deleted, damaged_copies };
+        let mut partitions = Vec::new();
+        let shards =
+            layout.iter().flat_map(|it| (0..it.shards).map(|at| it.shard(data_directory, at)));
+        for directory in shards {
+            let table = match load_table(&tables.reader.io, &directory).await {
+                Ok(Some(table)) => table,
+                Ok(None) => continue,
+                Err(error) if error.is_inconclusive() => return Err(error.into()),
+                Err(error) => {
+                    let checkpoint = Err(CheckpointError::Table { reason: error.to_string() });
+                    partitions.push(PartitionContents { path: error.place().path, checkpoint });
+                    continue;
+                }
+            };
+            for checkpoint in table.rows {
+                tables.shard_of.insert(checkpoint.partition, tables.shards.len());
+                let path = partition_directory(data_directory, &checkpoint.partition);
+                let checkpoint = Ok(BelievedCheckpoint { checkpoint, damaged: None });
+                partitions.push(PartitionContents { path, checkpoint });
+            }
+            tables
+                .deleted
+                .extend(table.deleted.iter().map(|id| partition_directory(data_directory, id)));
+            tables.damaged_copies.extend(table.damaged_copy);
+            let packs =
+                table.packs.into_iter().map(|it| Rc::new(Pack::new(&directory, it))).collect();
+            tables.shards.push(ShardPacks { directory: directory.path, packs });
+        }
+        Ok((tables, partitions))
+    }
+
+    pub(super) fn has_row(&self, partition: &PartitionId) -> bool {
+        self.shard_of.contains_key(partition)
+    }
+
+    /// Extends the growing packed segments of unclean rows by the packs that came after them.
+    pub(super) async fn replay(
+        &mut self,
+        partitions: &mut [PartitionContents],
+    ) -> Result<(), OfflineError> {
+        for (shard, ShardPacks { packs, .. }) in self.shards.iter().enumerate() {
+            let rows = partitions
+                .iter_mut()
+                .filter_map(|it| Some(&mut it.checkpoint.as_mut().ok()?.checkpoint));
+            let rows =
+                rows.filter(|row| !row.clean && self.shard_of.get(&row.partition) == Some(&shard));
+            let with_tail = |row: &mut Checkpoint| {
+                Some(PackedTail::new(PackedSegment::of_active(row.active.as_ref()?)?))
+            };
+            let (mut tails, rows): (Vec<_>, Vec<_>) =
+                rows.filter_map(|row| Some((with_tail(row)?, row))).unzip();
+            replay_packs(&self.reader, packs, &mut tails, &mut |_, _| {}).await?;
+            for (tail, row) in tails.into_iter().zip(rows) {
+                row.active = Some(tail.segment.as_active());
+                self.doubts.extend(tail.doubt.map(|doubt| (row.partition, doubt)));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn doubt(&self, partition: &PartitionId) -> Option<DamagedRange> {
+        self.doubts.get(partition).cloned()
+    }
+
+    /// Reads the next batches of a packed segment, at least one.
+    pub(super) async fn read(
+        &self,
+        partition: &PartitionId,
+        segment: &ClosedSegment,
+        offsets: Range<Offset>,
+    ) -> Result<Vec<StoredBatch>, SegmentReadError> {
+        let shard = self.shard_of.get(partition).map(|shard| &self.shards[*shard]);
+        let times = segment.first_time..=segment.last_time;
+        let read = PackedRead { segment: segment.segment, times, offsets, bytes_max: READ_BYTES };
+        let packs = read.candidates(shard.map_or(&[], |shard| &shard.packs));
+        read.read(&self.reader, &packs, shard.map_or(Path::new(""), |it| &it.directory)).await
+    }
+}
+
+pub(super) struct CountShards;
+
+impl Task for CountShards {
+    type Output = Option<usize>;
+
+    async fn run<D: Disk>(
+        self,
+        disk: D,
+        runtime: Rc<dyn Runtime>,
+        directory: &Path,
+    ) -> Result<Option<usize>, OfflineError> {
+        let layout = Layout::find(&FileIo::new(&disk, &runtime, None), directory).await?.flatten();
+        Ok(layout.map(|layout| layout.shards as usize))
+    }
+}
+
+impl From<SharedError> for OfflineError {
+    fn from(error: SharedError) -> OfflineError {
+        match error {
+            SharedError::Disk(error) => OfflineError::Disk(error),
+            SharedError::Invalid {
+                path,
+                source: source @ FormatError::NewerVersion { .. },
+                ..
+            } => OfflineError::NewerVersion { path, source },
+            SharedError::Invalid { path, source, .. } => {
+                OfflineError::Checkpoint { path, reason: source.to_string() }
+            }
+        }
+    }
+}

@@ -1,0 +1,280 @@
+//! The background work on packs: merges, and garbage collection.
+//!
+//! Both decide by durable rows alone. A file is deleted only after a commit has removed it from the
+//! table, and a pack whose index cannot be read is never touched.
+
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use futures_util::stream::{self, StreamExt};
+
+use crate::format::pack::PackId;
+use crate::io::disk::{Disk, DiskError};
+use crate::partition::log::{LogContext, PartitionLog};
+use crate::shared::{
+    LiveSegments, NewPack, Pacer, Pack, Rewrite, Rewritten, SharedError, TableChange, choose_merge,
+};
+
+/// The interval at which a shard checks for garbage and free space.
+const TICK: Duration = Duration::from_secs(1);
+
+/// After a collection, the next one waits for this many times its duration.
+const COLLECTION_PAUSE_FACTOR: u32 = 10;
+
+/// The number of ticks between two checks for idle partitions with segment files.
+const IDLE_TICKS: u32 = 30;
+
+/// The rows that are saved concurrently, and so share one commit.
+const SAVED_AT_ONCE: usize = 1024;
+
+/// The size of the largest merge that an open waits for.
+const TINY_BYTES_MAX: u64 = 1 << 20;
+
+/// The polling interval while a read still uses a pack that has left the table.
+const READERS_RETRY_AFTER: Duration = Duration::from_millis(2);
+
+impl<D: Disk> LogContext<D> {
+    /// Starts the periodic checks, once the shard has partitions with rows.
+    pub(in crate::partition::store) fn maintain_shared_store(self: &Rc<Self>) {
+        if self.store.shared.is_maintained.replace(true) {
+            return;
+        }
+        let (context, runtime) = (Rc::downgrade(self), self.runtime.clone());
+        self.runtime.spawn(Box::pin(async move {
+            for tick in (1..=IDLE_TICKS).cycle() {
+                runtime.sleep(TICK).await;
+                let Some(context) = context.upgrade().filter(|it| !it.is_closing()) else { return };
+                let shared = &context.store.shared;
+                let has_recycled = context.counters.recycled_bytes.get() > 0;
+                if tick == 1 || has_recycled || !shared.space.is_enough() {
+                    context.measure_write_space().await;
+                }
+                if has_recycled && !shared.space.is_enough() {
+                    // Neither the table nor a pack can use those files.
+                    context.release_recycled().await;
+                }
+                if tick == IDLE_TICKS {
+                    context.demote_idle();
+                }
+                let is_due = context.clock.now().boottime >= shared.next_collection.get();
+                if is_due && shared.table.state_mut().take_garbage() {
+                    shared.is_garbage_due.set(true);
+                    context.request_compaction();
+                }
+            }
+        }));
+    }
+
+    pub(in crate::partition::store) fn publish_packs(&self) {
+        let state = self.store.shared.table.state();
+        self.counters.packs.set(state.packs().len() as u64);
+        self.counters.pack_bytes.set(state.packs().iter().map(|it| it.entry.data_bytes()).sum());
+    }
+
+    pub(super) async fn measure_write_space(&self) {
+        match self.disk.space(&self.directory).await {
+            Ok(space) => self.store.shared.space.update(space),
+            Err(error) => tracing::warn!(%error, "cannot measure the free disk space"),
+        }
+    }
+
+    pub(super) fn request_compaction(self: &Rc<Self>) {
+        if self.is_closing() || !self.store.shared.compaction.request() {
+            return;
+        }
+        let context = self.clone();
+        self.runtime.spawn(Box::pin(async move {
+            let shared = &context.store.shared;
+            while shared.compaction.next_run() {
+                let lock = shared.compaction.lock.lock().await;
+                let compacted = context.compact().await;
+                drop(lock);
+                if let Err(error) = compacted {
+                    tracing::warn!(%error, "cannot compact packs; retrying later");
+                    shared.table.state_mut().note_garbage();
+                    context.runtime.sleep(TICK).await;
+                }
+            }
+        }));
+    }
+
+    async fn compact(&self) -> Result<(), SharedError> {
+        let shared = &self.store.shared;
+        while !self.is_closing() {
+            if shared.is_garbage_due.take() {
+                let began = self.clock.now().boottime;
+                let collected = self.collect_garbage().await;
+                let now = self.clock.now().boottime;
+                let pause = now.saturating_sub(began) * COLLECTION_PAUSE_FACTOR;
+                self.measure_write_space().await;
+                // Nothing competes with a collection while appends are rejected.
+                shared.next_collection.set(if shared.space.is_enough() {
+                    now + pause
+                } else {
+                    now
+                });
+                collected?;
+            }
+            let Some(inputs) = self.choose_merge().filter(|_| shared.space.is_enough()) else {
+                break;
+            };
+            if !self.cover().await? {
+                break;
+            }
+            let live = shared.table.state().live_segments();
+            self.rewrite(inputs, &live).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs a merge that is due and takes no time. A process that appends once and exits adds a
+    /// pack, but would cancel every merge in the background.
+    pub(crate) async fn merge_tiny_packs(&self) {
+        let shared = &self.store.shared;
+        let _compaction = shared.compaction.lock.lock().await;
+        let is_tiny = |packs: &Vec<Rc<Pack>>| {
+            packs.iter().all(|pack| pack.is_covered())
+                && packs.iter().map(|pack| pack.entry.data_bytes()).sum::<u64>() <= TINY_BYTES_MAX
+        };
+        let Some(inputs) = self.choose_merge().filter(is_tiny) else { return };
+        let live = shared.table.state().live_segments();
+        if let Err(error) = self.rewrite(inputs, &live).await {
+            tracing::warn!(%error, "cannot merge packs; retrying later");
+        }
+    }
+
+    fn choose_merge(&self) -> Option<Vec<Rc<Pack>>> {
+        let shared = &self.store.shared;
+        let state = shared.table.state();
+        let size = |pack: &Rc<Pack>| (!pack.is_damaged()).then(|| pack.entry.data_bytes());
+        let sizes: Vec<_> = state.packs().iter().map(size).collect();
+        let chosen = choose_merge(&sizes, shared.space.merged_bytes_max(self.limits.journal_bytes));
+        Some(state.packs()[chosen?].to_vec())
+    }
+
+    /// Saves the rows that lack runs of the existing packs, so that recovery needs none of them.
+    /// Returns `false` if an offline partition still does.
+    async fn cover(&self) -> Result<bool, DiskError> {
+        let shared = &self.store.shared;
+        if shared.table.state().packs().iter().all(|pack| pack.is_covered()) {
+            return Ok(true);
+        }
+        let sequence_end = {
+            // A flush in progress may have a pack whose partitions are not listed yet.
+            let _flush = shared.lock_flush().await;
+            shared.next_sequence()
+        };
+        self.save_rows(&shared.unsaved).await?;
+        if shared.has_unrecovered() {
+            return Ok(false);
+        }
+        shared.commit_packs(vec![TableChange::Covered(sequence_end)], None).await?;
+        Ok(true)
+    }
+
+    /// Writes the rows of the partitions in `list`. Those that fail stay in it.
+    pub(super) async fn save_rows(
+        &self,
+        list: &RefCell<Vec<Weak<PartitionLog<D>>>>,
+    ) -> Result<(), DiskError> {
+        let mut pacer = Pacer::new(self.runtime.as_ref());
+        let (mut logs, mut result) = (list.take(), Ok(()));
+        while result.is_ok() && !logs.is_empty() {
+            let some = logs.split_off(logs.len().saturating_sub(SAVED_AT_ONCE));
+            let save = async |log: Rc<PartitionLog<D>>| log.save_row().await;
+            let saves = stream::iter(some.iter().filter_map(Weak::upgrade)).map(save);
+            let saved: Vec<_> = saves.buffer_unordered(SAVED_AT_ONCE).collect().await;
+            result = saved.into_iter().collect();
+            if result.is_err() {
+                logs.extend(some);
+            }
+            pacer.step(SAVED_AT_ONCE).await;
+        }
+        list.borrow_mut().append(&mut logs);
+        result
+    }
+
+    /// Deletes the packs without live runs, then rewrites those that are less than half live. The
+    /// emptiest come first, because they free the most space and need the least.
+    async fn collect_garbage(&self) -> Result<(), SharedError> {
+        let shared = &self.store.shared;
+        if let Err(error) = self.cover().await {
+            tracing::warn!(%error, "cannot save the table's rows; the newest packs are kept");
+        }
+        // A pack that is added later may have segments that these rows lack.
+        let (packs, live) = {
+            let state = shared.table.state();
+            (state.packs().to_vec(), state.live_segments())
+        };
+        let mut sparse = Vec::new();
+        for pack in packs.into_iter().take_while(|_| !self.is_closing()) {
+            let mut live_bytes = 0;
+            let count =
+                |run| live_bytes += u64::from(live.needs(&pack, &run)) * u64::from(run.bytes);
+            match shared.reader.for_each_run(&pack, count).await {
+                Ok(()) if live_bytes == 0 => self.replace_packs(vec![pack], None).await?,
+                Ok(()) if 2 * live_bytes < pack.entry.data_bytes() && !pack.is_damaged() => {
+                    sparse.push((live_bytes, pack));
+                }
+                Ok(()) => {}
+                Err(error) => self.leave_damaged(&[pack], error)?,
+            }
+        }
+        sparse.sort_by_key(|(live_bytes, _)| *live_bytes);
+        for (_, pack) in sparse.into_iter().take_while(|_| !self.is_closing()) {
+            self.rewrite(vec![pack], &live).await?;
+        }
+        Ok(())
+    }
+
+    async fn rewrite(&self, inputs: Vec<Rc<Pack>>, live: &LiveSegments) -> Result<(), SharedError> {
+        let shared = &self.store.shared;
+        let (id, last) = (PackId(self.new_segment_id().0), &inputs[inputs.len() - 1]);
+        let output = NewPack::in_directory(shared.table.directory(), id, last.entry.sequence);
+        let (path, is_cancelled) = (output.path.clone(), &|| self.is_closing());
+        match (Rewrite { inputs: &inputs, live, output, is_cancelled }).run(&shared.reader).await {
+            Ok(Rewritten::Pack(entry)) => {
+                self.counters.pack_bytes_rewritten.add(entry.data_bytes());
+                Ok(self.replace_packs(inputs, Some((TableChange::Pack(entry), path))).await?)
+            }
+            Ok(Rewritten::Nothing) => Ok(self.replace_packs(inputs, None).await?),
+            Ok(Rewritten::Cancelled) => Ok(()),
+            Err(error) => self.leave_damaged(&inputs, error),
+        }
+    }
+
+    /// Excludes the pack that caused `error` from further rewrites. Returns any other error.
+    fn leave_damaged(&self, packs: &[Rc<Pack>], error: SharedError) -> Result<(), SharedError> {
+        let path = error.place().path;
+        let Some(pack) = packs.iter().find(|pack| pack.path == path && !error.is_inconclusive())
+        else {
+            return Err(error);
+        };
+        if !pack.is_damaged() {
+            tracing::error!(%error, "a pack is damaged; it is kept as it is");
+            pack.note_damage();
+        }
+        Ok(())
+    }
+
+    async fn replace_packs(
+        &self,
+        old: Vec<Rc<Pack>>,
+        new: Option<(TableChange, std::path::PathBuf)>,
+    ) -> Result<(), DiskError> {
+        let shared = &self.store.shared;
+        let (added, path) = new.unzip();
+        let removed = old.iter().map(|pack| TableChange::PackRemoved(pack.entry.id));
+        shared.commit_packs(removed.chain(added).collect(), path).await?;
+        self.publish_packs();
+        for pack in &old {
+            while Rc::strong_count(pack) > 1 {
+                self.runtime.sleep(READERS_RETRY_AFTER).await;
+            }
+            shared.reader.close(pack.entry.id);
+        }
+        shared.remove_files(old.iter().map(|pack| pack.path.clone()).collect()).await;
+        Ok(())
+    }
+}

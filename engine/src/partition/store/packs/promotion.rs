@@ -1,0 +1,225 @@
+//! Moves a partition between the packs and segment files of its own.
+//!
+//! A partition with a row starts packed. It is promoted when it is hot, when a batch is too large
+//! for the journal, or when the shard has no journal. It is demoted when it is idle.
+
+use std::rc::Rc;
+
+use super::PACKED_BATCH_BYTES_MAX;
+use crate::io::disk::{Disk, DiskError, OpenMode};
+use crate::partition::api::change::ChangeError;
+use crate::partition::log::{LogContext, LogState, PartitionLog};
+use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
+use crate::partition::store::log_store::Purpose;
+use crate::partition::store::segments::segment_set::Promotion;
+use crate::segment::segment_path;
+
+/// The most partitions of a shard that get segment files for their rate alone.
+const HOT_PARTITIONS_MAX: usize = 256;
+
+/// A partition is hot if one flush has this much of it. Its write-backs are then large enough to be
+/// cheap, and its records need no merge.
+const HOT_BYTES_MIN: u64 = 128 << 10;
+
+impl<D: Disk> LogContext<D> {
+    /// Returns whether a packed partition may admit a batch.
+    #[inline]
+    pub(in crate::partition::store) fn can_pack(&self, batch_bytes: usize) -> bool {
+        batch_bytes <= PACKED_BATCH_BYTES_MAX
+            && self.store.shared.space.is_enough()
+            && self.store.journal.borrow().is_ready()
+    }
+
+    /// Demotes the partitions that have had no append since the last call.
+    pub(super) fn demote_idle(&self) {
+        self.store.shared.hot.borrow_mut().retain_mut(|(log, seen_end)| {
+            let Some(log) = log.upgrade() else { return false };
+            let state = log.state.borrow();
+            let (segments, end) = (&state.store.segments, state.sequencer.watermarks().log_end);
+            let has_files = segments.active().is_some() || segments.next().is_some();
+            let is_coming =
+                segments.promotion() != Promotion::None || state.lifecycle.is_starting();
+            if state.lifecycle.has_ended() || !(has_files || is_coming) {
+                log.files.set_hot(false);
+                return false;
+            }
+            if seen_end.replace(end) == Some(end) && self.store.journal.borrow().is_ready() {
+                let log = log.clone();
+                self.runtime.spawn(Box::pin(async move {
+                    if let Err(error) = log.demote().await {
+                        tracing::warn!(partition = %log.id, %error,
+                            "cannot close the segment of an idle partition");
+                    }
+                }));
+            }
+            true
+        });
+    }
+}
+
+impl<D: Disk> PartitionLog<D> {
+    /// Prepares a starting log to append to a packed segment. Returns `false` if it needs a segment
+    /// file instead.
+    pub(in crate::partition::store) async fn open_packed(
+        self: &Rc<Self>,
+    ) -> Result<bool, DiskError> {
+        let context = &self.context;
+        context.maintain_shared_store();
+        let stays_hot = self.state.borrow().store.segments.active().is_some()
+            && (self.files.is_hot()
+                || context.store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX);
+        let is_small = self.state.borrow().store.segments.wanted_bytes() <= PACKED_BATCH_BYTES_MAX;
+        if stays_hot || !is_small || !context.wait_for_journal().await {
+            self.list_as_hot();
+            self.state.borrow_mut().store.segments.close_packed();
+            return self.create_directory().await.map(|()| false);
+        }
+        self.give_up_files().await?;
+        let mut state = self.state.borrow_mut();
+        let log_end = state.sequencer.watermarks().log_end;
+        state.store.segments.open_packed(context.new_segment_id(), log_end);
+        Ok(true)
+    }
+
+    fn list_as_hot(self: &Rc<Self>) {
+        if !self.files.is_hot() {
+            self.files.set_hot(true);
+            self.context.store.shared.hot.borrow_mut().push((Rc::downgrade(self), None));
+        }
+    }
+
+    /// Asks for a promotion if a flush had `flushed_bytes` of this partition.
+    pub(super) fn promote_if_hot(self: &Rc<Self>, state: &mut LogState<D>, flushed_bytes: u64) {
+        let has_slot = self.context.store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX;
+        let is_new = state.store.segments.promotion() == Promotion::None;
+        if flushed_bytes >= HOT_BYTES_MIN && has_slot && is_new {
+            state.store.segments.set_promotion(Promotion::Wanted);
+            self.list_as_hot();
+            self.schedule_submit();
+        }
+    }
+
+    /// Returns whether a packed log has entries that only a segment file can take.
+    fn must_promote(&self, state: &LogState<D>) -> bool {
+        let is_large = state.store.segments.wanted_bytes() > PACKED_BATCH_BYTES_MAX;
+        let has_journal = self.context.store.journal.borrow().is_ready();
+        (state.has_waiting() && (is_large || !has_journal))
+            || !(has_journal || state.store.buffer.is_empty())
+    }
+
+    /// Returns whether a packed log should get a segment file now. Rejects its queued appends if
+    /// they wait for disk space instead.
+    pub(in crate::partition::store) fn is_promotion_due(
+        self: &Rc<Self>,
+        state: &LogState<D>,
+    ) -> bool {
+        if self.must_promote(state) || state.store.segments.promotion() == Promotion::Wanted {
+            return true;
+        }
+        let space = &self.context.store.shared.space;
+        if state.has_waiting() && !space.is_enough() {
+            self.reject_for_space_later(space.reserve_bytes());
+        }
+        false
+    }
+
+    /// Gives a packed log a segment file. If that was only for its rate, a lack of space or
+    /// descriptors is no error.
+    pub(in crate::partition::store) async fn promote(self: &Rc<Self>) -> Result<(), DiskError> {
+        if !self.is_promotion_due(&self.state.borrow()) {
+            return Ok(());
+        }
+        self.list_as_hot();
+        let promoted = self.switch_to_file().await;
+        self.state.borrow_mut().store.segments.set_promotion(Promotion::None);
+        if self.state.borrow().store.segments.is_packed() {
+            self.release_files();
+        }
+        match promoted {
+            Err(error) if error.is_full() || error.is_out_of_files() => {
+                if self.must_promote(&self.state.borrow()) { Err(error) } else { Ok(()) }
+            }
+            promoted => promoted,
+        }
+    }
+
+    async fn switch_to_file(self: &Rc<Self>) -> Result<(), DiskError> {
+        self.take_file_slot()?;
+        self.create_directory().await?;
+        self.open_stored_next().await?;
+        if self.state.borrow().store.segments.next().is_none() {
+            let prepared = self.preallocate_segment(Purpose::Appends).await?;
+            self.state.borrow_mut().store.segments.set_next(Some(prepared));
+        }
+        // The file continues where the packs end, so no flush may have a part of this log.
+        self.state.borrow_mut().store.segments.set_promotion(Promotion::Switching);
+        let failures = self.flush_failures();
+        loop {
+            let progress = self.progress.notified();
+            if !self.state.borrow().lifecycle.is_running() {
+                return Ok(());
+            }
+            if self.state.borrow().store.journaled.is_empty() {
+                break;
+            }
+            self.request_flush(failures).map_err(|error| error.duplicate())?;
+            progress.await;
+        }
+        self.state.borrow_mut().store.segments.leave_packs();
+        self.context.counters.promotions.add(1);
+        // No group goes to the file before a durable row names it.
+        if let Err(error) = self.write_roll_checkpoint().await {
+            self.stop(std::sync::Arc::new(error));
+        }
+        Ok(())
+    }
+
+    async fn demote(self: &Rc<Self>) -> Result<(), ChangeError> {
+        let Ok(_changing) = self.changing.try_lock() else { return Ok(()) };
+        if self.has_ended() || self.state.borrow().lifecycle.is_starting() {
+            return Ok(());
+        }
+        let _paused = self.pause();
+        self.roll_locked().await?;
+        self.state.borrow_mut().lifecycle.make_idle();
+        if let Err(error) = self.give_up_files().await {
+            return Err(self.failed(error).await);
+        }
+        self.release_recycled().await;
+        Ok(())
+    }
+
+    /// Closes the active segment of a log that is not running, and removes its unused files.
+    async fn give_up_files(&self) -> Result<(), DiskError> {
+        let footer = {
+            let state = self.state.borrow();
+            let segments = &state.store.segments;
+            if segments.active().is_none() && segments.next().is_none() {
+                drop(state);
+                self.release_files();
+                return Ok(());
+            }
+            let used = segments.active().filter(|active| active.writer.point().group > 0);
+            used.map(|active| active.writer.footer())
+        };
+        if let Some(footer) = footer {
+            let path = segment_path(&self.directory, footer.segment);
+            let open = async || self.context.disk.open(&path, OpenMode::Write).await;
+            self.write_footer(&self.context.with_file_descriptor(open).await?, &footer).await?;
+            self.state.borrow_mut().store.segments.close_active();
+        }
+        let unused = self.state.borrow_mut().store.segments.take_unused();
+        self.release_files();
+        self.write_checkpoint(CheckpointIntent::default()).await?;
+        self.remove_segment_files(&unused).await;
+        Ok(())
+    }
+}
+
+impl<D: Disk> LogState<D> {
+    /// The size at which the packed segment is closed. It grows as that of segment files does.
+    pub(super) fn packed_bytes_max(&self) -> u64 {
+        let last_bytes = self.store.segments.closed().last().map_or(0, |it| it.end_position.0);
+        (2 * last_bytes).clamp(self.settings.first_segment_bytes, self.settings.segment_bytes)
+    }
+}

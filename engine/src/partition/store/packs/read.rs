@@ -1,0 +1,155 @@
+//! Reads a partition's packed segments.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::rc::Rc;
+
+use crate::format::{ClosedSegment, StoredBatch};
+use crate::id::Offset;
+use crate::io::clock::WallTime;
+use crate::io::disk::Disk;
+use crate::partition::api::read::ReadError;
+use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::store::read::disk_read::{
+    INDEX_READ_BYTES, ReadStep, race_error, segment_read_error,
+};
+use crate::resources::{DESCRIPTOR_RETRY_AFTER, ReadPriority};
+use crate::segment::{SegmentCursor, SegmentReadAnswer, SegmentReadError};
+use crate::shared::{Pack, PackedRead};
+
+/// The most that one read takes from packs.
+const READ_BYTES_MAX: usize = 1 << 20;
+
+/// The size of one step of a search by time.
+const SEARCH_BYTES: usize = 64 << 10;
+
+impl<D: Disk> PartitionLog<D> {
+    /// Reads `offsets` of a packed segment, at least one batch.
+    pub(in crate::partition::store) async fn read_packed(
+        &self,
+        segment: &ClosedSegment,
+        offsets: Range<Offset>,
+        bytes_max: usize,
+        priority: ReadPriority,
+    ) -> Result<Vec<StoredBatch>, SegmentReadError> {
+        let (read, packs) = self.plan_packed_read(segment, offsets, bytes_max);
+        let _permit = self.context.read_queue.acquire(read.bytes_max.max(1), priority).await;
+        read.read(&self.context.store.shared.reader, &packs, &self.packs_path()).await
+    }
+
+    fn plan_packed_read(
+        &self,
+        segment: &ClosedSegment,
+        offsets: Range<Offset>,
+        bytes_max: usize,
+    ) -> (PackedRead, Vec<Rc<Pack>>) {
+        let (times, bytes_max) =
+            (segment.first_time..=segment.last_time, bytes_max.min(READ_BYTES_MAX));
+        let read = PackedRead { segment: segment.segment, times, offsets, bytes_max };
+        let packs = read.candidates(self.context.store.shared.table.state().packs());
+        (read, packs)
+    }
+
+    /// The directory of the shard's packs.
+    pub(in crate::partition::store) fn packs_path(&self) -> PathBuf {
+        self.context.store.shared.table.directory().path.clone()
+    }
+
+    /// Serves one step of a read from the packed segment that contains its start.
+    pub(in crate::partition::store) async fn read_packed_step(
+        self: &Rc<Self>,
+        segment: &ClosedSegment,
+        step: &ReadStep,
+    ) -> Result<SegmentReadAnswer, ReadError> {
+        let offsets = {
+            let state = self.state.borrow();
+            self.check_quarantine(&state, step.from)?;
+            let end = step.reach.end_in(&state.sequencer.watermarks());
+            state.intact_range(segment, step.from..end)
+        };
+        let mut bytes_max = step.bytes_max;
+        if self.context.read_queue.has_recent_appends() {
+            bytes_max = bytes_max.min(self.context.limits.cold_bytes_beside_appends_max);
+        }
+        let read = match offsets.is_empty() {
+            true => Ok(Vec::new()),
+            false => self.read_packed(segment, offsets, bytes_max, ReadPriority::Demand).await,
+        };
+        let batches = read.map_err(|error| self.packed_read_failed(segment, step.from, error))?;
+        let next_offset = batches.last().map_or(step.from, StoredBatch::next_offset);
+        Ok(SegmentReadAnswer { batches, next_offset, cursor: SegmentCursor::first(next_offset) })
+    }
+
+    fn packed_read_failed(
+        self: &Rc<Self>,
+        segment: &ClosedSegment,
+        from: Offset,
+        error: SegmentReadError,
+    ) -> ReadError {
+        if !self.state.borrow().has_packed(segment, from) {
+            return race_error(&self.state.borrow(), from);
+        }
+        match error {
+            SegmentReadError::Disk(error) if error.is_out_of_files() => {
+                ReadError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER }
+            }
+            SegmentReadError::Corrupt { .. } => {
+                self.report_damage(segment.segment);
+                segment_read_error(error)
+            }
+            error => segment_read_error(error),
+        }
+    }
+
+    /// Finds the first record of a packed segment from `from` on that was appended at or after
+    /// `time`. Damaged records are skipped.
+    pub(in crate::partition::store) async fn find_packed_time(
+        self: &Rc<Self>,
+        segment: &ClosedSegment,
+        from: Offset,
+        time: WallTime,
+    ) -> Result<Option<Offset>, ReadError> {
+        let skipped = {
+            let (read, packs) = self.plan_packed_read(segment, from..segment.end_offset, 1);
+            let _permit =
+                self.context.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
+            read.skip_before(&self.context.store.shared.reader, &packs, time).await
+        };
+        let mut next = skipped.map_err(|error| self.packed_read_failed(segment, from, error))?;
+        while let Some(from) = next.filter(|next| *next < segment.end_offset) {
+            let offsets = from..segment.end_offset;
+            next = match self
+                .read_packed(segment, offsets, SEARCH_BYTES, ReadPriority::Demand)
+                .await
+            {
+                Ok(batches) => match batches.iter().find(|batch| batch.append_time() >= time) {
+                    Some(found) => return Ok(Some(found.base_offset())),
+                    None => batches.last().map(StoredBatch::next_offset),
+                },
+                Err(SegmentReadError::Corrupt { offsets, .. }) => Some(offsets.end),
+                Err(error) => return Err(self.packed_read_failed(segment, from, error)),
+            };
+        }
+        Ok(None)
+    }
+}
+
+impl<D: Disk> LogState<D> {
+    /// Returns whether `offset` is still part of the log, in `segment`. If not, garbage collection
+    /// may have removed it, and a failed read is no damage.
+    pub(in crate::partition::store) fn has_packed(
+        &self,
+        segment: &ClosedSegment,
+        offset: Offset,
+    ) -> bool {
+        offset >= self.sequencer.watermarks().log_start
+            && self.store.segments.packed_at(offset).is_some_and(|it| it.segment == segment.segment)
+    }
+
+    /// Limits `offsets` to `segment`, and ends them before the next quarantined range.
+    fn intact_range(&self, segment: &ClosedSegment, offsets: Range<Offset>) -> Range<Offset> {
+        let holes = self.store.segments.quarantined().iter().map(|range| range.offsets.start);
+        let hole = holes.filter(|start| *start > offsets.start).min().unwrap_or(offsets.end);
+        offsets.start..offsets.end.min(segment.end_offset).min(hole)
+    }
+}

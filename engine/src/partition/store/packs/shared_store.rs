@@ -1,0 +1,194 @@
+//! A shard's table and packs, with the state of the tasks that write them.
+
+use std::cell::{Cell, RefCell};
+use std::path::PathBuf;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+
+use super::write_space::WriteSpace;
+use crate::id::Offset;
+use crate::io::disk::{Disk, DiskError};
+use crate::resources::Gauge;
+use crate::shared::{FileIo, PackReader, ShardDirectory, Table, TableChange};
+
+/// The most partitions of a shard that have a checkpoint file instead of a row. So few have little
+/// to share, and each stays a directory that can be moved or restored by itself.
+pub(crate) const UNSHARED_PARTITIONS_MAX: usize = 4;
+
+/// Where a shard keeps its table and packs.
+#[derive(Clone, Debug)]
+pub(crate) struct SharedPlace {
+    pub(crate) directory: ShardDirectory,
+    /// Whether the data directory had `shared/` when it was opened.
+    pub(crate) is_in_use: bool,
+}
+
+/// A background task that runs at most once at a time, and again if it was requested meanwhile.
+#[derive(Debug, Default)]
+pub(super) struct Job {
+    is_running: Cell<bool>,
+    is_requested: Cell<bool>,
+    /// Held during one run.
+    pub(super) lock: Mutex<()>,
+}
+
+impl Job {
+    /// Requests a run. Returns `true` if the caller must start the task.
+    pub(super) fn request(&self) -> bool {
+        self.is_requested.set(true);
+        !self.is_running.replace(true)
+    }
+
+    /// Returns whether the task has another run to do. If not, it must end.
+    pub(super) fn next_run(&self) -> bool {
+        self.is_running.set(self.is_requested.take());
+        self.is_running.get()
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.is_running.get()
+    }
+}
+
+/// The storage that the partitions of one shard share. `L` is the type of a partition's log.
+pub(crate) struct SharedStore<D: Disk, L> {
+    pub(in crate::partition::store) table: Rc<Table<D>>,
+    pub(in crate::partition::store) reader: PackReader<D>,
+    is_in_use: bool,
+    /// The partitions that have a checkpoint file.
+    pub(in crate::partition::store) unshared: Gauge,
+    pub(super) space: WriteSpace,
+    pub(super) flush: Job,
+    pub(super) compaction: Job,
+    pub(super) is_garbage_due: Cell<bool>,
+    /// No collection starts before this time, on CLOCK_BOOTTIME.
+    pub(super) next_collection: Cell<Duration>,
+    pub(super) is_maintained: Cell<bool>,
+    next_sequence: Cell<u64>,
+    /// The number of flushes that have failed for lack of space or descriptors, and the last error
+    /// unless a flush has succeeded since.
+    pub(super) flush_failure: RefCell<(u64, Option<Arc<DiskError>>)>,
+    /// The partitions whose rows may lack runs of a pack.
+    pub(super) unsaved: RefCell<Vec<Weak<L>>>,
+    /// The partitions whose rows may not name their current packed segment.
+    pub(super) unnamed: RefCell<Vec<Weak<L>>>,
+    /// The partitions with a row that have, or are getting, a segment file. Each comes with its log
+    /// end at the last check for idleness.
+    pub(super) hot: RefCell<Vec<(Weak<L>, Option<Offset>)>>,
+    /// An offline partition still needs the uncovered packs.
+    has_unrecovered: Cell<bool>,
+    /// Pack files that the table in memory does not name, but the one on disk might.
+    orphans: RefCell<Vec<PathBuf>>,
+}
+
+impl<D: Disk, L> SharedStore<D, L> {
+    pub(crate) fn new(io: FileIo<D>, place: SharedPlace, table: u64) -> SharedStore<D, L> {
+        SharedStore {
+            table: Table::new(io.clone(), place.directory, table),
+            reader: PackReader::new(io),
+            is_in_use: place.is_in_use,
+            unshared: Gauge::default(),
+            space: WriteSpace::default(),
+            flush: Job::default(),
+            compaction: Job::default(),
+            is_garbage_due: Cell::new(false),
+            next_collection: Cell::default(),
+            is_maintained: Cell::new(false),
+            next_sequence: Cell::new(1),
+            flush_failure: RefCell::default(),
+            unsaved: RefCell::default(),
+            unnamed: RefCell::default(),
+            hot: RefCell::default(),
+            has_unrecovered: Cell::new(false),
+            orphans: RefCell::default(),
+        }
+    }
+
+    /// Returns whether any shard of the data directory may have rows.
+    pub(in crate::partition::store) fn is_in_use(&self) -> bool {
+        self.is_in_use || self.table.exists()
+    }
+
+    /// Returns whether a new partition gets a row instead of a checkpoint file.
+    pub(in crate::partition::store) fn takes_new_partitions(&self) -> bool {
+        self.is_in_use() || self.unshared.get() >= UNSHARED_PARTITIONS_MAX
+    }
+
+    pub(crate) fn close_cached_files(&self) {
+        self.reader.close_all();
+    }
+
+    /// The sequence of the next pack.
+    pub(in crate::partition::store) fn next_sequence(&self) -> u64 {
+        self.next_sequence.get()
+    }
+
+    /// Records that a pack or a row has used `sequence`.
+    pub(in crate::partition::store) fn use_sequence(&self, sequence: u64) {
+        self.next_sequence.set(self.next_sequence.get().max(sequence.saturating_add(1)));
+    }
+
+    /// Keeps other tasks from adding a pack with new records.
+    pub(in crate::partition::store) async fn lock_flush(&self) -> impl Drop {
+        self.flush.lock.lock().await
+    }
+
+    pub(in crate::partition::store) fn note_unrecovered(&self) {
+        self.has_unrecovered.set(true);
+    }
+
+    pub(in crate::partition::store) fn has_unrecovered(&self) -> bool {
+        self.has_unrecovered.get()
+    }
+
+    pub(in crate::partition::store) fn add_orphan(&self, path: PathBuf) {
+        self.orphans.borrow_mut().push(path);
+    }
+
+    pub(in crate::partition::store) fn take_orphans(&self) -> Vec<PathBuf> {
+        self.orphans.take()
+    }
+
+    /// Commits changes to the list of packs. `new` is the file of a pack that they add.
+    pub(in crate::partition::store) async fn commit_packs(
+        &self,
+        changes: Vec<TableChange>,
+        new: Option<PathBuf>,
+    ) -> Result<(), DiskError> {
+        // Only a commit that begins after a failed one proves that the failed one is gone.
+        let orphans = self.take_orphans();
+        if let Err(error) = self.table.commit(changes).await {
+            self.orphans.borrow_mut().extend(orphans.into_iter().chain(new));
+            return Err(error);
+        }
+        self.remove_files(orphans).await;
+        Ok(())
+    }
+
+    /// Deletes pack files that no table on disk names.
+    pub(in crate::partition::store) async fn remove_files(&self, paths: Vec<PathBuf>) {
+        let io = &self.reader.io;
+        for path in &paths {
+            if let Err(error) = io.remove(path).await {
+                tracing::warn!(%error, "cannot delete an obsolete pack; the next open will retry");
+            }
+        }
+        // The file system frees the space only once the unlinks are durable.
+        if !paths.is_empty()
+            && let Err(error) = io.disk.sync_directory(&self.table.directory().path).await
+        {
+            tracing::warn!(%error, "the space of deleted packs may be freed late");
+        }
+    }
+
+    /// Waits for the background tasks of a closing shard, and closes its files.
+    pub(crate) async fn close(&self) {
+        let _compaction = self.compaction.lock.lock().await;
+        let _flush = self.flush.lock.lock().await;
+        self.table.close().await;
+        self.reader.close_all();
+    }
+}

@@ -1,0 +1,193 @@
+//! A partition as it was found on disk, before it is opened: its checkpoint and its directory.
+
+use std::path::{Path, PathBuf};
+
+use crate::format::Checkpoint;
+use crate::id::{PartitionId, PartitionName, SegmentId};
+use crate::io::disk::{DirectoryEntry, Disk, DiskError, DiskFile, DiskOperation, OpenMode};
+use crate::partition::api::open_report::Recovery;
+use crate::partition::log::LogContext;
+use crate::partition::store::checkpoint::file::{
+    CHECKPOINT, CheckpointStore, OpenLogError, failed,
+};
+use crate::partition::store::layout::partition_directory;
+use crate::segment::{is_recycled_name, segment_id_of_name, segment_path};
+
+/// A row of the table, or a partition directory with a checkpoint or segments.
+#[derive(Debug)]
+pub(crate) struct FoundPartition {
+    pub(crate) id: PartitionId,
+    pub(super) directory: FoundDirectory,
+    pub(super) checkpoint: Result<(CheckpointStore, Checkpoint), OpenLogError>,
+    /// The report, if the partition was recovered together with the other packed ones.
+    pub(super) recovery: Option<Recovery>,
+}
+
+impl FoundPartition {
+    pub(super) fn in_directory(
+        id: PartitionId,
+        path: &Path,
+        entries: Vec<DirectoryEntry>,
+        checkpoint: Result<(CheckpointStore, Checkpoint), OpenLogError>,
+    ) -> FoundPartition {
+        let directory = FoundDirectory { path: path.to_owned(), entries, is_synced: false };
+        FoundPartition { id, directory, checkpoint, recovery: None }
+    }
+
+    pub(super) fn unreadable(id: PartitionId, path: &Path, error: DiskError) -> FoundPartition {
+        FoundPartition::in_directory(id, path, Vec::new(), Err(failed(path, error)))
+    }
+
+    /// The partition of a row, with what was found in its directory. It is offline if the two
+    /// [conflict](Self::conflicts_with).
+    pub(super) fn of_row<D: Disk>(
+        context: &LogContext<D>,
+        row: Checkpoint,
+        found: Option<FoundPartition>,
+    ) -> FoundPartition {
+        let (id, store) = (row.partition, CheckpointStore::of_row(&row));
+        let Some(mut found) = found else {
+            let path = partition_directory(&context.directory, &id);
+            let directory = FoundDirectory { path, entries: Vec::new(), is_synced: true };
+            return FoundPartition { id, directory, checkpoint: Ok((store, row)), recovery: None };
+        };
+        if !found.conflicts_with(&row) {
+            return FoundPartition { checkpoint: Ok((store, row)), ..found };
+        }
+        let text = "the shard's table has another state of this partition; move the file away";
+        let (path, source) = (found.path().join(CHECKPOINT), std::io::Error::other(text));
+        let conflict =
+            failed(found.path(), DiskError::new(DiskOperation::Open, &path, None, source));
+        found.checkpoint = Err(found.checkpoint.err().unwrap_or(conflict).of(name_of(&row)));
+        found
+    }
+
+    /// Returns whether the directory is unreadable, or has a checkpoint file that `row` was not
+    /// imported from. Someone has then put other files there, and opening would delete them.
+    pub(super) fn conflicts_with(&self, row: &Checkpoint) -> bool {
+        let is_imported = self.file_checkpoint().is_some_and(|file| file.sequence == row.sequence);
+        !self.directory.exists() || (self.has_checkpoint_file() && !is_imported)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.directory.path
+    }
+
+    /// The checkpoint that the partition will be opened from, if it is valid.
+    pub(super) fn checkpoint_mut(&mut self) -> Option<&mut Checkpoint> {
+        self.checkpoint.as_mut().ok().map(|(_, checkpoint)| checkpoint)
+    }
+
+    /// The checkpoint, if it is a row of the table.
+    pub(super) fn row(&self) -> Option<&Checkpoint> {
+        let (store, checkpoint) = self.checkpoint.as_ref().ok()?;
+        store.is_in_table().then_some(checkpoint)
+    }
+
+    /// The checkpoint, if it is a file of this partition.
+    pub(super) fn file_checkpoint(&self) -> Option<&Checkpoint> {
+        let (store, checkpoint) = self.checkpoint.as_ref().ok()?;
+        (!store.is_in_table() && checkpoint.partition == self.id).then_some(checkpoint)
+    }
+
+    pub(super) fn has_checkpoint_file(&self) -> bool {
+        self.directory.entries.iter().any(|entry| entry.name == CHECKPOINT)
+    }
+
+    /// Returns whether the directory has a checkpoint file that the row has replaced.
+    pub(super) fn has_imported_file(&self) -> bool {
+        self.row().is_some() && self.has_checkpoint_file()
+    }
+
+    /// Records that the table has the checkpoint of this partition's file, if that is valid.
+    pub(super) fn note_imported(&mut self) {
+        if self.file_checkpoint().is_some()
+            && let Ok((store, checkpoint)) = &mut self.checkpoint
+        {
+            *store = CheckpointStore::of_row(checkpoint);
+        }
+    }
+
+    pub(super) fn note_recovered(&mut self, recovery: Recovery) {
+        self.recovery = Some(recovery);
+    }
+
+    pub(super) fn take_offline(&mut self, error: DiskError) {
+        if let Ok((_, checkpoint)) = &self.checkpoint {
+            self.checkpoint = Err(failed(self.path(), error).of(name_of(checkpoint)));
+        }
+    }
+}
+
+pub(super) fn name_of(checkpoint: &Checkpoint) -> PartitionName {
+    PartitionName { stream: checkpoint.stream_name.clone(), index: checkpoint.partition.index }
+}
+
+#[derive(Debug)]
+pub(super) struct FoundDirectory {
+    pub(super) path: PathBuf,
+    /// Empty if the partition has no directory, or it cannot be listed.
+    pub(super) entries: Vec<DirectoryEntry>,
+    /// Whether the directory and the checkpoint have been fsynced. A killed process may have left
+    /// them dirty.
+    pub(super) is_synced: bool,
+}
+
+impl FoundDirectory {
+    pub(super) fn exists(&self) -> bool {
+        !self.entries.is_empty()
+    }
+
+    /// Fsyncs the checkpoint and the directory, so that a promise or truncation that is acted on
+    /// cannot be lost.
+    pub(super) async fn sync<D: Disk>(
+        &self,
+        context: &LogContext<D>,
+        has_file: bool,
+    ) -> Result<(), DiskError> {
+        if self.is_synced {
+            return Ok(());
+        }
+        let checkpoint = self.path.join(CHECKPOINT);
+        let open = async || context.disk.open(&checkpoint, OpenMode::Read).await;
+        if has_file {
+            context.with_file_descriptor(open).await?.sync().await?;
+        }
+        let sync = async || context.disk.sync_directory(&self.path).await;
+        context.with_file_descriptor(sync).await
+    }
+
+    /// Deletes the files in the recycling pool, because the previous incarnation may still have
+    /// writes in flight to them.
+    pub(super) async fn remove_recycled<D: Disk>(
+        &self,
+        context: &LogContext<D>,
+    ) -> Result<(), DiskError> {
+        for entry in self.entries.iter().filter(|entry| is_recycled_name(&entry.name)) {
+            match context.store.cleaner.remove(self.path.join(&entry.name)).await {
+                Err(error) if !error.is_missing() => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The segments that the checkpoint does not name: they were dropped, but their files were not
+    /// deleted.
+    pub(super) fn unnamed(&self, checkpoint: &Checkpoint) -> Vec<SegmentId> {
+        let segments = self.entries.iter().filter_map(|entry| segment_id_of_name(&entry.name));
+        segments.filter(|segment| !checkpoint.names(*segment)).collect()
+    }
+
+    /// Returns whether the active segment's file still covers its durable end. Something else may
+    /// have truncated it since the clean close.
+    pub(super) fn is_whole(&self, checkpoint: &Checkpoint) -> Result<bool, DiskError> {
+        let Some(active) = checkpoint.active.filter(|it| !it.is_packed()) else { return Ok(true) };
+        let path = segment_path(&self.path, active.segment);
+        let file = self.entries.iter().find(|entry| path.ends_with(&entry.name));
+        let missing = || std::io::ErrorKind::NotFound.into();
+        let file =
+            file.ok_or_else(|| DiskError::new(DiskOperation::Open, &path, None, missing()))?;
+        Ok(file.length_bytes >= active.durable.position.0)
+    }
+}

@@ -1,0 +1,127 @@
+//! The directories under `shared/`: `<generation>.<shards>/<shard>/` holds one shard's table and
+//! packs. Each change of the shard count makes a new generation, and the highest one is current.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tokio::sync::Mutex;
+
+use super::file_io::FileIo;
+use crate::format::pack::PackId;
+use crate::format::{IDENTITY, Identity};
+use crate::id::{BLOCK_BYTES, Position};
+use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
+
+/// The subdirectory of the data directory that holds the tables and packs.
+pub(crate) const SHARED: &str = "shared";
+
+const PACK_EXTENSION: &str = ".pack";
+
+/// One division of the partitions among shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Layout {
+    pub(super) generation: u64,
+    pub(crate) shards: u32,
+}
+
+impl Layout {
+    /// The layout of a data directory that has none yet.
+    pub(crate) fn first(shards: usize) -> Layout {
+        Layout { generation: 1, shards: u32::try_from(shards).expect("there are few shards") }
+    }
+
+    pub(super) fn parse(name: &str) -> Option<Layout> {
+        let (generation, shards) = name.split_once('.')?;
+        let layout = Layout { generation: generation.parse().ok()?, shards: shards.parse().ok()? };
+        let is_plausible = (1..=1024).contains(&layout.shards) && layout.generation < u64::MAX;
+        is_plausible.then_some(layout)
+    }
+
+    /// Finds the current layout. Returns `None` without `shared/`, and `Some(None)` if that is
+    /// empty.
+    pub(crate) async fn find<D: Disk>(
+        io: &FileIo<D>,
+        data_directory: &Path,
+    ) -> Result<Option<Option<Layout>>, DiskError> {
+        let names = io.list(&data_directory.join(SHARED)).await?;
+        Ok(names.map(|names| names.iter().filter_map(|name| Layout::parse(name)).max()))
+    }
+
+    pub(super) fn path(self, data_directory: &Path) -> PathBuf {
+        data_directory.join(SHARED).join(format!("{}.{}", self.generation, self.shards))
+    }
+
+    pub(crate) fn shard(self, data_directory: &Path, shard: u32) -> ShardDirectory {
+        self.shard_in(&self.path(data_directory), shard)
+    }
+
+    pub(super) fn shard_in(self, root: &Path, shard: u32) -> ShardDirectory {
+        let path = root.join(shard.to_string());
+        ShardDirectory { path, shard, shards: self.shards, creation: Arc::default() }
+    }
+}
+
+/// The directory of one shard's table and packs.
+#[derive(Clone, Debug)]
+pub(crate) struct ShardDirectory {
+    pub(crate) path: PathBuf,
+    pub(super) shard: u32,
+    pub(super) shards: u32,
+    /// Held during [`create`](Self::create). The shards of an engine share it, because each may
+    /// rewrite the identity.
+    pub(crate) creation: Arc<Mutex<()>>,
+}
+
+impl ShardDirectory {
+    /// The two copies of the table.
+    pub(crate) fn table_paths(&self) -> [PathBuf; 2] {
+        ["a.table", "b.table"].map(|name| self.path.join(name))
+    }
+
+    pub(crate) fn pack_path(&self, pack: PackId) -> PathBuf {
+        self.path.join(format!("{pack}{PACK_EXTENSION}"))
+    }
+
+    /// Lists the pack files, whether the table names them or not.
+    pub(crate) async fn list_packs<D: Disk>(
+        &self,
+        io: &FileIo<D>,
+    ) -> Result<Vec<PackId>, DiskError> {
+        let parse = |name: &String| {
+            let digits = name.strip_suffix(PACK_EXTENSION).filter(|digits| digits.len() == 16)?;
+            u64::from_str_radix(digits, 16).ok().map(PackId)
+        };
+        Ok(io.list(&self.path).await?.unwrap_or_default().iter().filter_map(parse).collect())
+    }
+
+    /// Durably creates the directory, after it has locked out the releases that would ignore it.
+    pub(super) async fn create<D: Disk>(&self, io: &FileIo<D>) -> Result<(), DiskError> {
+        let _creation = self.creation.lock().await;
+        let mut ancestors: Vec<_> = self.path.ancestors().take(4).collect();
+        ancestors.reverse();
+        raise_identity(io, &ancestors[0].join(IDENTITY)).await?;
+        for pair in ancestors.windows(2) {
+            io.disk.create_directory(pair[1]).await?;
+            io.sync_directory(pair[0]).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Rewrites the identity in the version that announces `shared/`. Only bytes in its first sector
+/// change, so a power cut leaves either version.
+async fn raise_identity<D: Disk>(io: &FileIo<D>, path: &Path) -> Result<(), DiskError> {
+    let (file, mut block) = (io.open(path, OpenMode::Write).await?, Vec::new());
+    io.read(&file, 0..BLOCK_BYTES as u64, &mut block).await?;
+    let identity = Identity::decode(&block).map_err(|source| {
+        DiskError::new(DiskOperation::Read, path, None, std::io::Error::other(source))
+    })?;
+    if Identity::announces_shared(&block) {
+        return file.sync().await;
+    }
+    let write = async || {
+        io.write(&file, Position::ZERO, &identity.encode_shared()).await?;
+        file.sync().await
+    };
+    io.disk.failed_syncs().repeat_if_any_fails(path, write).await
+}

@@ -1,0 +1,81 @@
+//! Packs: writing, searching, merging and replaying them.
+
+pub(super) mod merge_policy;
+pub(super) mod reader;
+pub(super) mod replay;
+pub(super) mod rewrite;
+mod run_parts;
+pub(super) mod search;
+pub(super) mod writer;
+
+use std::cell::{Cell, OnceCell};
+use std::path::PathBuf;
+
+use super::ShardDirectory;
+use crate::format::pack::{PackEntry, PackSummary};
+use crate::io::runtime::Runtime;
+
+/// A pack that a table names. Its file stays for as long as someone holds this value.
+#[derive(Debug)]
+pub(crate) struct Pack {
+    pub(crate) entry: PackEntry,
+    pub(crate) path: PathBuf,
+    /// Loaded by the first search.
+    summary: OnceCell<PackSummary>,
+    is_covered: Cell<bool>,
+    /// A rewrite could not read the pack, so it is left as it is.
+    is_damaged: Cell<bool>,
+}
+
+impl Pack {
+    pub(crate) fn new(directory: &ShardDirectory, entry: PackEntry) -> Pack {
+        Pack {
+            path: directory.pack_path(entry.id),
+            summary: OnceCell::new(),
+            is_covered: Cell::new(entry.is_covered),
+            is_damaged: Cell::new(false),
+            entry,
+        }
+    }
+
+    /// Returns whether the table's rows include the pack's runs.
+    pub(crate) fn is_covered(&self) -> bool {
+        self.is_covered.get()
+    }
+
+    pub(super) fn cover(&self) {
+        self.is_covered.set(true);
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.is_damaged.get()
+    }
+
+    pub(crate) fn note_damage(&self) {
+        self.is_damaged.set(true);
+    }
+}
+
+/// The runs that background work handles before it lets appends run: a few dozen microseconds.
+const RUNS_PER_TURN: usize = 256;
+
+/// Makes a long loop yield to the shard's other tasks.
+pub(crate) struct Pacer<'a> {
+    runtime: &'a dyn Runtime,
+    runs: usize,
+}
+
+impl<'a> Pacer<'a> {
+    pub(crate) fn new(runtime: &'a dyn Runtime) -> Pacer<'a> {
+        Pacer { runtime, runs: 0 }
+    }
+
+    /// Counts the work on `runs` runs, and yields if enough has been done.
+    pub(crate) async fn step(&mut self, runs: usize) {
+        self.runs += runs;
+        if self.runs >= RUNS_PER_TURN {
+            self.runs = 0;
+            self.runtime.busy_turn().await;
+        }
+    }
+}

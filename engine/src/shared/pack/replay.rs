@@ -1,0 +1,109 @@
+//! Extends growing packed segments by the packs that were written after their rows. It writes
+//! nothing.
+//!
+//! Only indexes are read, and the runs that hold a marker or a producer's batch.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+use super::Pack;
+use super::reader::{PackReader, RunCursor};
+use super::run_parts::run_parts;
+use crate::format::pack::Run;
+use crate::format::{BatchHeader, PackedSegment};
+use crate::id::{Offset, Position};
+use crate::io::disk::Disk;
+use crate::journal::DamagedRange;
+use crate::shared::SharedError;
+
+/// A growing segment during recovery.
+#[derive(Debug)]
+pub(crate) struct PackedTail {
+    pub(crate) segment: PackedSegment,
+    /// The records that are lost, each range with its cause.
+    pub(crate) holes: Vec<(Range<Offset>, DamagedRange)>,
+    /// An unreadable pack that may have held records after the segment's end.
+    pub(crate) doubt: Option<DamagedRange>,
+    /// A marker may be lost, so only the later batches show its epoch.
+    reads_every_run: bool,
+}
+
+impl PackedTail {
+    pub(crate) fn new(segment: PackedSegment) -> PackedTail {
+        PackedTail { segment, holes: Vec::new(), doubt: None, reads_every_run: false }
+    }
+
+    fn lose(&mut self, offsets: Range<Offset>, place: DamagedRange) {
+        self.reads_every_run = true;
+        if !offsets.is_empty() {
+            self.holes.push((offsets, place));
+        }
+    }
+
+    fn extend(&mut self, pack: &Pack, run: &Run) {
+        let unknown = || DamagedRange {
+            path: pack.path.with_file_name(""),
+            positions: Position::ZERO..Position::ZERO,
+        };
+        let doubt = self.doubt.take();
+        if self.segment.end_offset < run.base_offset || doubt.is_some() {
+            self.lose(self.segment.end_offset..run.base_offset, doubt.unwrap_or_else(unknown));
+        }
+        self.segment.extend(pack.entry.sequence, run.last_time, run);
+    }
+}
+
+/// Extends `tails` by the uncovered `packs`. Calls `note` with the index of a tail for each batch
+/// header that was read.
+pub(crate) async fn replay_packs<D: Disk>(
+    reader: &PackReader<D>,
+    packs: &[Rc<Pack>],
+    tails: &mut [PackedTail],
+    note: &mut dyn FnMut(usize, &BatchHeader),
+) -> Result<(), SharedError> {
+    let indexes: HashMap<_, _> = tails.iter().map(|tail| tail.segment.segment).zip(0..).collect();
+    let saved: Vec<_> = tails.iter().map(|tail| tail.segment.last_pack).collect();
+    let Some(oldest) = saved.iter().min() else { return Ok(()) };
+    for pack in packs.iter().filter(|pack| !pack.is_covered() && pack.entry.sequence > *oldest) {
+        let is_new = |index: &usize| saved[*index] < pack.entry.sequence;
+        let mut runs = Vec::new();
+        let keep = |run: Run| {
+            runs.extend(indexes.get(&run.segment).copied().filter(is_new).map(|it| (it, run)));
+        };
+        let listed = reader.for_each_run(pack, keep).await;
+        let mut cursor = RunCursor::default();
+        for (index, run) in runs {
+            let tail = &mut tails[index];
+            tail.extend(pack, &run);
+            if !run.has_state && !tail.reads_every_run {
+                continue;
+            }
+            let bytes = match cursor.read(reader, pack, &run).await {
+                Err(error) if error.is_out_of_files() => return Err(error.into()),
+                // The device's error shows as damage below.
+                read => read.unwrap_or_default(),
+            };
+            for part in run_parts(&run, bytes) {
+                match &part.header {
+                    Some(header) => note(index, header),
+                    None => {
+                        let (path, positions) = (pack.path.clone(), part.positions(&run));
+                        tail.lose(part.offsets, DamagedRange { path, positions });
+                    }
+                }
+            }
+        }
+        match listed {
+            Err(error) if error.is_inconclusive() => return Err(error),
+            Err(error) => {
+                tracing::error!(%error, "cannot read the index of a pack; its records are lost");
+                for index in (0..tails.len()).filter(is_new) {
+                    tails[index].doubt.get_or_insert_with(|| error.place());
+                }
+            }
+            Ok(()) => {}
+        }
+    }
+    Ok(())
+}

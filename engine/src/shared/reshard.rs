@@ -1,0 +1,127 @@
+//! Divides the tables and packs anew when the number of shards has changed.
+//!
+//! The new layout is built beside the old one, and one rename makes it current. A crash before the
+//! rename leaves the old layout in use, and the next open starts again.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::rc::Rc;
+
+use super::layout::{Layout, SHARED, ShardDirectory};
+use super::pack::reader::PackReader;
+use super::pack::rewrite::{Rewrite, Rewritten};
+use super::pack::writer::NewPack;
+use super::table::load::{StoredTable, load_table};
+use super::table::state::{Row, TableChange, TableState};
+use super::table::writer::Table;
+use super::{FileIo, Pack, SharedError};
+use crate::format::pack::{PackEntry, PackId};
+use crate::id::PartitionId;
+use crate::io::disk::{Disk, DiskError};
+
+const UNFINISHED: &str = ".new";
+
+/// Makes the layout of `shared/`, if there is one, match `shards`. No shard may be running.
+pub(crate) async fn reshard<D: Disk>(
+    io: &FileIo<D>,
+    data_directory: &Path,
+    shards: usize,
+    shard_of: fn(&PartitionId, usize) -> usize,
+    mut random: fastrand::Rng,
+) -> Result<(), SharedError> {
+    let Some(Some(old)) = Layout::find(io, data_directory).await? else { return Ok(()) };
+    remove_others(io, data_directory, old).await?;
+    let new = Layout { generation: old.generation + 1, ..Layout::first(shards) };
+    if old.shards == new.shards {
+        return Ok(());
+    }
+    tracing::warn!(
+        from = old.shards,
+        to = new.shards,
+        "the number of shards has changed: copying all packs"
+    );
+    let mut tables = Vec::new();
+    for shard in 0..old.shards {
+        let directory = old.shard(data_directory, shard);
+        tables.extend(load_table(io, &directory).await?.map(|table| (directory, table)));
+    }
+    let path = new.path(data_directory);
+    let unfinished = path.with_added_extension(&UNFINISHED[1..]);
+    for shard in 0..new.shards {
+        let is_ours = |id: &PartitionId| shard_of(id, shards) == shard as usize;
+        let directory = new.shard_in(&unfinished, shard);
+        if let Err(error) = build_shard(io, &tables, directory, &is_ours, &mut random).await {
+            remove_others(io, data_directory, old).await?;
+            return Err(error);
+        }
+    }
+    io.disk.rename(&unfinished, &path).await?;
+    Ok(remove_others(io, data_directory, new).await?)
+}
+
+async fn build_shard<D: Disk>(
+    io: &FileIo<D>,
+    old: &[(ShardDirectory, StoredTable)],
+    directory: ShardDirectory,
+    is_ours: &dyn Fn(&PartitionId) -> bool,
+    random: &mut fastrand::Rng,
+) -> Result<(), SharedError> {
+    directory.create(io).await?;
+    let mut state = TableState::new(directory.clone());
+    for (_, table) in old {
+        let rows = table.rows.iter().filter(|row| is_ours(&row.partition));
+        rows.for_each(|row| state.apply(TableChange::Row(row.partition, Row::of(row))));
+        let deleted = table.deleted.iter().filter(|id| is_ours(id));
+        deleted.for_each(|id| state.apply(TableChange::Deleted(*id)));
+    }
+    let (reader, live) = (PackReader::new(io.clone()), state.live_segments());
+    let mut missing = BTreeSet::new();
+    for (from, entry) in old.iter().flat_map(|(at, it)| it.packs.iter().map(move |pack| (at, pack)))
+    {
+        let inputs = [Rc::new(Pack::new(from, entry.clone()))];
+        let output = NewPack::in_directory(&directory, PackId(random.u64(..)), entry.sequence);
+        let rewrite = Rewrite { inputs: &inputs, live: &live, output, is_cancelled: &|| false };
+        let entry: PackEntry = match rewrite.run(&reader).await {
+            Ok(Rewritten::Pack(entry)) => entry,
+            Ok(Rewritten::Nothing | Rewritten::Cancelled) => continue,
+            // Reads keep reporting the file, and recovery the loss.
+            Err(SharedError::Disk(error)) if error.is_missing() && error.path == inputs[0].path => {
+                if !missing.insert(entry.id) {
+                    continue;
+                }
+                entry.clone()
+            }
+            Err(error) => return Err(error),
+        };
+        state.apply(TableChange::Pack(entry));
+    }
+    let table = Table::new(io.clone(), directory, random.u64(..));
+    table.restore(state, None);
+    Ok(table.write_snapshot().await?)
+}
+
+/// Makes the name of `current` durable, and removes older and unfinished layouts.
+async fn remove_others<D: Disk>(
+    io: &FileIo<D>,
+    data_directory: &Path,
+    current: Layout,
+) -> Result<(), DiskError> {
+    let shared = data_directory.join(SHARED);
+    io.sync_directory(&shared).await?;
+    for name in io.list(&shared).await?.unwrap_or_default() {
+        let is_older = Layout::parse(&name).is_some_and(|it| it.generation < current.generation);
+        if !is_older && name.strip_suffix(UNFINISHED).and_then(Layout::parse).is_none() {
+            continue;
+        }
+        let root = shared.join(name);
+        for shard in io.list(&root).await?.unwrap_or_default() {
+            let shard = root.join(shard);
+            for file in io.list(&shard).await?.unwrap_or_default() {
+                io.remove(&shard.join(file)).await?;
+            }
+            io.disk.remove_directory(&shard).await?;
+        }
+        io.disk.remove_directory(&root).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,224 @@
+//! Reads a table. Each commit is taken from whichever copy has it intact.
+//!
+//! One commit is written at a time, to both copies. A commit that is invalid in both was therefore
+//! torn by a crash, unless a later one exists.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use futures_util::future::join;
+
+use crate::format::pack::PackEntry;
+use crate::format::table::{Commit, TableEntry, TableVersion};
+use crate::format::{Checkpoint, FormatError, Structure};
+use crate::id::{BLOCK_BYTES, PartitionId};
+use crate::io::disk::{Disk, DiskError, DiskOperation};
+use crate::shared::{FileIo, ShardDirectory, SharedError};
+
+/// A table as it was found on disk.
+#[derive(Debug)]
+pub(crate) struct StoredTable {
+    pub(crate) version: TableVersion,
+    /// Ordered by partition.
+    pub(crate) rows: Vec<Checkpoint>,
+    pub(crate) deleted: BTreeSet<PartitionId>,
+    /// Ordered by sequence.
+    pub(crate) packs: Vec<PackEntry>,
+    /// A copy that lacks a commit before the last one, which a crash does not explain.
+    pub(crate) damaged_copy: Option<PathBuf>,
+}
+
+/// Reads the table in `directory`. Returns `None` if the shard has never had one.
+pub(crate) async fn load_table<D: Disk>(
+    io: &FileIo<D>,
+    directory: &ShardDirectory,
+) -> Result<Option<StoredTable>, SharedError> {
+    let paths = directory.table_paths();
+    let copies = match join(io.disk.read_file(&paths[0]), io.disk.read_file(&paths[1])).await {
+        (Err(error), _) | (_, Err(error)) if error.is_out_of_files() => return Err(error.into()),
+        (Err(one), Err(other)) if one.is_missing() && other.is_missing() => {
+            if directory.list_packs(io).await?.is_empty() {
+                return Ok(None);
+            }
+            let text = "both copies of the table are missing, but its packs exist";
+            let source = std::io::Error::new(std::io::ErrorKind::NotFound, text);
+            return Err(DiskError::new(DiskOperation::Open, &paths[0], None, source).into());
+        }
+        (Err(one), Err(other)) => return Err(if one.is_missing() { other } else { one }.into()),
+        (one, other) => [one, other].map(|copy| {
+            copy.inspect_err(|error| tracing::warn!(%error, "cannot read one copy of a table"))
+                .unwrap_or_default()
+        }),
+    };
+    let place = (directory.shard, directory.shards);
+    let table = decode([&copies[0], &copies[1]], place, &paths).map_err(|(at, source)| {
+        SharedError::invalid(&paths[0], at as u64..(at + BLOCK_BYTES) as u64, source)
+    })?;
+    Ok(Some(table))
+}
+
+/// The position and the cause of a decoding error.
+type Failure = (usize, FormatError);
+
+fn refuse(field: &'static str, value: u64) -> FormatError {
+    FormatError::Field { what: Structure::Table, field, value }
+}
+
+/// Finds the first valid commit in `copy` from `start` on.
+fn first_commit(copy: &[u8], start: usize) -> Result<Option<Commit<'_>>, Failure> {
+    for at in (start..copy.len()).step_by(BLOCK_BYTES) {
+        match Commit::decode(copy, at) {
+            Ok((commit, _)) => return Ok(Some(commit)),
+            Err(newer @ FormatError::NewerVersion { .. }) => return Err((at, newer)),
+            Err(_) => {}
+        }
+    }
+    Ok(None)
+}
+
+/// The newest generation in the copies that belong to this shard.
+fn newest_version(copies: [&[u8]; 2], place: (u32, u32)) -> Result<TableVersion, Failure> {
+    let found = [first_commit(copies[0], 0)?, first_commit(copies[1], 0)?];
+    let versions = found.into_iter().flatten().map(|commit| commit.version);
+    let (ours, foreign): (Vec<_>, Vec<_>) = versions.partition(|it| (it.shard, it.shards) == place);
+    match (ours.as_slice(), foreign.first()) {
+        // Nothing shows which of the two is the foreign one.
+        ([one, other], _) if one.table != other.table => Err((0, refuse("table id", other.table))),
+        ([one, other], _) if one.generation < other.generation => Ok(*other),
+        ([one, ..], _) => Ok(*one),
+        ([], Some(foreign)) => Err((0, refuse("shard", u64::from(foreign.shard)))),
+        ([], None) => Err((0, Commit::decode(copies[0], 0).expect_err("no commit is valid"))),
+    }
+}
+
+fn decode(
+    copies: [&[u8]; 2],
+    place: (u32, u32),
+    paths: &[PathBuf; 2],
+) -> Result<StoredTable, Failure> {
+    let version = newest_version(copies, place)?;
+    let commit_in = |copy, at| match Commit::decode(copy, at)? {
+        (commit, _) if commit.version != version => Err(refuse("generation", version.generation)),
+        found => Ok(found),
+    };
+    let mut content = Content::default();
+    let (mut at, mut is_partial, mut lacking, mut damaged) = (0, true, None, None);
+    let invalid = loop {
+        let (commit, bytes, lacks) = match commit_in(copies[0], at) {
+            Ok((commit, bytes)) => {
+                let is_same = copies[0].get(at..at + bytes) == copies[1].get(at..at + bytes);
+                (commit, bytes, (!is_same).then_some(1))
+            }
+            Err(first) => match commit_in(copies[1], at) {
+                Ok((commit, bytes)) => (commit, bytes, Some(0)),
+                Err(_) => break first,
+            },
+        };
+        // A crash can leave the snapshot, or the last commit, in one copy only.
+        if !is_partial {
+            damaged = damaged.or(lacking);
+        }
+        (at, is_partial, lacking) = (at + bytes, commit.is_partial, lacks.or(lacking));
+        commit.entries.into_iter().for_each(|entry| content.apply(entry));
+    };
+    for copy in copies {
+        if is_partial || first_commit(copy, at)?.is_some_and(|later| later.version == version) {
+            return Err((at, invalid));
+        }
+    }
+    let Content { rows, deleted, mut packs } = content;
+    let rows: Result<_, _> = rows.into_values().map(Checkpoint::decode).collect();
+    packs.sort_by_key(|pack| pack.sequence);
+    let damaged_copy = damaged.map(|copy: usize| paths[copy].clone());
+    Ok(StoredTable { version, rows: rows.map_err(|it| (0, it))?, deleted, packs, damaged_copy })
+}
+
+/// The result of the commits so far.
+#[derive(Default)]
+struct Content<'a> {
+    rows: BTreeMap<PartitionId, &'a [u8]>,
+    deleted: BTreeSet<PartitionId>,
+    packs: Vec<PackEntry>,
+}
+
+impl<'a> Content<'a> {
+    fn apply(&mut self, entry: TableEntry<'a>) {
+        match entry {
+            TableEntry::Row(partition, checkpoint) => {
+                self.deleted.remove(&partition);
+                self.rows.insert(partition, checkpoint);
+            }
+            TableEntry::Deleted(partition) => {
+                self.rows.remove(&partition);
+                self.deleted.insert(partition);
+            }
+            TableEntry::Pack(pack) => self.packs.push(pack),
+            TableEntry::PackRemoved(id) => self.packs.retain(|pack| pack.id != id),
+            TableEntry::Covered(sequence_end) => {
+                self.packs.iter_mut().for_each(|it| it.is_covered |= it.sequence < sequence_end);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::id::{PartitionIndex, Position, StreamId};
+
+    const VERSION: TableVersion = TableVersion { table: 1, generation: 2, shard: 0, shards: 1 };
+
+    /// A snapshot of two commits, and two later commits. Each deletes one partition.
+    fn file(version: TableVersion) -> Vec<u8> {
+        let commit = |number: u32| Commit {
+            version,
+            position: Position(u64::from(number) * BLOCK_BYTES as u64),
+            is_partial: number == 0,
+            entries: vec![TableEntry::Deleted(PartitionId {
+                stream: StreamId(1),
+                index: PartitionIndex(number),
+            })],
+        };
+        (0..4).flat_map(|number| commit(number).encode()).collect()
+    }
+
+    fn without(commit: usize) -> Vec<u8> {
+        let mut file = file(VERSION);
+        file[commit * BLOCK_BYTES + 30] ^= 1;
+        file
+    }
+
+    /// The number of commits that count, and whether a copy is reported as damaged.
+    fn load(one: &[u8], other: &[u8]) -> Option<(usize, bool)> {
+        let table = decode([one, other], (0, 1), &["a".into(), "b".into()]).ok()?;
+        Some((table.deleted.len(), table.damaged_copy.is_some()))
+    }
+
+    #[test]
+    fn each_commit_comes_from_the_copy_that_has_it() {
+        assert_eq!(load(&file(VERSION), &file(VERSION)), Some((4, false)));
+        assert_eq!(load(&without(0), &without(2)), Some((4, true)));
+        assert_eq!(load(&[], &file(VERSION)), Some((4, true)));
+        assert_eq!(load(&without(3), &file(VERSION)), Some((4, false)));
+    }
+
+    #[test]
+    fn only_the_last_commit_may_be_invalid_in_both_copies() {
+        assert_eq!(load(&without(3), &without(3)), Some((3, false)));
+        for commit in 0..3 {
+            assert_eq!(load(&without(commit), &without(commit)), None, "commit {commit}");
+        }
+        assert_eq!(load(&file(VERSION)[..BLOCK_BYTES], &[]), None, "half a snapshot");
+    }
+
+    #[test]
+    fn older_and_foreign_copies_never_count() {
+        let newer = &file(TableVersion { generation: 3, ..VERSION })[..2 * BLOCK_BYTES];
+        let other_shard = file(TableVersion { shard: 1, table: 5, ..VERSION });
+
+        assert_eq!(load(&file(VERSION), newer), Some((2, false)));
+        assert_eq!(load(&other_shard, &file(VERSION)), Some((4, true)));
+        assert_eq!(load(&other_shard, &other_shard), None);
+        assert_eq!(load(&file(VERSION), &file(TableVersion { table: 9, ..VERSION })), None);
+    }
+}

@@ -1,0 +1,170 @@
+//! Commits changes to a table. The changes that arrive during one commit share the next.
+//!
+//! An incarnation never appends to its predecessor's files, which a killed process may still write
+//! to. It begins with a snapshot in new files, as it does after any failed commit.
+
+use std::cell::{Cell, OnceCell, Ref, RefCell, RefMut};
+use std::rc::Rc;
+
+use tokio::sync::{Mutex, Notify};
+
+use super::files::TableFiles;
+use super::state::{TableChange, TableState};
+use crate::format::table::TableVersion;
+use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
+use crate::shared::{FileIo, ShardDirectory};
+
+/// The result of one commit, for all who wait for it.
+#[derive(Default)]
+struct Outcome {
+    result: OnceCell<Result<(), DiskError>>,
+    done: Notify,
+}
+
+/// The table of one shard. Its files are created with the first commit.
+pub(crate) struct Table<D: Disk> {
+    io: FileIo<D>,
+    directory: ShardDirectory,
+    /// What is durable. A change is applied after its commit.
+    state: RefCell<TableState>,
+    /// The newest generation that may be on disk.
+    version: Cell<TableVersion>,
+    /// `None` if the next commit must begin with a snapshot.
+    files: Mutex<Option<TableFiles<D>>>,
+    queued: RefCell<(Vec<TableChange>, Rc<Outcome>)>,
+    is_committing: Cell<bool>,
+}
+
+impl<D: Disk> Table<D> {
+    /// Returns an empty table with the random id `table`.
+    pub(crate) fn new(io: FileIo<D>, directory: ShardDirectory, table: u64) -> Rc<Table<D>> {
+        let ShardDirectory { shard, shards, .. } = directory;
+        Rc::new(Table {
+            io,
+            state: RefCell::new(TableState::new(directory.clone())),
+            directory,
+            version: Cell::new(TableVersion { table, generation: 0, shard, shards }),
+            files: Mutex::new(None),
+            queued: RefCell::default(),
+            is_committing: Cell::new(false),
+        })
+    }
+
+    /// Sets the content before the first commit. `found` is the version that is on disk.
+    pub(crate) fn restore(&self, state: TableState, found: Option<TableVersion>) {
+        self.state.replace(state);
+        self.version.set(found.unwrap_or(self.version.get()));
+    }
+
+    pub(crate) fn directory(&self) -> &ShardDirectory {
+        &self.directory
+    }
+
+    /// Returns whether the table's files may exist.
+    pub(crate) fn exists(&self) -> bool {
+        self.version.get().generation > 0
+    }
+
+    pub(crate) fn state(&self) -> Ref<'_, TableState> {
+        self.state.borrow()
+    }
+
+    /// For changes that need not be durable, or that a snapshot is about to make durable.
+    pub(crate) fn state_mut(&self) -> RefMut<'_, TableState> {
+        self.state.borrow_mut()
+    }
+
+    /// Makes `changes` durable, all or none, and applies them. After an error they are not applied,
+    /// but a crash before the next successful commit may leave them on disk.
+    pub(crate) async fn commit(
+        self: &Rc<Self>,
+        changes: impl IntoIterator<Item = TableChange>,
+    ) -> Result<(), DiskError> {
+        let outcome = {
+            let (queued, outcome) = &mut *self.queued.borrow_mut();
+            queued.extend(changes);
+            outcome.clone()
+        };
+        if !self.is_committing.replace(true) {
+            // On its own task, so that a cancelled caller does not interrupt it.
+            self.io.runtime.spawn(Box::pin(self.clone().commit_queued()));
+        }
+        outcome.done.notified().await;
+        let result = outcome.result.get().expect("the commit has ended");
+        result.as_ref().copied().map_err(DiskError::duplicate)
+    }
+
+    async fn commit_queued(self: Rc<Self>) {
+        loop {
+            // Let the tasks that the last commit woke queue their next changes.
+            self.io.runtime.busy_turn().await;
+            let mut files = self.files.lock().await;
+            let (changes, outcome) = self.queued.take();
+            if Rc::strong_count(&outcome) == 1 && changes.is_empty() {
+                return self.is_committing.set(false);
+            }
+            let result = self.append(&mut files, &changes).await;
+            if result.is_ok() {
+                let mut state = self.state.borrow_mut();
+                changes.into_iter().for_each(|change| state.apply(change));
+            }
+            outcome.result.get_or_init(|| result);
+            outcome.done.notify_waiters();
+        }
+    }
+
+    async fn append(
+        &self,
+        files: &mut Option<TableFiles<D>>,
+        changes: &[TableChange],
+    ) -> Result<(), DiskError> {
+        if files.as_ref().is_none_or(TableFiles::is_snapshot_due)
+            && let Err(error) = self.replace(files).await
+        {
+            match files.as_mut().filter(|_| error.is_full() || error.is_out_of_files()) {
+                Some(files) => files.postpone_snapshot(),
+                None => return Err(error),
+            }
+        }
+        let open = files.as_mut().expect("the table has files");
+        let commit = open.encode(changes.iter().map(TableChange::as_entry).collect(), false);
+        open.reserve(&self.io, commit.len()).await?;
+        let appended = open.append(&self.io, &commit).await;
+        files.take_if(|_| appended.is_err());
+        appended
+    }
+
+    /// Writes the state to new files.
+    pub(crate) async fn write_snapshot(&self) -> Result<(), DiskError> {
+        self.replace(&mut *self.files.lock().await).await
+    }
+
+    async fn replace(&self, files: &mut Option<TableFiles<D>>) -> Result<(), DiskError> {
+        if !self.exists() {
+            self.directory.create(&self.io).await?;
+        }
+        let old = self.version.get();
+        let version = TableVersion { generation: old.generation + 1, ..old };
+        let prepared = TableFiles::prepare(&self.io, &self.directory, version, &self.state).await?;
+        self.version.set(version);
+        *files = None;
+        *files = Some(prepared.install(&self.io, &self.directory).await?);
+        Ok(())
+    }
+
+    /// Makes the files of an earlier incarnation durable, for want of space for a snapshot.
+    pub(crate) async fn sync_found(&self) -> Result<(), DiskError> {
+        for path in self.directory.table_paths() {
+            match self.io.open(&path, OpenMode::Read).await {
+                Err(error) if error.is_missing() => {}
+                file => file?.sync().await?,
+            }
+        }
+        self.io.sync_directory(&self.directory.path).await
+    }
+
+    /// Waits for the commit in progress, and closes the files.
+    pub(crate) async fn close(&self) {
+        self.files.lock().await.take();
+    }
+}

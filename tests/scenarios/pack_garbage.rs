@@ -1,0 +1,153 @@
+//! Garbage collection frees the space of trimmed and deleted records, and nothing else.
+
+use std::time::Duration;
+
+use palisade_engine::error::AppendError;
+use palisade_engine::io::runtime::Runtime;
+use palisade_engine::{Engine, Partition};
+use palisade_tests::real::run_real;
+use palisade_tests::slow_partitions::small_journal;
+use palisade_tests::{
+    Child, RealWorld, SimulatedWorld, SlowPartitions, World, crash_everywhere, crash_in,
+};
+
+use crate::TARGET;
+use crate::packs::{files_with, fill, open};
+
+/// Garbage is collected within this time.
+const COLLECTED_WITHIN: Duration = Duration::from_secs(3);
+
+/// Leaves one partition with a few records, one with half of them, and deletes the others.
+async fn drop_most(slow: &SlowPartitions, engine: &Engine, partitions: &[Partition]) {
+    let end = partitions[0].watermarks().log_end.0;
+    slow.trim(&partitions[0], end - 2).await;
+    slow.truncate(&partitions[1], end / 2).await;
+    for partition in &partitions[2..] {
+        slow.delete(engine, partition).await;
+    }
+}
+
+#[test]
+fn space_falls_below_twice_the_live_bytes() {
+    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(8, 1_000));
+    let (engine, partitions) = fill(&world, &slow, 200);
+
+    world.run(drop_most(&slow, &engine, &partitions));
+    world.runtime().run_for(COLLECTED_WITHIN);
+
+    let metrics = engine.pack_metrics()[0];
+    assert!(metrics.pack_bytes <= 2 * 102 * 1_100, "{metrics:?}");
+    assert_eq!(files_with(&world, "pack").len() as u64, metrics.packs);
+    world.run(slow.check(&engine));
+    world.run(slow.delete(&engine, &partitions[0]));
+    world.run(slow.delete(&engine, &partitions[1]));
+    world.runtime().run_for(COLLECTED_WITHIN);
+    assert_eq!(files_with(&world, "pack").len(), 0);
+}
+
+#[test]
+fn crash_at_any_step_of_a_collection_loses_nothing() {
+    crash_everywhere(|world, operation, crash| {
+        let slow = SlowPartitions::new(4, 4_000);
+        let (engine, partitions) = fill(world, &slow, 14);
+        crash_in(world, operation);
+
+        let has_crashed = world.run_to_crash(async {
+            drop_most(&slow, &engine, &partitions).await;
+            world.runtime().sleep(COLLECTED_WITHIN).await;
+            assert!(engine.pack_metrics()[0].rewritten_bytes > 0);
+        });
+
+        world.crash(crash);
+        let engine = open(world);
+        world.runtime().run_for(COLLECTED_WITHIN);
+        world.run(slow.check(&engine));
+        assert_eq!(files_with(world, "pack").len() as u64, engine.pack_metrics()[0].packs);
+        has_crashed
+    });
+}
+
+#[test]
+fn full_disk_rejects_appends_until_a_trim_frees_space() {
+    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(8, 2_000));
+    world.storage().set_capacity_bytes(8 << 20);
+    let (engine, partitions) = fill(&world, &slow, 1);
+
+    let append = |partition| world.run(slow.append(partition)).err();
+    let error = partitions.iter().cycle().find_map(append).expect("the disk fills up");
+
+    assert!(matches!(error, AppendError::DiskFull { .. }), "{error}");
+    assert!(engine.pack_metrics()[0].pack_bytes > 3 << 20, "{:?}", engine.pack_metrics());
+    for partition in &partitions[1..] {
+        world.run(slow.trim(partition, partition.watermarks().log_end.0));
+    }
+    world.runtime().run_for(COLLECTED_WITHIN);
+    world.run(slow.append_rounds(&partitions, 50));
+    world.run(slow.check(&engine));
+}
+
+#[test]
+fn deletion_frees_a_disk_that_another_program_has_filled() {
+    let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(4, 4_000));
+    let (engine, partitions) = fill(&world, &slow, 30);
+    let space = world.storage().space();
+    world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes);
+
+    for partition in &partitions {
+        world.run(slow.delete(&engine, partition));
+    }
+    world.runtime().run_for(COLLECTED_WITHIN);
+
+    assert_eq!(files_with(&world, "pack").len(), 0);
+    world.close(engine);
+}
+
+/// The partitions of the killed process, and the records that each of them keeps.
+const KILLED: (usize, usize) = (24, 700);
+const KEPT_RECORDS: u64 = 150;
+
+/// The child process: appends and trims forever. It reports each trim before it starts, and each
+/// round of appends once it is acknowledged.
+#[test]
+fn child_appends_and_trims_until_it_is_killed() {
+    let Some(directory) = Child::directory() else { return };
+    let mut config = RealWorld::config(&directory);
+    small_journal(&mut config);
+    let engine = Engine::open(config).expect("the engine opens");
+    let slow = SlowPartitions::new(KILLED.0, KILLED.1);
+    let partitions = run_real(slow.open(&engine));
+    for (index, partition) in partitions.iter().enumerate().cycle() {
+        run_real(slow.append_rounds(&partitions, 1));
+        let ends = partitions.iter().map(|it| it.watermarks().log_end.0.to_string());
+        let to = partition.watermarks().log_end.0.saturating_sub(KEPT_RECORDS);
+        Child::report(&format!("{index} {to} {} .", ends.collect::<Vec<_>>().join(" ")));
+        run_real(slow.trim(partition, to));
+    }
+}
+
+/// `PALISADE_KILLS` sets the number of kills.
+#[test]
+fn killed_process_loses_nothing_while_it_trims_and_merges() {
+    let kills = std::env::var("PALISADE_KILLS").map_or(6, |it| it.parse().expect("a number"));
+    let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(KILLED.0, KILLED.1));
+    let mut random = fastrand::Rng::with_seed(kills);
+    for kill in 0..kills {
+        let test = "pack_garbage::child_appends_and_trims_until_it_is_killed";
+        let child = Child::start(test, world.directory());
+        // Some children live long enough for a garbage collection.
+        let rounds = random.usize(1..if kill % 5 == 4 { 1_500 } else { 100 });
+        let mut reports: Vec<_> = (0..rounds).map(|_| child.next()).collect();
+        reports.extend(child.kill());
+        // The kill may have cut the last report short.
+        for report in reports.iter().filter_map(|report| report.strip_suffix(" .")) {
+            let numbers: Vec<u64> = report.split(' ').map(|it| it.parse().unwrap()).collect();
+            slow.note_trim(usize::try_from(numbers[0]).unwrap(), numbers[1]);
+            numbers[2..].iter().enumerate().for_each(|(at, end)| slow.note_acknowledged(at, *end));
+        }
+
+        // Every other child recovers the directory itself.
+        if kill % 2 == 1 {
+            world.run(slow.check(&open(&world)));
+        }
+    }
+}

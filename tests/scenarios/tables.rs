@@ -1,0 +1,168 @@
+//! The table survives damage in one place, takes in checkpoint files, and follows a change in the
+//! number of shards.
+
+use std::path::Path;
+
+use palisade_engine::error::OpenError;
+use palisade_engine::{Engine, EngineConfig};
+use palisade_tests::simulated::{DIRECTORY, open_simulated};
+use palisade_tests::slow_partitions::small_journal;
+use palisade_tests::world::small_segments;
+use palisade_tests::{Crash, SimulatedWorld, SlowPartitions, World, crash_everywhere, crash_in};
+
+use crate::packs::{files_with, fill, open};
+
+async fn open_shards(world: &SimulatedWorld, shards: usize) -> Engine {
+    let mut config = EngineConfig::new(DIRECTORY);
+    small_journal(&mut config);
+    (config.seed, config.settings) = (Some(world.storage().operations()), small_segments());
+    let environments = (0..shards).map(|_| world.machine().environment(4 << 20)).collect();
+    open_simulated(environments, config).await.expect("the engine opens")
+}
+
+/// A killed engine whose last change to the table is a trim.
+fn killed_after_a_trim(seed: u64) -> (SimulatedWorld, SlowPartitions) {
+    let (world, slow) = (SimulatedWorld::new(seed), SlowPartitions::new(3, 3_000));
+    let (engine, partitions) = fill(&world, &slow, 10);
+    world.run(slow.trim(&partitions[0], 4));
+    world.kill(engine);
+    (world, slow)
+}
+
+#[test]
+fn damage_anywhere_in_one_copy_costs_nothing() {
+    for copy in 0..2 {
+        for block in 0.. {
+            let (world, slow) = killed_after_a_trim(1);
+            let table = files_with(&world, "table").remove(copy);
+            if world.read_file(&table)[block * 4096] == 0 {
+                assert!(block > 3, "the table has {block} blocks");
+                break;
+            }
+            match block % 3 {
+                0 => world.flip(&table, block as u64 * 4096 + 30, 1),
+                1 => world.set_length(&table, block as u64 * 4096),
+                _ => world.storage().move_away(&table, Path::new("/elsewhere")).unwrap(),
+            }
+
+            let engine = open(&world);
+
+            world.run(slow.check(&engine));
+            assert_eq!(world.partition(&engine).watermarks().log_start.0, 4);
+            let tables = files_with(&world, "table");
+            assert!(world.read_file(&tables[0]) == world.read_file(&tables[1]), "it was repaired");
+        }
+    }
+}
+
+#[test]
+fn engine_does_not_open_or_delete_anything_without_its_table() {
+    let (world, _) = killed_after_a_trim(2);
+    let (files, tables) = (world.files(), files_with(&world, "table"));
+
+    tables.iter().for_each(|table| world.flip(table, 4096 + 30, 1));
+
+    let error = world.open_as(small_journal).expect_err("both copies are damaged");
+    assert!(
+        matches!(&error, OpenError::BadSharedFile { path, .. } if *path == tables[0]),
+        "{error}"
+    );
+    assert_eq!(world.files(), files);
+    for (table, to) in tables.iter().zip(["/one", "/other"]) {
+        world.storage().move_away(table, Path::new(to)).unwrap();
+    }
+    let error = world.open_as(small_journal).expect_err("both copies are missing");
+    assert!(error.to_string().contains("a.table"), "{error}");
+    assert_eq!(world.files().len(), files.len() - 2);
+}
+
+#[test]
+fn identity_locks_out_older_releases_once_there_is_a_table() {
+    let (world, identity) = (SimulatedWorld::new(3), Path::new(DIRECTORY).join("identity"));
+    let engine = open(&world);
+    world.run(SlowPartitions::new(0, 1).open(&engine));
+    assert_eq!(world.read_file(&identity)[4], 1);
+
+    world.run(SlowPartitions::new(1, 1).open(&engine));
+
+    assert_eq!(world.read_file(&identity)[4], 2);
+}
+
+#[test]
+fn table_is_compacted_as_it_grows() {
+    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(1, 10));
+    let (engine, partitions) = fill(&world, &slow, 600);
+
+    (1..600).for_each(|to| world.run(slow.trim(&partitions[0], to)));
+
+    assert!(world.read_file(&files_with(&world, "table")[0]).len() < 3 << 19);
+    world.kill(engine);
+    assert_eq!(world.partition(&open(&world)).watermarks().log_start.0, 599);
+}
+
+#[test]
+fn id_of_a_deleted_row_is_not_chosen_again() {
+    let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(2, 10));
+    let (engine, partitions) = fill(&world, &slow, 2);
+    world.run(slow.delete(&engine, &partitions[0]));
+    world.kill(engine);
+
+    let again = world.partition(&open(&world));
+
+    assert_ne!(again.id(), partitions[0].id());
+    assert_eq!(again.watermarks().log_end.0, 0);
+}
+
+#[test]
+fn change_of_the_shard_count_survives_a_crash_at_any_step() {
+    for (before, after) in [(1, 2), (2, 1)] {
+        crash_everywhere(|world, operation, crash| {
+            let slow = SlowPartitions::new(4, 5_000);
+            let engine = world.run(open_shards(world, before));
+            let partitions = world.run(slow.open(&engine));
+            while engine.pack_metrics().iter().map(|shard| shard.flushes).sum::<u64>() < 2 {
+                world.run(slow.append_rounds(&partitions, 1));
+            }
+            world.crash(crash);
+            crash_in(world, operation);
+
+            let has_crashed = world.run_to_crash(async { drop(open_shards(world, after).await) });
+
+            world.crash(crash);
+            let shards = if operation % 2 == 0 { before } else { after };
+            let engine = world.run(open_shards(world, shards));
+            world.run(slow.check(&engine));
+            assert_eq!(files_with(world, "table").len(), 2 * shards);
+            has_crashed
+        });
+    }
+}
+
+/// Two shards with three partitions each write what release 0.1.0 would. One shard then finds six
+/// checkpoint files.
+#[test]
+fn import_of_checkpoint_files_survives_a_crash_at_any_step() {
+    crash_everywhere(|world, operation, crash| {
+        let slow = SlowPartitions::new(6, 500);
+        let engine = world.run(open_shards(world, 2));
+        let open_one = |index| world.run(engine.open_partition(&SlowPartitions::name(index)));
+        let partitions: Vec<_> = (0..6).map(|index| open_one(index).unwrap()).collect();
+        world.run(slow.append_rounds(&partitions, 4));
+        if operation % 2 == 0 {
+            world.close(engine.clone());
+        }
+        world.crash(crash);
+        assert_eq!(files_with(world, "table").len(), 0);
+        crash_in(world, operation);
+
+        let has_crashed = world.run_to_crash(async { drop(open_shards(world, 1).await) });
+
+        world.crash(crash);
+        let engine = world.run(open_shards(world, 1));
+        assert!(!world.files().iter().any(|path| path.ends_with("checkpoint")));
+        world.run(async { slow.append_rounds(&slow.open(&engine).await, 1).await });
+        world.crash(Crash::Mixed);
+        world.run(slow.check(&open(world)));
+        has_crashed
+    });
+}
