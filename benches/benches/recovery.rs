@@ -1,22 +1,23 @@
 //! Question: how long does opening take after a crash, and after a clean stop?
 //!
 //! Workload: a crash image, which is a copy of an open directory that is on the device and not in
-//! the page cache. Each of its 12 partitions has 40 MiB after the last checkpoint, which recovery
+//! the page cache. Each of its 4 partitions has 40 MiB after the last checkpoint, which recovery
 //! scans and verifies. The baseline is a raw ring that reads as many bytes. A second case opens
-//! 10,000 partitions after a crash and after a clean stop, and compares the bytes read with the
-//! size of the checkpoints.
+//! 100,000 partitions after a crash and after a clean stop, and compares the bytes read with the
+//! size of the tables.
 //!
-//! Goals: at most 1 s per GiB scanned. After a clean stop, no log data is read, so at most the size
-//! of the checkpoints.
+//! Goals: at most 1 s per GiB scanned, and 1.5 s for the many partitions. After a clean stop, no
+//! log data is read, so at most the size of the tables.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use criterion::Criterion;
-use futures_util::future::join_all;
 use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
-use palisade_benches::load::{AppendWork, append_many, batch_filling, batch_of, settle};
+use palisade_benches::load::{
+    AppendWork, append_across, append_many, batch_filling, batch_of, create_partitions, settle,
+};
 use palisade_benches::machine::device_bytes_read;
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_tracking, scaled};
 use palisade_benches::raw_ring::{RawFile, RawOperation, RawRing, RawWork};
@@ -24,9 +25,10 @@ use palisade_benches::scratch::{Scratch, copy_directory, drop_pages, files_below
 use palisade_benches::stopwatch::Stopwatch;
 use palisade_engine::engine::Engine;
 use palisade_engine::id::PartitionName;
-use palisade_engine::partition::{AppendOptions, PartitionSettings};
+use palisade_engine::partition::PartitionSettings;
 
-const CRASH_PARTITIONS: u64 = 12;
+/// As many as get segment files from the start.
+const CRASH_PARTITIONS: u64 = 4;
 const SEGMENT_BYTES: u64 = 64 << 20;
 /// Groups of 64 KiB. There are enough to allocate the next segment, which writes the last
 /// checkpoint before the crash.
@@ -36,24 +38,12 @@ const CRASH_GROUPS: u64 = 640;
 const GROUP_BYTES: u64 = 64 << 10;
 const READ_BYTES: usize = 1 << 20;
 /// The number of partitions in the goal. A trial run uses fewer.
-const PARTITIONS: u64 = 10_000;
-/// Enough memory for one group per partition.
-const MANY_ARENA_BYTES: usize = 256 << 20;
-/// How many partitions are created concurrently. This is well below the limits of a shard.
-const CREATED_AT_ONCE: usize = 50;
+const PARTITIONS: u64 = 100_000;
 
 fn crash_settings() -> PartitionSettings {
     PartitionSettings {
         segment_bytes: SEGMENT_BYTES,
         first_segment_bytes: SEGMENT_BYTES,
-        ..PartitionSettings::default()
-    }
-}
-
-fn small_settings() -> PartitionSettings {
-    PartitionSettings {
-        segment_bytes: 1 << 20,
-        first_segment_bytes: 64 << 10,
         ..PartitionSettings::default()
     }
 }
@@ -142,18 +132,8 @@ fn compare_crash(table: &mut RatioTable, scratch: &Scratch) {
 /// crash image is copied there before the close.
 fn make_many(directory: &Path, image: Option<&Path>) {
     let engine = open_many(directory);
-    let names: Vec<PartitionName> =
-        (0..partitions()).map(|index| format!("bench/{index}").parse().expect("a name")).collect();
-    for some in names.chunks(CREATED_AT_ONCE) {
-        let created = block_on(join_all(some.iter().map(|name| engine.open_partition(name))));
-        let appended = created.into_iter().map(|partition| {
-            let partition = partition.expect("a partition is created");
-            partition.append(batch_of(100, 100), AppendOptions::default())
-        });
-        for appended in block_on(join_all(appended)) {
-            appended.expect("a batch is appended");
-        }
-    }
+    let work = AppendWork { count: partitions(), window: 64 };
+    block_on(append_across(create_partitions(&engine, partitions()), batch_of(10, 100), work));
     if let Some(image) = image {
         settle(directory);
         copy_directory(directory, image);
@@ -167,14 +147,14 @@ fn measure_crash_of_many(table: &mut RatioTable, image: &Path, copy: &Path) {
         unit: "ms",
         beside: "",
         relation: Relation::Ratio,
-        goal: None,
+        goal: Some(Goal::AtMost(1_500.0)),
     };
     table.alone(comparison, || {
         copy_directory(image, copy);
         let clock = Stopwatch::start();
         let engine = open_many(copy);
         let elapsed = clock.elapsed();
-        let recovered = engine.report().partitions.iter().filter(|found| found.log_end.0 == 100);
+        let recovered = engine.report().partitions.iter().filter(|found| found.log_end.0 == 10);
         assert_eq!(recovered.count() as u64, partitions(), "every log is whole");
         block_on(engine.close()).expect("a clean close");
         std::fs::remove_dir_all(copy).expect("the copy goes away");
@@ -187,11 +167,7 @@ fn partitions() -> u64 {
 }
 
 fn open_many(directory: &Path) -> Engine {
-    let engine = Engine::builder(directory)
-        .shards(1)
-        .arena_bytes(MANY_ARENA_BYTES)
-        .settings(small_settings())
-        .open();
+    let engine = Engine::builder(directory).shards(1).open();
     engine.unwrap_or_else(|error| panic!("{}: {error}", directory.display()))
 }
 
@@ -199,7 +175,7 @@ fn open_many(directory: &Path) -> Engine {
 /// timed.
 fn open_clean(directory: &Path) -> (Duration, u64) {
     // Approximate a reboot, as far as that is possible without root.
-    drop_pages(directory, |path| !is_segment(path));
+    drop_pages(directory, |path| !is_log_data(path));
     let before = device_bytes_read();
     let clock = Stopwatch::start();
     let engine = open_many(directory);
@@ -222,12 +198,12 @@ fn bytes_of(directory: &Path, is_counted: impl Fn(&Path) -> bool) -> u64 {
         .sum()
 }
 
-fn is_segment(path: &Path) -> bool {
-    path.extension().is_some_and(|found| found == "segment")
+fn is_log_data(path: &Path) -> bool {
+    path.extension().is_some_and(|found| found == "segment" || found == "pack")
 }
 
 fn compare_clean(table: &mut RatioTable, directory: &Path) {
-    let segments = mib(bytes_of(directory, is_segment));
+    let segments = mib(bytes_of(directory, is_log_data));
     table.alone(
         Comparison {
             work: format!(
@@ -237,7 +213,7 @@ fn compare_clean(table: &mut RatioTable, directory: &Path) {
             unit: "ms",
             beside: "",
             relation: Relation::Ratio,
-            goal: Some(Goal::AtMost(1_000.0)),
+            goal: Some(Goal::AtMost(1_500.0)),
         },
         || open_clean(directory).0.as_secs_f64() * 1e3,
     );
@@ -245,12 +221,12 @@ fn compare_clean(table: &mut RatioTable, directory: &Path) {
         Comparison {
             work: "bytes the same open read from the device".into(),
             unit: "MiB",
-            beside: "files other than segments",
+            beside: "files other than segments and packs",
             relation: Relation::Ratio,
             goal: Some(Goal::RelationAtMost(1.0)),
         },
         || mib(open_clean(directory).1),
-        || mib(bytes_of(directory, |path| !is_segment(path))),
+        || mib(bytes_of(directory, |path| !is_log_data(path))),
     );
 }
 

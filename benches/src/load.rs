@@ -137,6 +137,26 @@ impl OpenLog {
     }
 }
 
+/// Creates the partitions `many/0` to `many/<count - 1>`.
+///
+/// # Panics
+///
+/// If one cannot be created.
+#[must_use]
+pub fn create_partitions(engine: &Engine, count: u64) -> Vec<Partition> {
+    /// Well below the limits of a shard.
+    const CREATED_AT_ONCE: usize = 200;
+    let names: Vec<PartitionName> =
+        (0..count).map(|index| format!("many/{index}").parse().expect("a name")).collect();
+    let mut partitions = Vec::new();
+    for some in names.chunks(CREATED_AT_ONCE) {
+        let opens = some.iter().map(|name| engine.open_partition(name));
+        let created = block_on(futures_util::future::join_all(opens));
+        partitions.extend(created.into_iter().map(|made| made.expect("a partition is created")));
+    }
+    partitions
+}
+
 /// Waits until no file below `directory` has changed its length for 50 ms.
 pub fn settle(directory: &Path) {
     let mut before = files_below(directory);

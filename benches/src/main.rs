@@ -10,7 +10,7 @@ use anyhow::Context;
 use palisade_benches::figure::{Figure, Line, load, write_table};
 
 /// The order of the benchmarks in the table.
-const ORDER: [&str; 6] = ["append", "growing", "partitions", "read", "gate", "recovery"];
+const ORDER: [&str; 7] = ["append", "growing", "partitions", "packs", "read", "gate", "recovery"];
 
 fn main() -> anyhow::Result<()> {
     let mut arguments: Vec<OsString> = std::env::args_os().skip(1).collect();

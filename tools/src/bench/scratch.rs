@@ -20,9 +20,12 @@ use crate::outcome::Refusal;
 
 /// How many partitions are created concurrently. This is well below the limits of a shard.
 const CREATED_AT_ONCE: u64 = 64;
-const SEGMENT_BYTES_MIN: u64 = 64 << 10;
+const SEGMENT_BYTES_MIN: u64 = 1 << 20;
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
-const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
+/// About this many partitions of a shard get segment files. The others share packs.
+const WITH_FILES_MAX: u64 = 260;
+/// How many partitions the trimmer checks before it checks all.
+const SAMPLED_MAX: usize = 256;
 /// An engine counts as idle after this long without progress. Its gauges change every 100 ms.
 const SETTLED_AFTER: Duration = Duration::from_millis(150);
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
@@ -90,22 +93,19 @@ impl Scratch {
 
 /// Returns the settings for `partitions` partitions that hold `keep_bytes` in total.
 ///
-/// Many partitions get small segments, because segments are filled with zeros before use.
+/// A segment is a quarter of a partition's share, so that a trim has whole segments to delete.
 pub(crate) fn settings_of(partitions: u64, keep_bytes: u64) -> PartitionSettings {
     let each = keep_bytes / partitions.max(1);
     let segment_bytes = (each / 4).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
-    PartitionSettings {
-        segment_bytes,
-        first_segment_bytes: segment_bytes.min(FIRST_SEGMENT_BYTES),
-        ..PartitionSettings::default()
-    }
+    PartitionSettings { segment_bytes, ..PartitionSettings::default() }
 }
 
-/// Returns the peak disk usage of `partitions`: the retained data plus the active and preallocated
-/// segments.
+/// Returns the peak disk usage of `partitions`: the retained data, the active and preallocated
+/// segments, and as much garbage in packs as there is data.
 pub(crate) fn disk_bytes(partitions: u64, keep_bytes: u64) -> u64 {
     let segment = settings_of(partitions, keep_bytes).segment_bytes;
-    keep_bytes.saturating_add(partitions.saturating_mul(3 * segment))
+    let garbage = if partitions > 1 { keep_bytes } else { 0 };
+    keep_bytes.saturating_add(garbage).saturating_add(partitions.min(WITH_FILES_MAX) * 3 * segment)
 }
 
 /// Creates `count` partitions of the stream `name`.
@@ -169,15 +169,19 @@ impl Trimmer {
     /// Trims each oversized partition to half of its share. A refused trim is retried by the next
     /// call.
     pub(crate) fn trim(&self, partitions: &[Partition]) {
-        let trims: Vec<_> = partitions
-            .iter()
-            .filter_map(|partition| {
-                let marks = partition.watermarks();
-                let held = marks.committed.0.saturating_sub(marks.log_start.0);
-                let to = Offset(marks.committed.0.saturating_sub(self.records_max / 2));
-                (held > self.records_max).then(|| partition.trim(to))
-            })
-            .collect();
+        let target = |partition: &Partition| {
+            let marks = partition.watermarks();
+            let held = marks.committed.0.saturating_sub(marks.log_start.0);
+            let to = Offset(marks.committed.0.saturating_sub(self.records_max / 2));
+            (held > self.records_max).then_some(to)
+        };
+        // They are written in turn, so a sample shows whether any is due. Reading the watermarks
+        // of all would take CPU time from the writers.
+        let mut sample = partitions.iter().step_by(partitions.len().div_ceil(SAMPLED_MAX).max(1));
+        if sample.all(|partition| target(partition).is_none()) {
+            return;
+        }
+        let trims: Vec<_> = partitions.iter().filter_map(|it| Some(it.trim(target(it)?))).collect();
         // An error that stops a partition also fails its appends, and is reported there.
         drop(block_on(join_all(trims)));
     }
@@ -189,7 +193,8 @@ pub(crate) fn settle(engine: &Engine) {
     let work = |shard: &ShardMetrics| {
         [shard.groups, shard.groups_in_flight, shard.checkpoints, shard.next_segment_bytes]
     };
-    let progress = || engine.metrics().shards.iter().map(work).collect::<Vec<_>>();
+    let progress =
+        || (engine.metrics().shards.iter().map(work).collect::<Vec<_>>(), engine.pack_metrics());
     let (clock, mut before) = (Stopwatch::start(), progress());
     while clock.elapsed() < SETTLE_TIME_MAX {
         pause(SETTLED_AFTER);
@@ -214,7 +219,7 @@ mod tests {
         let many = settings_of(10_000, 512 << 20);
 
         assert_eq!((one.segment_bytes, one.first_segment_bytes), (64 << 20, 1 << 20));
-        assert_eq!((many.segment_bytes, many.first_segment_bytes), (64 << 10, 64 << 10));
+        assert_eq!((many.segment_bytes, many.first_segment_bytes), (1 << 20, 1 << 20));
         assert!(disk_bytes(10_000, 512 << 20) < 3 << 30);
     }
 }
