@@ -273,7 +273,7 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, partitions: u64) {
         millis(moves.max().unwrap_or_default())
     });
     if is_of_one_wanted {
-        fail(table, &mut cluster, &of_one, Failure::Killed, 1_000.0);
+        fail(table, &mut cluster, &of_one, Failure::Killed, 700.0);
     }
 }
 
