@@ -219,10 +219,9 @@ fn election_does_not_wait_for_the_next_segments_of_other_partitions() {
     assert!(taken.iter().all(Result::is_ok), "{taken:?}");
 }
 
-/// After a crash, a log continues in a new segment. If thousands of partitions created theirs only
-/// when elected, failover would be slow.
+/// If each of thousands of partitions needed a write of its own, failover would be slow.
 #[test]
-fn replicas_preallocate_segments_after_a_crash() {
+fn packed_replicas_are_elected_with_few_operations_after_a_crash() {
     const PARTITIONS: u32 = 200;
     let world = SimulatedWorld::new(65);
     let engine = open_with_owners(&world, PARTITIONS);
@@ -313,7 +312,7 @@ fn shared_promise_survives_when_its_partition_stops_and_is_closed() {
 fn new_partitions_are_synced_individually_if_the_shared_sync_fails() {
     const PARTITIONS: u32 = 40;
     let world = SimulatedWorld::new(63);
-    let engine = open(&world);
+    let engine = open_unpacked(&world);
     world.storage().inject(Fault::new(DiskOperation::SyncAll, FaultKind::Io).for_ever());
 
     assert!(world.run(promise(&engine, PARTITIONS, 2)).iter().all(Result::is_ok));

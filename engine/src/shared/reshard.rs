@@ -1,4 +1,4 @@
-//! Divides the tables and packs anew when the number of shards has changed.
+//! Redistributes the tables and packs when the number of shards has changed.
 //!
 //! The new layout is built beside the old one, and one rename makes it current. A crash before the
 //! rename leaves the old layout in use, and the next open starts again.
