@@ -14,7 +14,7 @@ mod grant_set;
 mod input;
 mod lease_table;
 mod preferred_owner;
-mod reassign;
+pub(crate) mod reassign;
 mod replica_health;
 mod retry_table;
 mod stray_replicas;

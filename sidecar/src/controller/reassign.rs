@@ -29,11 +29,16 @@ pub(crate) fn next_moves(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec<M
         let members = &partition.descriptor.replica_set;
         let learners = joining.iter().filter(|it| !members.contains(it)).map(|(node, _)| node);
         let joining: Vec<NodeId> = joining.iter().map(|(node, _)| *node).collect();
+        // A change without learners waits for every member instead.
+        let awaited = match learners.clone().next() {
+            Some(_) => learners.clone().copied().collect(),
+            None => joining.clone(),
+        };
         let leaving = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
         let leaving = leaving.filter(|node| !joining.contains(node)).find(is_emptied);
-        // A learner whose node is gone and is being emptied will never catch up, even if an
-        // operator requested it.
-        let given_up = learners.clone().copied().find(|node| is_gone(node) && is_emptied(node));
+        // A node that is gone and is being emptied will never catch up, even if an operator
+        // requested it.
+        let given_up = awaited.into_iter().find(|node| is_gone(node) && is_emptied(node));
         if let Some(from) = leaving.filter(|_| learners.clone().any(is_gone)).or(given_up) {
             // A move with `to == from` cancels the reassignment. A later pass picks another node.
             moves.push(Moved { partition: id, expected_epoch: partition.epoch, from, to: from });

@@ -8,6 +8,7 @@ use super::{
     Epoch, Moved, NodeId, OperationId, Outcome, PartitionId, Proposal, Refusal, RegisterNode,
     StorageId, View, Won,
 };
+use crate::controller::reassign::next_moves;
 
 const N1: NodeId = NodeId(1);
 
@@ -171,6 +172,34 @@ fn new_directory_joins_as_a_learner_and_the_old_set_is_sealed() {
     let descriptor = &log.view.partition(id).unwrap().descriptor;
     assert!(descriptor.replica_set.contains(&(N1, directory(3).storage())));
     assert_eq!(descriptor.seal_sets, [(old_set, 2)]);
+}
+
+#[test]
+fn rejoin_is_cancelled_when_the_old_directory_returns_and_is_then_given_up() {
+    let mut log = with_n1(&directory(1));
+    log.done(register("n2", 1, 20));
+    log.done(register("n3", 1, 30));
+    let id = stream(&mut log, 3);
+    log.done(register("n4", 1, 40));
+    let (epoch, evidence) = (Epoch::named(1, NodeId(2)), "told".to_owned());
+    let won = Won { partition: id, epoch, incarnation: 1, start: None, evidence };
+    log.done(Command::RecordOwners(vec![won]));
+    declare_gone(&mut log);
+    start_empty(&mut log, 2).unwrap();
+    let moved = Moved { partition: id, expected_epoch: epoch, from: N1, to: N1 };
+    log.done(Command::MoveReplicas(vec![moved]));
+    declare_gone(&mut log);
+    start(&mut log, 2, &restarted(&directory(1), 2)).unwrap();
+    declare_gone(&mut log);
+    log.done(Command::SetDuty { node: N1, duty: Duty::Emptying, expected_version: None });
+
+    for _ in ["cancel", "move"] {
+        let moves = next_moves(&log.view, |node| node != N1);
+        log.done(Command::MoveReplicas(moves));
+    }
+
+    let (target, _) = log.view.partition(id).unwrap().joining.clone().unwrap();
+    assert!(target.iter().all(|(node, _)| *node != N1), "{target:?}");
 }
 
 #[test]
