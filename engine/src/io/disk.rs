@@ -185,6 +185,17 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
     /// [`DiskError`]: the file still has its old name.
     fn rename(&self, from: &Path, to: &Path) -> impl Future<Output = Result<(), DiskError>>;
 
+    /// Gives a file a second name, which must not exist (`link`).
+    ///
+    /// # Errors
+    ///
+    /// [`DiskError`]: nothing has changed. The default is the kind
+    /// [`Unsupported`](std::io::ErrorKind::Unsupported), and the engine then copies instead.
+    fn link(&self, from: &Path, _to: &Path) -> impl Future<Output = Result<(), DiskError>> {
+        let source = std::io::ErrorKind::Unsupported.into();
+        std::future::ready(Err(DiskError::new(DiskOperation::Link, from, None, source)))
+    }
+
     /// Unlinks a file.
     ///
     /// # Errors
@@ -358,6 +369,8 @@ pub enum DiskOperation {
     SyncAll,
     /// Query free space.
     Space,
+    /// Give a file a second name.
+    Link,
 }
 
 /// A failed disk operation, with its path, position and OS error.

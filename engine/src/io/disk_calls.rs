@@ -140,6 +140,11 @@ impl DiskCalls {
         self.run(DiskOperation::Rename, from, None, move |from| std::fs::rename(from, to)).await
     }
 
+    pub(super) async fn link(&self, from: &Path, to: &Path) -> Result<(), DiskError> {
+        let to = to.to_path_buf();
+        self.run(DiskOperation::Link, from, None, move |from| std::fs::hard_link(from, to)).await
+    }
+
     pub(super) async fn remove(&self, path: &Path) -> Result<(), DiskError> {
         self.run(DiskOperation::Remove, path, None, |path| std::fs::remove_file(path)).await
     }

@@ -90,6 +90,10 @@ impl Disk for BlockingDisk {
         self.calls.rename(from, to).await
     }
 
+    async fn link(&self, from: &Path, to: &Path) -> Result<(), DiskError> {
+        self.calls.link(from, to).await
+    }
+
     async fn remove(&self, path: &Path) -> Result<(), DiskError> {
         self.calls.remove(path).await
     }

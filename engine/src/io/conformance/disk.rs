@@ -32,6 +32,7 @@ pub async fn check_disk<D: Disk>(disk: &D, directory: &Path) {
     missing_paths_report_not_found(disk, &directory.join("missing")).await;
     files_and_directories_do_not_mix(disk, &directory.join("kinds")).await;
     renames_and_removals_take_effect(disk, &directory.join("names")).await;
+    second_name_outlives_the_first(disk, &directory.join("links")).await;
     files_are_synced_in_place_together(disk, directory).await;
     let space = disk.space(directory).await.expect("space is known");
     assert!(space.available_bytes <= space.total_bytes);
@@ -303,6 +304,22 @@ async fn files_and_directories_do_not_mix<D: Disk>(disk: &D, directory: &Path) {
     expect_error(removed, DiskOperation::Remove, ErrorKind::NotADirectory);
     let removed = disk.remove_directory(directory).await;
     expect_error(removed, DiskOperation::Remove, ErrorKind::DirectoryNotEmpty);
+}
+
+async fn second_name_outlives_the_first<D: Disk>(disk: &D, directory: &Path) {
+    disk.create_directory(directory).await.expect("the directory is created");
+    let (first, second) = (directory.join("first"), directory.join("second"));
+    let file = create(disk, &first).await;
+    match disk.link(&first, &second).await {
+        Err(error) if error.source.kind() == ErrorKind::Unsupported => return,
+        linked => linked.expect("the file gets a second name"),
+    }
+
+    file.write(stamped(disk, 8, 1), Position::ZERO, WriteMode::Durable).await.expect("it succeeds");
+    expect_error(disk.link(&first, &second).await, DiskOperation::Link, ErrorKind::AlreadyExists);
+    disk.remove(&first).await.expect("the first name is removed");
+
+    assert_eq!(disk.read_file(&second).await.expect("the file is read"), vec![8; BLOCK_BYTES]);
 }
 
 async fn renames_and_removals_take_effect<D: Disk>(disk: &D, directory: &Path) {

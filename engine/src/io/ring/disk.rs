@@ -184,6 +184,10 @@ impl Disk for RingDisk {
         self.shared.calls.rename(from, to).await
     }
 
+    async fn link(&self, from: &Path, to: &Path) -> Result<(), DiskError> {
+        self.shared.calls.link(from, to).await
+    }
+
     async fn remove(&self, path: &Path) -> Result<(), DiskError> {
         self.shared.calls.remove(path).await
     }

@@ -133,6 +133,20 @@ impl DirectoryTree {
         Ok(())
     }
 
+    /// Gives a file a second name.
+    pub(super) fn link(&mut self, number: u64, from: &Path, to: &Path) -> io::Result<()> {
+        let entry = self.find(from)?;
+        let (directory, name) = self.split(to)?;
+        if self.directories[&directory].current.contains_key(&name) {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        if entry.is_directory {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
+        self.change(number, vec![EntryChange { directory, name, entry: Some(entry) }]);
+        Ok(())
+    }
+
     /// Unlinks a file or removes an empty directory.
     pub(super) fn remove(
         &mut self,

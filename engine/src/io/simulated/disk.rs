@@ -91,6 +91,10 @@ impl Disk for SimulatedDisk {
         self.perform(Request::Rename { from: from.into(), to: to.into() }).await.map(drop)
     }
 
+    async fn link(&self, from: &Path, to: &Path) -> Result<(), DiskError> {
+        self.perform(Request::Link { from: from.into(), to: to.into() }).await.map(drop)
+    }
+
     async fn remove(&self, path: &Path) -> Result<(), DiskError> {
         self.perform(Request::Remove { path: path.into(), is_directory: false }).await.map(drop)
     }

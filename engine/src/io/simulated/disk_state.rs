@@ -395,6 +395,7 @@ impl DiskState {
                 return Ok(Answer::Entries(self.list(&path)?));
             }
             Request::Rename { from, to } => self.names.rename(number, &from, &to)?,
+            Request::Link { from, to } => self.names.link(number, &from, &to)?,
             Request::Remove { path, is_directory } => {
                 self.names.remove(number, &path, is_directory)?;
             }
@@ -589,6 +590,7 @@ fn changes_the_medium(request: &Request) -> bool {
         | Request::Allocate { .. }
         | Request::CreateDirectory { .. }
         | Request::Rename { .. }
+        | Request::Link { .. }
         | Request::Remove { .. } => true,
         Request::Open { mode, .. } => *mode == OpenMode::CreateNew,
         _ => false,

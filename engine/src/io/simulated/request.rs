@@ -42,6 +42,7 @@ pub(super) enum Request {
     ReadFile { path: PathBuf },
     List { path: PathBuf },
     Rename { from: PathBuf, to: PathBuf },
+    Link { from: PathBuf, to: PathBuf },
     Remove { path: PathBuf, is_directory: bool },
     SyncDirectory { path: PathBuf },
     SyncAll { files: Vec<PathBuf> },
@@ -62,6 +63,7 @@ impl Request {
             Request::CreateDirectory { .. } => DiskOperation::CreateDirectory,
             Request::List { .. } => DiskOperation::List,
             Request::Rename { .. } => DiskOperation::Rename,
+            Request::Link { .. } => DiskOperation::Link,
             Request::Remove { .. } => DiskOperation::Remove,
             Request::SyncDirectory { .. } => DiskOperation::SyncDirectory,
             Request::SyncAll { .. } => DiskOperation::SyncAll,
@@ -82,6 +84,7 @@ impl Request {
             | Request::ReadFile { path }
             | Request::List { path }
             | Request::Rename { from: path, .. }
+            | Request::Link { from: path, .. }
             | Request::Remove { path, .. }
             | Request::SyncDirectory { path }
             | Request::Space { path } => path,
