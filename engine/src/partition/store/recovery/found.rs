@@ -65,7 +65,10 @@ impl FoundPartition {
     /// Returns whether the directory is unreadable, or has a checkpoint file that `row` was not
     /// imported from. Someone has then put other files there, and opening would delete them.
     pub(super) fn conflicts_with(&self, row: &Checkpoint) -> bool {
-        let is_imported = self.file_checkpoint().is_some_and(|file| file.sequence == row.sequence);
+        // The last write of a killed process may have landed after the import read the file.
+        // Nothing was acknowledged on the strength of that write.
+        let imported = row.sequence..=row.sequence.saturating_add(1);
+        let is_imported = self.file_checkpoint().is_some_and(|it| imported.contains(&it.sequence));
         !self.directory.exists() || (self.has_checkpoint_file() && !is_imported)
     }
 
