@@ -158,6 +158,10 @@ pub(super) async fn claim<D: Disk>(
     } else {
         let identity = decode(&path, &found)?;
         check(identity, config)?;
+        // A cluster node learns from its replica lists which partitions are missing.
+        if Identity::announces_shared(&found) && config.coordinator.is_none() {
+            require_shared(disk, directory).await?;
+        }
         identity
     };
     // Sync an existing identity too: a killed process may have written it without an fsync.
@@ -173,6 +177,17 @@ fn decode(path: &Path, bytes: &[u8]) -> Result<Identity, OpenError> {
         FormatError::NewerVersion { .. } => OpenError::NewerVersion { path, source },
         source => OpenError::BadIdentity { path, source },
     })
+}
+
+async fn require_shared<D: Disk>(disk: &D, directory: &Path) -> Result<(), DiskError> {
+    match disk.list(&directory.join(SHARED)).await {
+        Err(error) if error.is_missing() => {
+            let text = "the tables and packs are missing; restore this directory, or create it \
+                        empty to go on without their partitions";
+            Err(DiskError { source: io::Error::new(io::ErrorKind::NotFound, text), ..error })
+        }
+        listed => listed.map(drop),
+    }
 }
 
 /// Syncs the ancestors of `directory`. The directory and some of its ancestors may have just been

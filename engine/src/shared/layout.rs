@@ -99,12 +99,12 @@ impl ShardDirectory {
         let _creation = self.creation.lock().await;
         let mut ancestors: Vec<_> = self.path.ancestors().take(4).collect();
         ancestors.reverse();
-        raise_identity(io, &ancestors[0].join(IDENTITY)).await?;
         for pair in ancestors.windows(2) {
             io.disk.create_directory(pair[1]).await?;
             io.sync_directory(pair[0]).await?;
         }
-        Ok(())
+        // The identity comes last, so that it proves that the directory was there.
+        raise_identity(io, &ancestors[0].join(IDENTITY)).await
     }
 }
 
