@@ -228,13 +228,14 @@ fn packed_replicas_are_elected_with_few_operations_after_a_crash() {
     drop(engine);
     world.crash(Crash::LoseUnsynced);
     let engine = open(&world);
-    world.run(world.runtime().sleep(Duration::from_secs(5)));
+    // The first elections create the journal, and the files of the four unshared partitions.
+    assert!(world.run(grant_all(&engine, 5, 4)).iter().all(Result::is_ok));
 
     let before = world.storage().operations();
-    assert!(world.run(grant_all(&engine, PARTITIONS, 4)).iter().all(Result::is_ok));
+    assert!(world.run(grant_all(&engine, PARTITIONS, 5)).iter().all(Result::is_ok));
     let operations = world.storage().operations() - before;
 
-    assert!(operations < 300, "{operations} disk operations for {PARTITIONS} owners");
+    assert!(operations < 200, "{operations} disk operations for {PARTITIONS} owners");
     world.close(engine);
 }
 
@@ -257,39 +258,12 @@ fn markers_that_share_syncs_are_durable_when_their_owners_are_ready() {
     }
 }
 
-/// They are small even if the previous segments were large, so that unused zeros do not fill the
-/// disk.
-#[test]
-fn segments_preallocated_after_a_crash_are_small() {
-    const PARTITIONS: u32 = 4;
-    let world = SimulatedWorld::new(66);
-    let engine = open_with_owners(&world, PARTITIONS);
-    let mut workload = Workload::new(66);
-    for index in 0..PARTITIONS {
-        let partition = engine.partition(&partition(index)).expect("it exists");
-        for _ in 0..100 {
-            let appended =
-                partition.append(batch(&[workload.record(8_000)]), AppendOptions::default());
-            world.run(appended).expect("it is acknowledged");
-        }
-    }
-    drop(engine);
-    world.crash(Crash::LoseUnsynced);
-
-    let engine = open(&world);
-    world.run(world.runtime().sleep(Duration::from_secs(5)));
-
-    let taken: u64 = engine.partitions().iter().map(|status| status.preallocated_bytes).sum();
-    assert!((1..=u64::from(PARTITIONS) * (64 << 10)).contains(&taken), "{taken} bytes");
-    world.close(engine);
-}
-
 /// The disk fails between the promise and the checkpoint that would record it.
 #[test]
 fn shared_promise_survives_when_its_partition_stops_and_is_closed() {
     const PARTITIONS: u32 = 8;
     let world = SimulatedWorld::new(67);
-    let engine = open(&world);
+    let engine = open_unpacked(&world);
     assert!(world.run(promise(&engine, PARTITIONS, 2)).iter().all(Result::is_ok));
     assert!(world.run(promise(&engine, PARTITIONS, 3)).iter().all(Result::is_ok));
     let fault = Fault::new(DiskOperation::Open, FaultKind::Io).with_extension("segment");

@@ -235,7 +235,6 @@ impl<D: Disk> Shard<D> {
         let registration = Registration::new(self.setup.key, self.clone());
         self.context.scrub_in_background();
         self.context.save_committed_in_background();
-        self.context.start_recovered_in_background(self.setup.shards);
         let runtime = self.context.runtime.clone();
         let watchdog = Watchdog::new(&self.context, self.setup.counters.clone());
         runtime.spawn(Box::pin(watchdog.run()));

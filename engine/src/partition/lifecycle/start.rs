@@ -29,18 +29,13 @@ pub(crate) struct Activation {
 impl<D: Disk> PartitionLog<D> {
     /// Starts the log in the background if it is idle.
     pub(crate) fn start_if_idle(self: &Rc<Self>) {
-        if self.claim_start() {
+        if self.state.borrow_mut().lifecycle.claim_start() {
             let log = self.clone();
             self.context.runtime.spawn(Box::pin(async move { log.start_claimed().await }));
         }
     }
 
-    /// Moves an idle log to the starting phase. Returns whether the caller must now start it.
-    pub(crate) fn claim_start(&self) -> bool {
-        self.state.borrow_mut().lifecycle.claim_start()
-    }
-
-    pub(crate) async fn start_claimed(self: &Rc<Self>) {
+    async fn start_claimed(self: &Rc<Self>) {
         let _changing = self.changing.lock().await;
         // The log may have been closed, truncated or started by a grant while this task waited for
         // the lock.

@@ -5,7 +5,6 @@ pub(crate) mod find_end;
 pub(crate) mod found;
 pub(crate) mod open;
 mod open_table;
-pub(crate) mod preopen;
 pub(crate) mod rebuild_header;
 pub(crate) mod recover;
 mod recover_packed;
