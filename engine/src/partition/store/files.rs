@@ -1,6 +1,6 @@
 //! The open files of one partition, and the known state of its files on disk.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, LazyCell, RefCell};
 use std::sync::Arc;
 
 use tokio::sync::Mutex;
@@ -18,9 +18,10 @@ use crate::resources::{FileBudget, FilePermit};
 #[derive(Debug)]
 pub(crate) struct StoreFiles<D: Disk> {
     pub(super) checkpoints: Mutex<CheckpointStore>,
-    pub(super) read_segments: ReadSegments<D>,
-    pub(super) recycled: RecycledFiles,
-    pub(super) repairs: Repairs,
+    /// These three are allocated on first use, because a packed partition never needs them.
+    pub(super) read_segments: LazyCell<Box<ReadSegments<D>>>,
+    pub(super) recycled: LazyCell<Box<RecycledFiles>>,
+    pub(super) repairs: LazyCell<Box<Repairs>>,
     /// The partition's share of the shard's preallocated space.
     pub(super) preallocated: Cell<Preallocated>,
     /// The checkpoint on disk is marked clean, so the next open reads no segment.
@@ -42,14 +43,13 @@ impl<D: Disk> StoreFiles<D> {
         checkpoints: CheckpointStore,
         is_clean: bool,
         has_directory: bool,
-        open_segments_max: usize,
     ) -> StoreFiles<D> {
         StoreFiles {
             is_in_table: checkpoints.is_in_table(),
             checkpoints: Mutex::new(checkpoints),
-            read_segments: ReadSegments::new(open_segments_max),
-            recycled: RecycledFiles::default(),
-            repairs: Repairs::default(),
+            read_segments: LazyCell::new(|| Box::new(ReadSegments::new())),
+            recycled: LazyCell::default(),
+            repairs: LazyCell::default(),
             preallocated: Cell::default(),
             is_clean: Cell::new(is_clean),
             has_directory: Cell::new(has_directory),
@@ -73,7 +73,16 @@ impl<D: Disk> StoreFiles<D> {
 
     /// Closes the files that are open for reading, and drops the read-ahead.
     pub(crate) fn close_readers(&self) {
-        self.read_segments.clear();
+        LazyCell::get(&self.read_segments).inspect(|segments| segments.clear());
+    }
+
+    /// The state of repairs, unless there has never been damage.
+    pub(super) fn known_repairs(&self) -> Option<&Repairs> {
+        LazyCell::get(&self.repairs).map(Box::as_ref)
+    }
+
+    pub(super) fn has_recycled(&self) -> bool {
+        LazyCell::get(&self.recycled).is_some_and(|recycled| recycled.has_files())
     }
 
     /// Returns the last shortage of file descriptors since the previous call, if any.

@@ -130,7 +130,11 @@ fn stream_directory(data_directory: &Path, stream: StreamId) -> PathBuf {
 
 /// Returns the directory of a partition.
 pub(crate) fn partition_directory(data_directory: &Path, id: &PartitionId) -> PathBuf {
-    stream_directory(data_directory, id.stream).join(id.index.to_string())
+    // Every partition keeps its path, so it is built without spare capacity.
+    let relative = format!("{STREAMS}/{}/{}", id.stream, id.index);
+    let mut path = PathBuf::with_capacity(data_directory.as_os_str().len() + 1 + relative.len());
+    path.extend([data_directory, Path::new(&relative)]);
+    path
 }
 
 /// Creates a partition's directory and its parents, without fsyncing them.

@@ -473,7 +473,7 @@ impl<D: Disk> PartitionLog<D> {
         let open = Rc::new(OpenSegment { pin, closed, reader, index });
         // Do not cache a segment that was dropped meanwhile, because nothing would evict it.
         if self.state.borrow().store.segments.closed().contains(&closed) {
-            self.files.read_segments.keep(open.clone());
+            self.files.read_segments.keep(open.clone(), self.context.limits.open_segments_max);
         }
         Ok(open)
     }

@@ -24,7 +24,6 @@ pub(crate) struct OpenSegment<D: Disk> {
 #[derive(Debug)]
 pub(crate) struct ReadSegments<D: Disk> {
     open: RefCell<Vec<std::rc::Rc<OpenSegment<D>>>>,
-    open_max: usize,
     /// The sequential readers.
     pub(crate) scans: Scans,
     /// The segment that is being opened ahead of a scan.
@@ -38,10 +37,9 @@ pub(crate) struct ReadSegments<D: Disk> {
 }
 
 impl<D: Disk> ReadSegments<D> {
-    pub(crate) fn new(open_max: usize) -> ReadSegments<D> {
+    pub(crate) fn new() -> ReadSegments<D> {
         ReadSegments {
             open: RefCell::default(),
-            open_max: open_max.max(1),
             scans: Scans::default(),
             opening: Cell::default(),
             is_indexing: Cell::default(),
@@ -86,10 +84,10 @@ impl<D: Disk> ReadSegments<D> {
     }
 
     /// Caches an open segment, evicting the least recently used one if the cache is full.
-    pub(crate) fn keep(&self, segment: std::rc::Rc<OpenSegment<D>>) {
+    pub(crate) fn keep(&self, segment: std::rc::Rc<OpenSegment<D>>, open_max: usize) {
         let mut open = self.open.borrow_mut();
         open.retain(|other| other.closed.segment != segment.closed.segment);
-        if open.len() >= self.open_max {
+        if open.len() >= open_max.max(1) {
             open.remove(0);
         }
         open.push(segment);
@@ -152,7 +150,7 @@ mod tests {
 
     #[test]
     fn segment_is_in_use_until_its_last_pin_drops() {
-        let segments = ReadSegments::<SimulatedDisk>::new(1);
+        let segments = ReadSegments::<SimulatedDisk>::new();
         let (one, other) = (SegmentId(1), SegmentId(2));
         assert!(!segments.is_in_use(one));
 

@@ -33,12 +33,7 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Rc<PartitionLog<D>> {
         let id = checkpoint.partition;
         let name = PartitionName { stream: checkpoint.stream_name.clone(), index: id.index };
-        let files = StoreFiles::new(
-            store,
-            checkpoint.clean,
-            has_directory,
-            context.limits.open_segments_max,
-        );
+        let files = StoreFiles::new(store, checkpoint.clean, has_directory);
         let state = restore(&context, checkpoint);
         PartitionLog::new(context, id, name, directory, state, files)
     }

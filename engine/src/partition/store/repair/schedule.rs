@@ -8,6 +8,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use super::rebuild_segment::{RepairError, Restored};
+use super::state::Repairs;
 use crate::format::{ClosedSegment, SegmentState};
 use crate::id::{NodeId, Offset, SegmentId};
 use crate::io::disk::Disk;
@@ -34,14 +35,15 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Clears the damage records of removed segments.
     pub(in crate::partition::store) fn forget_damage(&self, removed: &[ClosedSegment]) {
-        removed.iter().for_each(|closed| self.files.repairs.forget_damage(closed.segment));
+        if let Some(repairs) = self.files.known_repairs() {
+            removed.iter().for_each(|closed| repairs.forget_damage(closed.segment));
+        }
         self.publish_damage(&self.state.borrow());
     }
 
     /// Starts the repair of the next damaged segment, if there is one and the partition has other
     /// replicas. The watchdog calls this again for as long as there is damage.
     pub(crate) fn repair_if_due(self: &Rc<Self>) {
-        let repairs = &self.files.repairs;
         let next = {
             let state = self.state.borrow();
             if !self.has_damage(&state) || state.lifecycle.has_ended() {
@@ -51,7 +53,7 @@ impl<D: Disk> PartitionLog<D> {
             if self.sources(&state).is_empty() {
                 return;
             }
-            repairs.begin(&self.damaged(&state), self.context.clock.now().boottime)
+            self.files.repairs.begin(&self.damaged(&state), self.context.clock.now().boottime)
         };
         let Some(segment) = next else { return };
         let log = self.clone();
@@ -62,7 +64,8 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     pub(crate) fn has_damage(&self, state: &LogState<D>) -> bool {
-        !state.store.segments.quarantined().is_empty() || self.files.repairs.has_damage()
+        !state.store.segments.quarantined().is_empty()
+            || self.files.known_repairs().is_some_and(Repairs::has_damage)
     }
 
     fn end_repair(self: &Rc<Self>, segment: SegmentId, restored: Result<Restored, RepairError>) {
@@ -204,7 +207,8 @@ impl<D: Disk> PartitionLog<D> {
         let quarantined =
             state.store.segments.quarantined().iter().filter(|range| range.offsets.end > log_start);
 
-        quarantined.map(|range| range.segment).chain(self.files.repairs.damaged()).collect()
+        let reported = self.files.known_repairs().into_iter().flat_map(Repairs::damaged);
+        quarantined.map(|range| range.segment).chain(reported).collect()
     }
 
     /// Publishes the number of damaged segments.

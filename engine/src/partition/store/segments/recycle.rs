@@ -122,7 +122,7 @@ impl<D: Disk> PartitionLog<D> {
         &self,
         header: &SegmentHeader,
     ) -> Result<Option<D::File>, MakeError> {
-        if !self.files.recycled.has_files() {
+        if !self.files.has_recycled() {
             return Ok(None);
         }
         // Check that the name is free, because a rename would replace an existing file.
@@ -145,7 +145,8 @@ impl<D: Disk> PartitionLog<D> {
     /// Deletes the files in the pool. Returns the bytes freed.
     pub(in crate::partition::store) async fn release_recycled(&self) -> u64 {
         let mut released_bytes = 0;
-        let files = self.files.recycled.take_all();
+        let files =
+            if self.files.has_recycled() { self.files.recycled.take_all() } else { Vec::new() };
         for file in files {
             self.context.drop_recycled(file.bytes);
             let path = recycled_path(&self.directory, file.former);

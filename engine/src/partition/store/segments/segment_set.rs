@@ -45,12 +45,13 @@ pub(crate) enum Promotion {
 pub(crate) struct SegmentSet<D: Disk> {
     promotion: Promotion,
     packed: Option<PackedSegment>,
-    active: Option<WritableSegment<D>>,
+    /// The segments with files are boxed, because most partitions have none.
+    active: Option<Box<WritableSegment<D>>>,
     closed: Vec<ClosedSegment>,
     quarantined: Vec<QuarantinedRange>,
     /// A full segment that is waiting for its last groups to become durable.
     full_segment: Option<Box<WritableSegment<D>>>,
-    next: Option<PreallocatedSegment<D>>,
+    next: Option<Box<PreallocatedSegment<D>>>,
     allocation: Allocation,
     /// A task is writing the footer of the full segment, or the checkpoint that names it
     /// closed.
@@ -77,8 +78,11 @@ impl<D: Disk> SegmentSet<D> {
             full_segment: None,
             promotion: Promotion::None,
             packed: active.and_then(PackedSegment::of_active),
-            active: active.filter(|active| !active.is_packed()).map(WritableSegment::resumed),
-            next: next.map(PreallocatedSegment::stored),
+            active: active
+                .filter(|active| !active.is_packed())
+                .map(WritableSegment::resumed)
+                .map(Box::new),
+            next: next.map(PreallocatedSegment::stored).map(Box::new),
             allocation: Allocation::None,
             is_closing_full: false,
             needs_roll: false,
@@ -99,11 +103,11 @@ impl<D: Disk> SegmentSet<D> {
     }
 
     pub(crate) fn active(&self) -> Option<&WritableSegment<D>> {
-        self.active.as_ref()
+        self.active.as_deref()
     }
 
     pub(crate) fn next(&self) -> Option<&PreallocatedSegment<D>> {
-        self.next.as_ref()
+        self.next.as_deref()
     }
 
     /// The packed segment that takes appends.
@@ -158,7 +162,7 @@ impl<D: Disk> SegmentSet<D> {
     /// Closes the packed segment, and continues in the preallocated file.
     pub(crate) fn leave_packs(&mut self) {
         let end = self.close_packed().expect("the log is packed");
-        let next = self.next.take().expect("the file was preallocated");
+        let next = self.take_next().expect("the file was preallocated");
         self.activate(next, end);
         self.forget_wanted_space();
     }
@@ -172,11 +176,11 @@ impl<D: Disk> SegmentSet<D> {
 
     /// The active and the full segment.
     pub(crate) fn written(&self) -> impl Iterator<Item = &WritableSegment<D>> {
-        self.active.iter().chain(self.full_segment.as_deref())
+        self.active().into_iter().chain(self.full_segment.as_deref())
     }
 
     fn written_mut(&mut self) -> impl Iterator<Item = &mut WritableSegment<D>> {
-        self.active.iter_mut().chain(self.full_segment.as_deref_mut())
+        self.active.as_deref_mut().into_iter().chain(self.full_segment.as_deref_mut())
     }
 
     pub(crate) fn find_written(&self, segment: SegmentId) -> Option<&WritableSegment<D>> {
@@ -220,7 +224,7 @@ impl<D: Disk> SegmentSet<D> {
                 (Some(full_segment.as_active()), Some(active.as_next()))
             }
             (_, active) => (
-                (active.as_ref().map(WritableSegment::as_active))
+                (active.as_deref().map(WritableSegment::as_active))
                     .or_else(|| self.packed.as_ref().map(PackedSegment::as_active)),
                 self.next.as_ref().map(|next| next.checkpoint_entry),
             ),
@@ -266,16 +270,16 @@ impl<D: Disk> SegmentSet<D> {
     /// Makes the next segment active, chained to the full one. Returns `false` until the next
     /// segment is open and a checkpoint names it.
     pub(crate) fn roll(&mut self) -> bool {
-        let is_ready = self.next.as_ref().is_some_and(PreallocatedSegment::is_ready);
+        let is_ready = self.next().is_some_and(PreallocatedSegment::is_ready);
         self.needs_roll = !is_ready || self.has_open_roll();
         if self.needs_roll {
             return false;
         }
-        let next = self.next.take().expect("the next segment is ready");
+        let next = self.take_next().expect("the next segment is ready");
         let full = self.active.take().expect("a running log has an active segment");
         let before = full.writer.point();
-        self.active = Some(WritableSegment::begun(next, before.offset, before.chain));
-        self.full_segment = Some(Box::new(full));
+        self.active = Some(Box::new(WritableSegment::begun(next, before.offset, before.chain)));
+        self.full_segment = Some(full);
         true
     }
 
@@ -307,7 +311,7 @@ impl<D: Disk> SegmentSet<D> {
     pub(crate) fn activate(&mut self, prepared: PreallocatedSegment<D>, base_offset: Offset) {
         assert!(self.active.is_none(), "only one segment is active");
         let before = self.closed.last().map_or(Chain::default(), ClosedSegment::chain_after);
-        self.active = Some(WritableSegment::begun(prepared, base_offset, before));
+        self.active = Some(Box::new(WritableSegment::begun(prepared, base_offset, before)));
     }
 
     /// Deactivates an active segment without groups, because the log may be truncated before the
@@ -321,7 +325,7 @@ impl<D: Disk> SegmentSet<D> {
             return Some(unused.as_closed());
         }
         let checkpoint_entry = unused.as_next();
-        self.next = Some(PreallocatedSegment::new(unused.file, checkpoint_entry));
+        self.next = Some(Box::new(PreallocatedSegment::new(unused.file, checkpoint_entry)));
         None
     }
 
@@ -340,11 +344,11 @@ impl<D: Disk> SegmentSet<D> {
     }
 
     pub(crate) fn set_next(&mut self, next: Option<PreallocatedSegment<D>>) {
-        self.next = next;
+        self.next = next.map(Box::new);
     }
 
     pub(crate) fn take_next(&mut self) -> Option<PreallocatedSegment<D>> {
-        self.next.take()
+        self.next.take().map(|next| *next)
     }
 
     /// Records that a durable checkpoint names `named` as the next segment.
