@@ -25,7 +25,8 @@ const UNKNOWN_END: u64 = u64::MAX;
 pub(crate) const PRODUCER_ENTRY_BYTES: usize = 48;
 
 pub(super) fn encode_checkpoint(checkpoint: &Checkpoint) -> Vec<u8> {
-    let mut fields = FieldVec::default();
+    // Enough for most rows, of which a shard encodes 100,000 at once.
+    let mut fields = FieldVec { bytes: Vec::with_capacity(512) };
     fields.u64(checkpoint.sequence);
     fields.u128(checkpoint.partition.stream.0);
     fields.u32(checkpoint.partition.index.0);

@@ -196,13 +196,19 @@ impl<D: Disk> Shard<D> {
     async fn open_all(&self, found: Vec<FoundPartition>) -> Result<ShardOpened, OpenLogError> {
         let mut opened = ShardOpened::default();
         let context = &self.context;
-        let mut logs: Vec<_> = stream::iter(found)
-            .map(
-                |found| async move { (found.id, PartitionLog::open(context.clone(), found).await) },
-            )
-            .buffer_unordered(self.setup.opened_at_once)
-            .collect()
-            .await;
+        let (mut logs, mut with_files) = (Vec::with_capacity(found.len()), Vec::new());
+        for found in found {
+            match found.is_only_a_row() {
+                // This hardly ever waits, and 100,000 concurrent futures would cost more than it.
+                true => logs.push((found.id, PartitionLog::open(context.clone(), found).await)),
+                false => with_files.push(found),
+            }
+        }
+        let open = async |found: FoundPartition| {
+            (found.id, PartitionLog::open(context.clone(), found).await)
+        };
+        let opens = stream::iter(with_files).map(open).buffer_unordered(self.setup.opened_at_once);
+        logs.extend(opens.collect::<Vec<_>>().await);
         logs.sort_by_key(|(id, _)| *id);
         for (id, log) in logs {
             match log {

@@ -87,6 +87,12 @@ impl FoundPartition {
         store.is_in_table().then_some(checkpoint)
     }
 
+    /// Returns whether the partition has a row and no files.
+    pub(crate) fn is_only_a_row(&self) -> bool {
+        let is_packed = |row: &Checkpoint| row.active.is_none_or(|active| active.is_packed());
+        !self.directory.exists() && self.row().is_some_and(is_packed)
+    }
+
     /// The checkpoint, if it is a file of this partition.
     pub(super) fn file_checkpoint(&self) -> Option<&Checkpoint> {
         let (store, checkpoint) = self.checkpoint.as_ref().ok()?;

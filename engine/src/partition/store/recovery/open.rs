@@ -241,14 +241,13 @@ impl<D: Disk> PartitionLog<D> {
         context: Rc<LogContext<D>>,
         found: FoundPartition,
     ) -> Result<(Rc<PartitionLog<D>>, Option<Recovery>, Vec<SetAside>), OpenLogError> {
+        let is_only_a_row = found.is_only_a_row();
         let FoundPartition { id, directory, checkpoint, recovery } = found;
         let (mut store, mut checkpoint) = checkpoint?;
         if checkpoint.partition != id {
             return Err(OpenLogError::set_aside(&directory.path, SetAsideReason::UnknownFile));
         }
         let is_raised = context.store.found_promises.raise_promise(&mut checkpoint);
-        let is_only_a_row =
-            !directory.exists() && checkpoint.active.is_none_or(|it| it.is_packed());
         let (checkpoint, scanned, set_aside) = if is_only_a_row && !is_raised {
             (checkpoint, None, Vec::new())
         } else {

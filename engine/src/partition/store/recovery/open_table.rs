@@ -69,6 +69,7 @@ impl<D: Disk> LogContext<D> {
         let mut directories: BTreeMap<_, _> =
             found.partitions.drain(..).map(|it| (it.id, it)).collect();
         let mut kept = Vec::new();
+        found.partitions.reserve_exact(rows.len() + directories.len());
         for row in rows {
             let directory = directories.remove(&row.partition);
             if directory.as_ref().is_some_and(|it| it.conflicts_with(&row)) {
