@@ -165,6 +165,7 @@ impl<D: Disk> PartitionLog<D> {
                         .segments
                         .active()
                         .map_or(0, WritableSegment::group_bytes),
+                    groups_in_flight: state.store.in_flight.writing(),
                     is_appending: context.load.appends.get() > 0
                         || context.read_queue.has_recent_appends(),
                     is_awaited: state.pipeline.waiting() > 0 || state.lifecycle.is_paused(),

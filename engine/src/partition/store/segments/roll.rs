@@ -7,6 +7,7 @@
 use std::future::Future;
 use std::rc::Rc;
 
+use super::zero_fill_pace::is_streaming;
 use crate::id::{BLOCK_BYTES, Offset};
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::change::ChangeError;
@@ -56,7 +57,8 @@ impl<D: Disk> PartitionLog<D> {
                 // Reusing a recycled file takes no additional disk space, so it can start early.
                 state.store.filled_bytes(active) >= threshold_bytes
                     || state.has_waiting()
-                    || self.files.recycled.has_files()
+                    || is_streaming(active.group_bytes(), state.store.in_flight.writing())
+                    || self.files.has_recycled()
             });
             if !is_free || !(is_due || is_promoted) {
                 return;

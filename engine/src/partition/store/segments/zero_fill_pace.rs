@@ -40,6 +40,8 @@ pub(crate) struct ZeroFill {
     pub(crate) active_bytes: u64,
     /// The average size of the groups in the active segment.
     pub(crate) group_bytes: u64,
+    /// The partition's groups that are being written.
+    pub(crate) groups_in_flight: usize,
     /// Whether the shard has had appends recently, as an owner or as a follower.
     pub(crate) is_appending: bool,
     /// Whether an append or a change is waiting for this segment.
@@ -50,7 +52,8 @@ pub(crate) struct ZeroFill {
 
 /// Returns the pause before the next chunk.
 pub(crate) fn pause_after_chunk(zero_fill: ZeroFill) -> Duration {
-    match zero_fill.is_appending && !is_urgent(zero_fill) {
+    let is_streaming = is_streaming(zero_fill.group_bytes, zero_fill.groups_in_flight);
+    match zero_fill.is_appending && !is_urgent(zero_fill) && !is_streaming {
         true => zero_fill.last_chunk_time.min(PAUSE_MAX),
         false => Duration::ZERO,
     }
@@ -59,10 +62,17 @@ pub(crate) fn pause_after_chunk(zero_fill: ZeroFill) -> Duration {
 /// Returns the size of the next chunk, or that the rest is only allocated.
 pub(crate) fn next_zero_fill(zero_fill: ZeroFill) -> FillStep {
     match (zero_fill.is_appending, is_urgent(zero_fill)) {
+        _ if is_streaming(zero_fill.group_bytes, zero_fill.groups_in_flight) => FillStep::Allocated,
         (true, false) => FillStep::Zeros(CHUNK_BYTES_DURING_APPENDS),
         (true, true) if zero_fill.group_bytes >= LARGE_GROUP_BYTES => FillStep::Allocated,
         _ => FillStep::Zeros(CHUNK_BYTES),
     }
+}
+
+/// Returns whether large groups queue at the device. It then has no time for zeros, and each step
+/// of a preallocation waits behind that queue.
+pub(crate) fn is_streaming(group_bytes: u64, groups_in_flight: usize) -> bool {
+    group_bytes >= LARGE_GROUP_BYTES && groups_in_flight > 1
 }
 
 fn is_urgent(zero_fill: ZeroFill) -> bool {
@@ -97,6 +107,7 @@ mod tests {
             filled_before: 16 * MIB,
             active_bytes: 64 * MIB,
             group_bytes: 4096,
+            groups_in_flight: 1,
             is_appending: true,
             is_awaited: false,
             last_chunk_time: CHUNK_TIME,
@@ -110,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_fill_is_skipped_only_if_large_groups_outpace_it() {
+    fn zero_fill_is_skipped_if_large_groups_outpace_it() {
         let large = ZeroFill { group_bytes: LARGE_GROUP_BYTES, ..on_time() };
         let behind = |zero_fill| ZeroFill { zeroed_bytes: MIB, ..zero_fill };
 
@@ -120,6 +131,15 @@ mod tests {
         assert_eq!(next_zero_fill(behind(on_time())), FillStep::Zeros(CHUNK_BYTES));
         let quiet = ZeroFill { is_appending: false, ..behind(large) };
         assert_eq!(next_zero_fill(quiet), FillStep::Zeros(CHUNK_BYTES));
+    }
+
+    #[test]
+    fn queue_of_large_groups_gets_no_zeros_even_on_schedule() {
+        let queued = ZeroFill { groups_in_flight: 2, ..on_time() };
+        let large = ZeroFill { group_bytes: LARGE_GROUP_BYTES, ..queued };
+
+        assert_eq!(next_zero_fill(large), FillStep::Allocated);
+        assert_eq!(next_zero_fill(queued), FillStep::Zeros(CHUNK_BYTES_DURING_APPENDS));
     }
 
     #[test]
