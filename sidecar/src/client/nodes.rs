@@ -24,9 +24,10 @@ use crate::wire::session::{PartitionKey, StreamOwners};
 const ADDRESSES_MAX: usize = 10_000;
 /// If a node has not answered an owner lookup after this long, the next node is asked as well.
 const ASK_NEXT_AFTER: Duration = Duration::from_millis(100);
-/// The longest pause between two owner lookups for one stream. The answer for a stream of 10,000
-/// partitions is large, and the nodes need their time for the fail-over itself.
+/// The longest pause between two owner lookups for one stream, per `PARTITIONS_PER_PAUSE`. The
+/// answer lists every partition, and the nodes need their time for the fail-over itself.
 const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(50);
+const PARTITIONS_PER_PAUSE: u32 = 10_000;
 /// The maximum number of nodes that one lookup queries concurrently.
 const CONCURRENT_QUERIES_MAX: usize = 8;
 /// The maximum number of long-poll connections to one node. All other requests share one more.
@@ -192,7 +193,8 @@ impl Nodes {
             }
             searched
         };
-        shared.join(SEARCH_PAUSE_MAX, |_earlier| false, searching).await
+        let pauses = self.partitions(stream).div_ceil(PARTITIONS_PER_PAUSE).clamp(1, 10);
+        shared.join(SEARCH_PAUSE_MAX * pauses, |_earlier| false, searching).await
     }
 
     async fn ask_in_turn(

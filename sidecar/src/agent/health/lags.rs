@@ -15,26 +15,25 @@ use crate::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
 
 /// Returns every replica that is not known to be in sync, with its node.
 pub(super) fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> {
-    let owned = engine.partitions().into_iter().filter_map(|it| Some((it.id, it.owned?)));
-    let owned: BTreeMap<_, _> = owned.collect();
+    // The engine measures nothing until it owns a partition, and a replica that the report leaves
+    // out would count as in sync. These come first, so that a new owner is in one of the lists.
+    let own = engine.config().coordinator.map(|coordinator| coordinator.node.get());
+    let mut unmeasured = Vec::new();
+    for grant in assignments.inbox().held() {
+        let id = partition_id(grant.partition);
+        let owned = engine.partition(&id).and_then(|partition| partition.epoch());
+        if owned.is_none_or(|epoch| epoch < Epoch::from_packed(grant.epoch)) {
+            let partition = id_of(id);
+            let lag = PartitionLag { partition, is_reached: false, lag_records: None, lag_ms: 0 };
+            let others = grant.replicas.iter().filter(|replica| Some(replica.node) != own);
+            unmeasured.extend(others.map(|replica| (replica.node, lag)));
+        }
+    }
     let lags = engine.lagging_replicas().into_iter().map(|(id, lag)| {
         let (is_reached, lag_records, lag_ms) = (lag.is_reached, lag.records, millis(lag.duration));
         (lag.node.get(), PartitionLag { partition: id_of(id), is_reached, lag_records, lag_ms })
     });
-    let mut lags: Vec<_> = lags.collect();
-    // The engine measures nothing until it owns a partition, and a replica that the report leaves
-    // out would count as in sync.
-    let own = engine.config().coordinator.map(|coordinator| coordinator.node.get());
-    for grant in assignments.inbox().held() {
-        let id = partition_id(grant.partition);
-        if owned.get(&id).is_none_or(|epoch| *epoch < Epoch::from_packed(grant.epoch)) {
-            let partition = id_of(id);
-            let lag = PartitionLag { partition, is_reached: false, lag_records: None, lag_ms: 0 };
-            let others = grant.replicas.iter().filter(|replica| Some(replica.node) != own);
-            lags.extend(others.map(|replica| (replica.node, lag)));
-        }
-    }
-    lags
+    lags.chain(unmeasured).collect()
 }
 
 /// Sums the lags up by node, and lists the longest ones.

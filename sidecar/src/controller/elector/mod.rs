@@ -285,11 +285,6 @@ impl Elector {
         });
         self.inquiries
             .retain(|id, _| view.partition(*id).is_some_and(|found| found.must_ask.is_some()));
-        self.failed_replicas.retain(|(id, run)| {
-            let node = view.node(NodeId(run.node));
-            let is_same_run = node.is_some_and(|node| node.incarnation == run.incarnation);
-            is_same_run && view.partition(*id).is_some()
-        });
         self.hold_elections(input, &mut decisions);
         self.announce_replicas(input, &mut decisions);
         self.handle_events(input, &mut decisions);
@@ -310,6 +305,12 @@ impl Elector {
         }
         if self.moved.is_none_or(|moved| input.is_due(moved)) {
             self.moved = Some(now);
+            // Stale entries match no lookup, and there may be too many to visit in every pass.
+            self.failed_replicas.retain(|(id, run)| {
+                let node = view.node(NodeId(run.node));
+                let is_same_run = node.is_some_and(|node| node.incarnation == run.incarnation);
+                is_same_run && view.partition(*id).is_some()
+            });
             let is_live = |node| input.is_live(&self.sessions, node);
             decisions.moved = next_moves(view, is_live);
             decisions.moved.extend(next_rejoins(view, is_live));
