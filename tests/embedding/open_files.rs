@@ -15,7 +15,7 @@ use crate::TARGET;
 use crate::names::{put, records};
 
 /// The size of a record that is too large for a pack.
-const NEEDS_A_FILE: usize = 33_000;
+const NEEDS_A_FILE: usize = 75_000;
 
 fn append(world: &impl World, log: &Partition, bytes: usize) -> Result<Appended, AppendError> {
     world.run(log.append(batch(&[vec![7; bytes].into()]), AppendOptions::default()))

@@ -6,6 +6,7 @@
 mod allocated_segments;
 mod append_tracker;
 mod batches;
+mod bulk_files;
 mod checkpoints;
 mod clean_close;
 mod damage;
@@ -30,6 +31,7 @@ mod open_durability;
 mod open_frame;
 mod pack_damage;
 mod pack_garbage;
+mod pack_mutations;
 mod packs;
 mod probe;
 mod producers;

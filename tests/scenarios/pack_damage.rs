@@ -72,7 +72,11 @@ fn truncated_missing_or_foreign_pack_is_named_and_the_others_stay_readable() {
 
 #[test]
 fn pack_without_a_readable_index_is_never_deleted_and_may_come_back() {
-    let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(5, RECORD_BYTES));
+    damage_an_index_for_a_while(SimulatedWorld::new(3));
+}
+
+pub(crate) fn damage_an_index_for_a_while(world: SimulatedWorld) {
+    let slow = SlowPartitions::new(5, RECORD_BYTES);
     let pack = closed_packs(&world, &slow).remove(0);
     let intact = world.read_file(&pack);
     for position in [BLOCK + 50, intact.len() - BLOCK + 50] {

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use palisade_engine::error::AppendError;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::{Engine, Partition};
+use palisade_engine::{Engine, EngineConfig, Partition, offline};
 use palisade_tests::real::run_real;
-use palisade_tests::slow_partitions::small_journal;
+use palisade_tests::slow_partitions::{medium_journal, small_journal};
 use palisade_tests::{
     Child, RealWorld, SimulatedWorld, SlowPartitions, World, crash_everywhere, crash_in,
 };
@@ -103,18 +103,21 @@ fn deletion_frees_a_disk_that_another_program_has_filled() {
 }
 
 /// The partitions of the killed process, and the records that each of them keeps.
-const KILLED: (usize, usize) = (24, 700);
+const KILLED_PARTITIONS: usize = 24;
 const KEPT_RECORDS: u64 = 150;
+
+/// The sizes of records that are copied into packs and merged, and of those that fill bulk files.
+const SMALL_BYTES: usize = 700;
+const MEDIUM_BYTES: usize = 5_000;
 
 /// The child process: appends and trims forever. It reports each trim before it starts, and each
 /// round of appends once it is acknowledged.
-#[test]
-fn child_appends_and_trims_until_it_is_killed() {
+fn append_and_trim(record_bytes: usize, journal: fn(&mut EngineConfig)) {
     let Some(directory) = Child::directory() else { return };
     let mut config = RealWorld::config(&directory);
-    small_journal(&mut config);
+    journal(&mut config);
     let engine = Engine::open(config).expect("the engine opens");
-    let slow = SlowPartitions::new(KILLED.0, KILLED.1);
+    let slow = SlowPartitions::new(KILLED_PARTITIONS, record_bytes);
     let partitions = run_real(slow.open(&engine));
     for (index, partition) in partitions.iter().enumerate().cycle() {
         run_real(slow.append_rounds(&partitions, 1));
@@ -125,14 +128,33 @@ fn child_appends_and_trims_until_it_is_killed() {
     }
 }
 
-/// `PALISADE_KILLS` sets the number of kills.
+#[test]
+fn child_with_small_records() {
+    append_and_trim(SMALL_BYTES, small_journal);
+}
+
+#[test]
+fn child_with_medium_records() {
+    append_and_trim(MEDIUM_BYTES, medium_journal);
+}
+
 #[test]
 fn killed_process_loses_nothing_while_it_trims_and_merges() {
+    kill_repeatedly("pack_garbage::child_with_small_records", SMALL_BYTES);
+}
+
+#[test]
+fn killed_process_loses_nothing_while_it_trims_and_fills_bulk_files() {
+    kill_repeatedly("pack_garbage::child_with_medium_records", MEDIUM_BYTES);
+}
+
+/// `PALISADE_KILLS` sets the number of kills.
+fn kill_repeatedly(test: &str, record_bytes: usize) {
     let kills = std::env::var("PALISADE_KILLS").map_or(6, |it| it.parse().expect("a number"));
-    let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(KILLED.0, KILLED.1));
+    let (world, slow) =
+        (RealWorld::new(TARGET), SlowPartitions::new(KILLED_PARTITIONS, record_bytes));
     let mut random = fastrand::Rng::with_seed(kills);
     for kill in 0..kills {
-        let test = "pack_garbage::child_appends_and_trims_until_it_is_killed";
         let child = Child::start(test, world.directory());
         // Some children live long enough for a garbage collection.
         let rounds = random.usize(1..if kill % 5 == 4 { 1_500 } else { 100 });
@@ -140,13 +162,16 @@ fn killed_process_loses_nothing_while_it_trims_and_merges() {
         reports.extend(child.kill());
         // The kill may have cut the last report short.
         for report in reports.iter().filter_map(|report| report.strip_suffix(" .")) {
-            let numbers: Vec<u64> = report.split(' ').map(|it| it.parse().unwrap()).collect();
-            slow.note_trim(usize::try_from(numbers[0]).unwrap(), numbers[1]);
+            let numbers: Vec<u64> =
+                report.split(' ').map(|it| it.parse().expect("a number")).collect();
+            slow.note_trim(usize::try_from(numbers[0]).expect("an index"), numbers[1]);
             numbers[2..].iter().enumerate().for_each(|(at, end)| slow.note_acknowledged(at, *end));
         }
 
         // Every other child recovers the directory itself.
         if kill % 2 == 1 {
+            let report = offline::verify(&world.directory(), None).expect("the scan ends");
+            assert!(!report.has_damage(), "{report:?}");
             world.run(slow.check(&open(&world)));
         }
     }

@@ -77,25 +77,31 @@ fn a_thousand_partitions_with_one_byte_take_little_space_and_few_descriptors() {
     world.run(slow.check(&open(&world)));
 }
 
+pub(crate) fn crash_in_flush_or_merge(
+    world: &SimulatedWorld,
+    operation: u64,
+    crash: Crash,
+) -> bool {
+    let slow = SlowPartitions::new(4, 9_000);
+    let (engine, partitions) = fill(world, &slow, 11);
+    assert_eq!(engine.pack_metrics()[0].rewritten_bytes, 0);
+    crash_in(world, operation);
+
+    let has_crashed = world.run_to_crash(async {
+        while engine.pack_metrics()[0].rewritten_bytes == 0 {
+            slow.append_rounds(&partitions, 1).await;
+        }
+        slow.append_rounds(&partitions, 2).await;
+    });
+
+    world.crash(crash);
+    world.run(slow.check(&open(world)));
+    has_crashed
+}
+
 #[test]
 fn crash_at_any_step_of_a_flush_or_merge_loses_nothing() {
-    crash_everywhere(|world, operation, crash| {
-        let slow = SlowPartitions::new(4, 9_000);
-        let (engine, partitions) = fill(world, &slow, 11);
-        assert_eq!(engine.pack_metrics()[0].rewritten_bytes, 0);
-        crash_in(world, operation);
-
-        let has_crashed = world.run_to_crash(async {
-            while engine.pack_metrics()[0].rewritten_bytes == 0 {
-                slow.append_rounds(&partitions, 1).await;
-            }
-            slow.append_rounds(&partitions, 2).await;
-        });
-
-        world.crash(crash);
-        world.run(slow.check(&open(world)));
-        has_crashed
-    });
+    crash_everywhere(crash_in_flush_or_merge);
 }
 
 #[test]

@@ -77,6 +77,19 @@ fn engine_does_not_open_or_delete_anything_without_its_table() {
 }
 
 #[test]
+fn engine_does_not_open_without_its_shared_directory() {
+    let (world, slow) = killed_after_a_trim(6);
+    let (shared, elsewhere) = (Path::new("/data/shared"), Path::new("/elsewhere"));
+
+    world.storage().move_away(shared, elsewhere).unwrap();
+
+    let error = world.open_as(small_journal).expect_err("the partitions would be gone in silence");
+    assert!(error.to_string().contains("/data/shared"), "{error}");
+    world.storage().move_away(elsewhere, shared).unwrap();
+    world.run(slow.check(&open(&world)));
+}
+
+#[test]
 fn identity_locks_out_older_releases_once_there_is_a_table() {
     let (world, identity) = (SimulatedWorld::new(3), Path::new(DIRECTORY).join("identity"));
     let engine = open(&world);
@@ -142,27 +155,37 @@ fn change_of_the_shard_count_survives_a_crash_at_any_step() {
 /// checkpoint files.
 #[test]
 fn import_of_checkpoint_files_survives_a_crash_at_any_step() {
-    crash_everywhere(|world, operation, crash| {
-        let slow = SlowPartitions::new(6, 500);
-        let engine = world.run(open_shards(world, 2));
-        let open_one = |index| world.run(engine.open_partition(&SlowPartitions::name(index)));
-        let partitions: Vec<_> = (0..6).map(|index| open_one(index).unwrap()).collect();
-        world.run(slow.append_rounds(&partitions, 4));
-        if operation % 2 == 0 {
-            world.close(engine.clone());
-        }
-        world.crash(crash);
-        assert_eq!(files_with(world, "table").len(), 0);
-        crash_in(world, operation);
+    crash_everywhere(crash_in_import);
+}
 
-        let has_crashed = world.run_to_crash(async { drop(open_shards(world, 1).await) });
+/// With this seed, the first process's last checkpoint write lands after the import has read the
+/// file, and the second process is killed before it removes the file.
+#[test]
+fn import_survives_a_late_write_to_a_checkpoint_file() {
+    assert!(crash_in_import(&SimulatedWorld::new(27_059), 59, Crash::Kill));
+}
 
-        world.crash(crash);
-        let engine = world.run(open_shards(world, 1));
-        assert!(!world.files().iter().any(|path| path.ends_with("checkpoint")));
-        world.run(async { slow.append_rounds(&slow.open(&engine).await, 1).await });
-        world.crash(Crash::Mixed);
-        world.run(slow.check(&open(world)));
-        has_crashed
-    });
+fn crash_in_import(world: &SimulatedWorld, operation: u64, crash: Crash) -> bool {
+    let slow = SlowPartitions::new(6, 500);
+    let engine = world.run(open_shards(world, 2));
+    let open_one = |index| world.run(engine.open_partition(&SlowPartitions::name(index)));
+    let partitions: Vec<_> = (0..6).map(|index| open_one(index).expect("it opens")).collect();
+    world.run(slow.append_rounds(&partitions, 4));
+    if operation % 2 == 0 {
+        world.close(engine.clone());
+    }
+    world.crash(crash);
+    assert_eq!(files_with(world, "table").len(), 0);
+    crash_in(world, operation);
+
+    let has_crashed = world.run_to_crash(async { drop(open_shards(world, 1).await) });
+
+    world.crash(crash);
+    let engine = world.run(open_shards(world, 1));
+    let (files, report) = (world.files(), engine.report());
+    assert!(!files.iter().any(|path| path.ends_with("checkpoint")), "{files:?}, {report:?}");
+    world.run(async { slow.append_rounds(&slow.open(&engine).await, 1).await });
+    world.crash(Crash::Mixed);
+    world.run(slow.check(&open(world)));
+    has_crashed
 }

@@ -36,7 +36,7 @@ fn open(world: &SimulatedWorld) -> (Engine, Vec<Served>) {
 fn open_with_files(world: &SimulatedWorld) -> (Engine, Vec<Served>) {
     let (engine, mut served) = open(world);
     // The small record shrinks the write buffer again.
-    for record in [33_000, 100].map(|bytes| Workload::new(0).record(bytes)) {
+    for record in [80_000, 100].map(|bytes| Workload::new(0).record(bytes)) {
         for (partition, acknowledged) in &mut served {
             let records = batch(std::slice::from_ref(&record));
             world

@@ -16,6 +16,7 @@ use palisade_engine::io::simulated::{
     PowerLoss, SimulatedDisk, SimulatedMachine, SimulatedRuntime, SimulatedStorage,
     SimulatedTransport,
 };
+use palisade_engine::replica::rules::Rules;
 use palisade_engine::{Engine, EngineConfig};
 
 use crate::world::{World, small_segments};
@@ -74,6 +75,7 @@ pub struct SimulatedWorld {
     runtime: SimulatedRuntime,
     machine: SimulatedMachine,
     runs: Cell<u64>,
+    rules: Cell<Rules>,
 }
 
 impl SimulatedWorld {
@@ -82,7 +84,12 @@ impl SimulatedWorld {
     pub fn new(seed: u64) -> SimulatedWorld {
         let runtime = SimulatedRuntime::new(seed);
         let machine = SimulatedMachine::alone(&runtime);
-        SimulatedWorld { seed, runtime, machine, runs: Cell::new(0) }
+        SimulatedWorld { seed, runtime, machine, runs: Cell::new(0), rules: Cell::default() }
+    }
+
+    /// Sets the safety rules of the engines that are opened from now on.
+    pub fn set_rules(&self, rules: Rules) {
+        self.rules.set(rules);
     }
 
     /// The machine.
@@ -118,6 +125,7 @@ impl SimulatedWorld {
         // Segment ids derive from the seed, and must never repeat.
         config.seed = Some(self.seed.wrapping_mul(1_000) + self.runs.get());
         config.settings = small_segments();
+        config.rules = self.rules.get();
         config
     }
 

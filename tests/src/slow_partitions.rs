@@ -22,6 +22,11 @@ pub fn small_journal(config: &mut EngineConfig) {
     config.limits.journal_bytes = 128 << 10;
 }
 
+/// Makes the journal the smallest that has bulk files.
+pub fn medium_journal(config: &mut EngineConfig) {
+    config.limits.journal_bytes = 1 << 20;
+}
+
 /// The partitions `s/0`, `s/1` and so on.
 #[derive(Debug)]
 pub struct SlowPartitions {

@@ -27,7 +27,7 @@ use crate::io::transport::Transport;
 use crate::io::{Environment, FailedSyncs, ShardMain, SystemClock, ThreadOptions};
 use crate::journal::JournalFault;
 use crate::partition::{FileBudget, GateState, OpenLogError, ReplyPool, SetAside};
-use crate::replica::rules::Rule;
+use crate::replica::rules::{Rule, StorageRule};
 use crate::shard::{
     EndOnDrop, Mailbox, PartitionOpened, Request, Shard, ShardCounters, ShardKey, ShardOpened,
     ShardSetup, shard_of,
@@ -229,9 +229,13 @@ fn absolute(directory: &Path) -> Result<PathBuf, DiskError> {
 
 /// Logs an error for each safety rule that is switched off. Only tests of the protocol may do that.
 fn report_rules(config: &EngineConfig) {
-    for rule in Rule::ALL.into_iter().filter(|rule| !config.rules.keeps(*rule)) {
+    let report = |rule: &dyn std::fmt::Debug| {
         tracing::error!(?rule, "a safety rule is switched off: acknowledged records can be lost");
-    }
+    };
+    let rules = config.rules;
+    Rule::ALL.iter().filter(|rule| !rules.keeps(**rule)).for_each(|rule| report(rule));
+    let storage_rules = StorageRule::ALL.iter().filter(|rule| !rules.keeps_storage_rule(**rule));
+    storage_rules.for_each(|rule| report(rule));
 }
 
 fn bounded(mut config: EngineConfig) -> EngineConfig {

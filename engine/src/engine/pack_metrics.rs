@@ -12,6 +12,8 @@ pub struct PackMetrics {
     pub pack_bytes: u64,
     /// Packs written from the journal since the engine opened.
     pub flushes: u64,
+    /// Bytes of batches that flushes did not copy, because their frames became part of a pack.
+    pub in_place_bytes: u64,
     /// Bytes that merges and garbage collection have copied.
     pub rewritten_bytes: u64,
     /// Partitions that have moved from the packs to segment files of their own.
@@ -26,6 +28,7 @@ impl Engine {
             packs: counters.log.packs.get(),
             pack_bytes: counters.log.pack_bytes.get(),
             flushes: counters.log.packs_written.get(),
+            in_place_bytes: counters.log.pack_bytes_in_place.get(),
             rewritten_bytes: counters.log.pack_bytes_rewritten.get(),
             promotions: counters.log.promotions.get(),
         });

@@ -7,7 +7,8 @@
 //! | data | runs, back to back, then zeros to the end of the block |
 //! | index | a second copy of the first part |
 //!
-//! A *run* is consecutive batches of one segment. The table has the positions of the parts.
+//! A *run* is consecutive batches of one segment. The table has the positions of the parts. In a
+//! pack that was a bulk file, the data starts with journal frames, and runs may lie inside them.
 //!
 //! | bytes | field of the summary (`PPSM`, wrapped) |
 //! |---|---|
@@ -46,7 +47,7 @@ const RUN_BYTES_MAX: u32 = 1 << 20;
 const IDS_PER_FILTER_WORD: usize = 4;
 
 /// The random id of a pack, which is also its file's name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct PackId(pub(crate) u64);
 
 impl fmt::Display for PackId {
@@ -69,6 +70,9 @@ pub(crate) struct PackEntry {
     pub(crate) times: RangeInclusive<WallTime>,
     /// Whether the rows of the table include its runs, so that recovery need not read it.
     pub(crate) is_covered: bool,
+    /// Whether its data starts with journal frames, in which the long runs have stayed. Its runs
+    /// are then not in the order of the index.
+    pub(crate) has_frames: bool,
 }
 
 impl PackEntry {
@@ -265,6 +269,7 @@ pub(crate) mod tests {
             data: Position(8192)..Position(100_000),
             times: WallTime(5)..=WallTime(500),
             is_covered: true,
+            has_frames: false,
         }
     }
 

@@ -118,13 +118,13 @@ impl<'a> TableEntry<'a> {
             }
             TableEntry::Deleted(partition) => of_partition(2, partition),
             TableEntry::Pack(pack) => {
-                let PackEntry { id, sequence, runs, summary_bytes, data, times, is_covered } = pack;
+                let PackEntry { id, sequence, runs, summary_bytes, data, times, .. } = pack;
                 fields.u8(3);
                 [id.0, *sequence, *runs, *summary_bytes, data.start.0, data.end.0]
                     .into_iter()
                     .chain([times.start().0, times.end().0])
                     .for_each(|field| fields.u64(field));
-                fields.u8(u8::from(*is_covered));
+                fields.u8(u8::from(pack.is_covered) * COVERED + u8::from(pack.has_frames) * FRAMES);
             }
             TableEntry::PackRemoved(id) => {
                 fields.u8(4);
@@ -156,16 +156,26 @@ fn decode_partition(fields: &mut FieldReader<'_>) -> Result<PartitionId, FormatE
     Ok(PartitionId { stream: StreamId(fields.u128()?), index: PartitionIndex(fields.u32()?) })
 }
 
+/// The flags of a pack.
+const COVERED: u8 = 1;
+const FRAMES: u8 = 2;
+
 fn decode_pack(fields: &mut FieldReader<'_>) -> Result<PackEntry, FormatError> {
-    let pack = PackEntry {
+    let mut pack = PackEntry {
         id: PackId(fields.u64()?),
         sequence: fields.u64()?,
         runs: fields.u64()?,
         summary_bytes: fields.u64()?,
         data: Position(fields.u64()?)..Position(fields.u64()?),
         times: WallTime(fields.u64()?)..=WallTime(fields.u64()?),
-        is_covered: fields.u8()? != 0,
+        is_covered: false,
+        has_frames: false,
     };
+    let flags = fields.u8()?;
+    if flags & !(COVERED | FRAMES) != 0 {
+        return Err(fields.refuse("flags of a pack", u64::from(flags)));
+    }
+    (pack.is_covered, pack.has_frames) = (flags & COVERED != 0, flags & FRAMES != 0);
     let is_ordered = pack.summary_bytes.max(pack.runs) <= pack.data.start.0
         && pack.data.start <= pack.data.end
         && pack.data.end.0.max(pack.sequence) < PACK_BYTES_MAX;

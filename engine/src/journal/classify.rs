@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::fault::JournalFaultKind;
-use super::scan::{FoundFrame, Part, ScannedJournal};
+use super::scan::{FoundFrame, Part, ScannedJournal, bulk_number};
 use crate::format::{FIRST_FRAME_POSITION, FrameSequence};
 use crate::id::{BLOCK_BYTES, PartitionId, Position};
 
@@ -53,14 +53,13 @@ impl TornTail {
 /// Accepts frames from the journal's tail up to the first one that is neither intact nor known to
 /// have been durable.
 pub(super) fn classify(scanned: ScannedJournal) -> ClassifiedJournal {
-    let ScannedJournal { mut frames, corrupt_headers, durable, tail, end, missing, has_header } =
-        scanned;
+    let ScannedJournal { mut frames, corrupt_headers, durable, tail, end, missing, .. } = scanned;
     let mut classified = ClassifiedJournal::default();
-    if !has_header {
+    if !scanned.has_header {
         classified.faults.push((Position::ZERO..FIRST_FRAME_POSITION, JournalFaultKind::Header));
     }
     // Whatever a header claims, a journal never has more live frames than blocks.
-    let needed_max = end.0 / BLOCK_BYTES as u64;
+    let needed_max = (end.0 + scanned.bulk_bytes) / BLOCK_BYTES as u64;
     let mut sequence = tail.max(FrameSequence(durable.0.saturating_sub(needed_max)));
     let mut next_position = FIRST_FRAME_POSITION;
     loop {
@@ -71,6 +70,8 @@ pub(super) fn classify(scanned: ScannedJournal) -> ClassifiedJournal {
             }
             let later = frames.get(&FrameSequence(sequence.0 + 1));
             let later = later.map_or(end, |frame| frame.positions.start);
+            let is_same_file = bulk_number(later) == bulk_number(next_position);
+            let later = if is_same_file { later } else { next_position.plus(BLOCK_BYTES as u64) };
             classified.lose(sequence, next_position..later.max(next_position));
             sequence = FrameSequence(sequence.0 + 1);
             continue;
@@ -151,6 +152,7 @@ mod tests {
             end: position(100),
             missing: None,
             has_header: true,
+            bulk_bytes: 0,
         }
     }
 

@@ -7,6 +7,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::bulk_file::{bulk_path, list_bulk_files, remove_bulk_file, split_name};
 use crate::format::JournalHeader;
 use crate::id::{BLOCK_BYTES, JournalId, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
@@ -14,7 +15,7 @@ use crate::io::runtime::Runtime;
 use crate::io::zeros::{write_zeros, zeros};
 
 /// The subdirectory of the data directory that holds the journals of all shards.
-const JOURNALS: &str = "journals";
+pub(super) const JOURNALS: &str = "journals";
 
 const EXTENSION: &str = ".journal";
 
@@ -22,7 +23,7 @@ const EXTENSION: &str = ".journal";
 const UNFINISHED: &str = ".new";
 
 /// The suffix of the marker file which records that a journal was created.
-const MARKER: &str = ".made";
+pub(super) const MARKER: &str = ".made";
 
 /// The suffix of the marker file which records that the journal's shard saw a device error.
 const FAILED: &str = ".failed";
@@ -75,14 +76,14 @@ pub(crate) async fn has_failed<D: Disk>(
     exists(disk, &failure_path(directory, journal)).await
 }
 
-async fn touch<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
+pub(super) async fn touch<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
     match disk.open(path, OpenMode::CreateNew).await {
         Err(error) if error.source.kind() != std::io::ErrorKind::AlreadyExists => Err(error),
         _ => Ok(()),
     }
 }
 
-async fn exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, DiskError> {
+pub(super) async fn exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, DiskError> {
     match disk.open(path, OpenMode::Read).await {
         Ok(_) => Ok(true),
         Err(error) if error.is_missing() => Ok(false),
@@ -92,7 +93,7 @@ async fn exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, DiskError> {
 
 /// Parses a journal id from a file name. Returns `None` for other files.
 fn journal_id_of_name(name: &str) -> Option<JournalId> {
-    let digits = name.strip_suffix(EXTENSION)?;
+    let digits = name.strip_suffix(EXTENSION).or_else(|| Some(split_name(name)?.0))?;
     let is_ours =
         digits.len() == 16 && digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     is_ours.then(|| u64::from_str_radix(digits, 16).ok().map(JournalId)).flatten()
@@ -127,7 +128,7 @@ pub(crate) async fn remove_unfinished_journals<D: Disk>(
     Ok(())
 }
 
-async fn names<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>, DiskError> {
+pub(super) async fn names<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>, DiskError> {
     match disk.list(&directory.join(JOURNALS)).await {
         Err(error) if error.is_missing() => Ok(Vec::new()),
         entries => Ok(entries?.into_iter().map(|entry| entry.name).collect()),
@@ -166,13 +167,16 @@ pub(crate) async fn create_journal<D: Disk>(
     disk.open(&path, OpenMode::Write).await
 }
 
-/// Removes a journal's file and its markers. Missing files are ignored.
+/// Removes a journal's files and markers. Missing files are ignored.
 pub(crate) async fn remove_journal<D: Disk>(
     disk: &D,
     directory: &Path,
     journal: JournalId,
 ) -> Result<(), DiskError> {
     remove(disk, &journal_path(directory, journal)).await?;
+    for number in list_bulk_files(disk, directory, journal).await? {
+        remove_bulk_file(disk, directory, journal, number).await?;
+    }
     remove_markers(disk, directory, journal).await
 }
 
@@ -185,14 +189,14 @@ async fn remove_markers<D: Disk>(
     remove(disk, &marker_path(directory, journal)).await
 }
 
-async fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
+pub(super) async fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
     match disk.remove(path).await {
         Err(error) if error.is_missing() => Ok(()),
         removed => removed,
     }
 }
 
-/// Moves a journal's file into `aside`, a subdirectory of the data directory, and returns its new
+/// Moves a journal's files into `aside`, a subdirectory of the data directory, and returns its new
 /// path.
 pub(crate) async fn set_journal_aside<D: Disk>(
     disk: &D,
@@ -203,7 +207,14 @@ pub(crate) async fn set_journal_aside<D: Disk>(
     let aside = directory.join(aside);
     disk.create_directory(&aside).await?;
     let kept = aside.join(format!("{journal}{EXTENSION}"));
-    disk.rename(&journal_path(directory, journal), &kept).await?;
+    let path = journal_path(directory, journal);
+    disk.rename(&path, &kept).await?;
+    for number in list_bulk_files(disk, directory, journal).await? {
+        match disk.rename(&bulk_path(&path, number), &bulk_path(&kept, number)).await {
+            Err(error) if !error.is_missing() => return Err(error),
+            _ => remove_bulk_file(disk, directory, journal, number).await?,
+        }
+    }
     remove_markers(disk, directory, journal).await?;
     disk.sync_directory(&aside).await?;
     disk.sync_directory(&directory.join(JOURNALS)).await?;
@@ -225,6 +236,15 @@ async fn fill<D: Disk>(
     write_zeros(file, &zeros, Position::ZERO, Position(header.file_bytes)).await?;
     drop(zeros);
     file.sync().await?;
+    write_header(disk, runtime, file, header).await
+}
+
+pub(super) async fn write_header<D: Disk>(
+    disk: &D,
+    runtime: &dyn Runtime,
+    file: &D::File,
+    header: &JournalHeader,
+) -> Result<(), DiskError> {
     let mut block = loop {
         match disk.arena().allocate(BLOCK_BYTES) {
             Some(block) => break block,

@@ -142,6 +142,17 @@ impl<O> LiveFrames<O> {
         self.durable.entry
     }
 
+    /// The first entry of the open frame.
+    pub(crate) fn sealed_end(&self) -> EntryId {
+        self.sealed_end
+    }
+
+    /// The frames below this sequence may be overwritten or removed. A durable header has given
+    /// them up, so recovery never finds a torn frame where it expects a live one.
+    pub(crate) fn durable_tail(&self) -> FrameSequence {
+        self.durable.tail
+    }
+
     /// Yields one partition's entries from `newest` back to, but not below, `oldest`.
     pub(crate) fn chain(
         &self,
@@ -228,14 +239,6 @@ impl<O> LiveFrames<O> {
                 self.spare_holds.push(frame.hold);
             }
         }
-    }
-
-    /// The frames below this sequence may be overwritten in the file. A durable header must have
-    /// given them up, so that recovery never finds a torn frame where it expects a live one.
-    pub(super) fn reusable_end(&self) -> FrameSequence {
-        // With no live frame, a torn frame cannot be mistaken for a live one, and no later header
-        // would publish the new tail.
-        if self.sealed.is_empty() { self.next_sequence() } else { self.durable.tail }
     }
 
     /// Records that a partition's entries from `newest` back to `oldest` need no more write-back:
@@ -341,11 +344,11 @@ mod tests {
 
         frames.0.reclaim();
         assert_eq!(frames.0.memory_bytes(), 2 * BLOCK_BYTES);
-        assert_eq!(frames.0.reusable_end(), *hold);
+        assert_eq!(frames.0.durable_tail(), *hold);
         drop(hold);
         frames.0.reclaim();
 
         assert_eq!(frames.1.available_bytes(), frames.1.capacity_bytes());
-        assert_eq!(frames.0.reusable_end(), frames.0.next_sequence());
+        assert_eq!(frames.0.durable_tail(), FrameSequence(1), "no header has released them yet");
     }
 }

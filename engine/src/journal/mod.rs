@@ -6,6 +6,8 @@
 //! journaled and when they are written back. The type parameter `O` is the owner of an entry, and
 //! is opaque to this module.
 
+mod bulk;
+mod bulk_file;
 mod classify;
 mod entries;
 mod fault;
@@ -17,6 +19,8 @@ mod scan;
 mod space;
 mod state;
 
+pub(crate) use bulk::{BulkFile, LONG_ENTRY_BYTES_MIN};
+pub(crate) use bulk_file::{create_bulk_file, remove_bulk_file};
 pub(crate) use entries::{EntryId, EntrySpan};
 pub use fault::{JournalFault, JournalFaultKind};
 pub(crate) use file::{

@@ -4,10 +4,11 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use super::bulk_file::{bulk_path, is_marked, list_bulk_files};
 use super::classify::{ClassifiedJournal, classify};
 use super::fault::JournalFault;
 use super::file::{has_marker, journal_path};
-use super::scan::{PartContent, ReplayError, scan};
+use super::scan::{PartContent, ReplayError, ScannedJournal, bulk_number, bulk_start, scan};
 use crate::format::{BatchHeader, FrameSequence};
 use crate::id::{JournalId, Offset, PartitionId, Position};
 use crate::io::disk::{Disk, OpenMode};
@@ -55,6 +56,8 @@ impl ReplayedTail<'_> {
 pub(crate) struct Replay {
     journal: JournalId,
     path: PathBuf,
+    /// The files that were read.
+    files: Vec<PathBuf>,
     /// `None` if the file is missing.
     classified: Option<ClassifiedJournal>,
     /// Whether the file or its creation marker exists. Earlier releases wrote no marker.
@@ -62,13 +65,18 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    /// The journal's file.
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
+    /// The files that were read.
+    pub(crate) fn files(&self) -> &[PathBuf] {
+        &self.files
     }
 
     fn place(&self, positions: &Range<Position>) -> DamagedRange {
-        DamagedRange { path: self.path.clone(), positions: positions.clone() }
+        let Some(number) = bulk_number(positions.start) else {
+            return DamagedRange { path: self.path.clone(), positions: positions.clone() };
+        };
+        let in_file = |position: Position| Position(position.0 - bulk_start(number).0);
+        let positions = in_file(positions.start)..in_file(positions.end);
+        DamagedRange { path: bulk_path(&self.path, number), positions }
     }
 
     /// Returns a partition's records from frame `from` on that follow `end`, the end of its
@@ -148,11 +156,9 @@ impl Replay {
     /// Returns all faults found in the journal.
     pub(crate) fn faults(&self) -> impl Iterator<Item = JournalFault> {
         let faults = self.classified.iter().flat_map(|classified| &classified.faults);
-        faults.map(|(positions, kind)| JournalFault {
-            journal: self.journal,
-            path: self.path.clone(),
-            positions: positions.clone(),
-            kind: *kind,
+        faults.map(|(positions, kind)| {
+            let DamagedRange { path, positions } = self.place(positions);
+            JournalFault { journal: self.journal, path, positions, kind: *kind }
         })
     }
 }
@@ -182,12 +188,34 @@ pub(crate) async fn replay<D: Disk>(
     journal: JournalId,
 ) -> Result<Replay, ReplayError> {
     let path = journal_path(directory, journal);
-    let (classified, was_created) = match disk.open(&path, OpenMode::Read).await {
-        Ok(file) => (Some(classify(scan(disk, runtime, file, journal).await?)), true),
-        Err(error) if error.is_missing() => (None, has_marker(disk, directory, journal).await?),
+    let mut scanned = match disk.open(&path, OpenMode::Read).await {
+        Ok(file) => scan(disk, runtime, file, journal, Position::ZERO).await?,
+        Err(error) if error.is_missing() => {
+            let was_created = has_marker(disk, directory, journal).await?;
+            return Ok(Replay { journal, path, files: Vec::new(), classified: None, was_created });
+        }
         Err(error) => return Err(error.into()),
     };
-    Ok(Replay { journal, path, classified, was_created })
+    let mut files = vec![path.clone()];
+    for number in list_bulk_files(disk, directory, journal).await? {
+        let (bulk_path, start) = (bulk_path(&path, number), bulk_start(number));
+        let mut bulk = match disk.open(&bulk_path, OpenMode::Read).await {
+            Ok(file) => {
+                files.push(bulk_path);
+                scan(disk, runtime, file, journal, start).await?
+            }
+            Err(error) if error.is_missing() => {
+                ScannedJournal { missing: Some(start..start), ..ScannedJournal::default() }
+            }
+            Err(error) => return Err(error.into()),
+        };
+        // Without its marker, the file was being created or removed.
+        if bulk.missing.is_some() && !is_marked(disk, &path, number).await? {
+            bulk.missing = None;
+        }
+        scanned.add_bulk_file(bulk);
+    }
+    Ok(Replay { journal, path, files, classified: Some(classify(scanned)), was_created: true })
 }
 
 #[cfg(test)]

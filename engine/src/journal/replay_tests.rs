@@ -51,7 +51,13 @@ fn tail_after_gap(
         ..ClassifiedJournal::default()
     };
     let (journal, path) = (JournalId(7), "/d".into());
-    let replay = Replay { journal, path, classified: Some(classified), was_created: true };
+    let replay = Replay {
+        journal,
+        path,
+        files: Vec::new(),
+        classified: Some(classified),
+        was_created: true,
+    };
     let replayed_tail = replay.tail_of(PARTITION, FrameSequence(from), Offset(10), gap);
     let range = |following: &ReplayItem<'_>| match following {
         ReplayItem::Batch(header, _) => (header.stamp.base_offset.0, header.next_offset().0, true),
@@ -109,8 +115,13 @@ fn missing_journal_is_a_loss_only_if_it_is_known_to_have_existed() {
     for (was_created, from, doubt) in
         [(false, 1, None), (false, 2, Some(place.clone())), (true, 1, Some(place))]
     {
-        let replay =
-            Replay { journal: JournalId(7), path: "/d".into(), classified: None, was_created };
+        let replay = Replay {
+            journal: JournalId(7),
+            path: "/d".into(),
+            files: Vec::new(),
+            classified: None,
+            was_created,
+        };
         let replayed_tail = replay.tail_of(PARTITION, FrameSequence(from), Offset(10), None);
         assert_eq!(replayed_tail.doubt, doubt, "marker: {was_created}, from {from}");
     }

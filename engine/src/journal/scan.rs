@@ -1,5 +1,7 @@
 //! Scans a journal file and records every frame in it, intact or not. The `classify` module decides
 //! which frames count.
+//!
+//! The results give each of a journal's files its own range of positions, from [`bulk_start`].
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,6 +24,20 @@ const WINDOW_BYTES: usize = 1 << 20;
 const RETRY_AFTER: Duration = Duration::from_millis(2);
 
 const _: () = assert!(WINDOW_BYTES >= 2 * FRAME_BYTES_MAX);
+
+/// The circular file has the positions below this one. The bulk files follow, at equal distances.
+const BULK_FIRST: u64 = 1 << 63;
+const BULK_POSITIONS: u64 = 1 << 30;
+
+/// The position that stands for the start of a bulk file.
+pub(super) fn bulk_start(number: u64) -> Position {
+    Position(BULK_FIRST + number * BULK_POSITIONS)
+}
+
+/// The number of the bulk file that `position` belongs to.
+pub(super) fn bulk_number(position: Position) -> Option<u64> {
+    position.0.checked_sub(BULK_FIRST).map(|position| position / BULK_POSITIONS)
+}
 
 /// Why the journals could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -76,14 +92,28 @@ pub(super) struct ScannedJournal {
     pub(super) missing: Option<Range<Position>>,
     /// Whether the file's own header is valid.
     pub(super) has_header: bool,
+    /// The total length of the bulk files.
+    pub(super) bulk_bytes: u64,
 }
 
-/// Scans the file of `journal`.
+impl ScannedJournal {
+    /// Adds the scan of a bulk file. Its header is not checked, because a pack's index replaces it.
+    pub(super) fn add_bulk_file(&mut self, mut bulk: ScannedJournal) {
+        self.frames.append(&mut bulk.frames);
+        self.corrupt_headers.append(&mut bulk.corrupt_headers);
+        (self.durable, self.tail) = (self.durable.max(bulk.durable), self.tail.max(bulk.tail));
+        self.bulk_bytes += bulk.end.0;
+        self.missing = self.missing.take().or(bulk.missing);
+    }
+}
+
+/// Scans one file of `journal`, whose positions are reported from `base` on.
 pub(super) async fn scan<D: Disk>(
     disk: &D,
     runtime: &dyn Runtime,
     file: D::File,
     journal: JournalId,
+    base: Position,
 ) -> Result<ScannedJournal, ReplayError> {
     let end = Position(file.length().await?);
     let path = file.path().to_path_buf();
@@ -100,8 +130,9 @@ pub(super) async fn scan<D: Disk>(
     match JournalHeader::decode(head) {
         Ok(header) if header.journal == journal => {
             scanned.has_header = true;
-            let preallocated = Position(header.file_bytes);
-            scanned.missing = (end < preallocated).then_some(end..preallocated);
+            let preallocated = Position(header.file_bytes.min(BULK_FIRST / 2));
+            scanned.missing =
+                (end < preallocated).then(|| base.plus(end.0)..base.plus(preallocated.0));
         }
         Err(source @ FormatError::NewerVersion { .. }) => return Err(newer(source)),
         // A journal gets its name only after its header is durable. If nothing is left of the
@@ -109,7 +140,7 @@ pub(super) async fn scan<D: Disk>(
         Ok(_) | Err(_) => {
             let is_wiped = head.iter().all(|byte| *byte == 0);
             let is_gone = is_wiped || end < FIRST_FRAME_POSITION;
-            scanned.missing = is_gone.then_some(Position::ZERO..end);
+            scanned.missing = is_gone.then(|| base..base.plus(end.0));
         }
     }
     let mut position = FIRST_FRAME_POSITION;
@@ -118,32 +149,28 @@ pub(super) async fn scan<D: Disk>(
         position = match FrameHeader::decode(head) {
             Ok(header) if header.journal == journal && header.position == position => {
                 let bytes = reader.at(position, header.padded_bytes()).await?;
-                let frame = found_frame(bytes, &header);
+                let frame = found_frame(bytes, &header, base.plus(position.0));
                 // A corrupt or partly overwritten frame may have other frames inside its range.
-                let next = if frame.is_whole { frame.positions.end } else { next_block(position) };
+                let skipped = if frame.is_whole { header.padded_bytes() } else { BLOCK_BYTES };
                 scanned.durable = scanned.durable.max(header.durable);
                 scanned.tail = scanned.tail.max(header.tail);
                 scanned.frames.insert(header.sequence, frame);
-                next
+                position.plus(skipped as u64)
             }
             Err(source @ FormatError::NewerVersion { .. }) => return Err(newer(source)),
             Ok(_) | Err(_) => {
                 if FrameHeader::is_remnant(head, journal, position) {
-                    scanned.corrupt_headers.push(position);
+                    scanned.corrupt_headers.push(base.plus(position.0));
                 }
-                next_block(position)
+                position.plus(BLOCK_BYTES as u64)
             }
         };
     }
     Ok(scanned)
 }
 
-fn next_block(position: Position) -> Position {
-    position.plus(BLOCK_BYTES as u64)
-}
-
-fn found_frame(bytes: &[u8], header: &FrameHeader) -> FoundFrame {
-    let positions = header.position..header.position.plus(header.padded_bytes() as u64);
+fn found_frame(bytes: &[u8], header: &FrameHeader, position: Position) -> FoundFrame {
+    let positions = position..position.plus(header.padded_bytes() as u64);
     let Ok((_, entries)) = FrameHeader::decode_table(bytes) else {
         return FoundFrame { positions, is_whole: false, parts: None };
     };
@@ -151,7 +178,7 @@ fn found_frame(bytes: &[u8], header: &FrameHeader) -> FoundFrame {
     let mut parts = Vec::with_capacity(entries.len());
     for entry in entries {
         let batches = &bytes[at..][..entry.batches_bytes as usize];
-        let start = header.position.plus(at as u64);
+        let start = position.plus(at as u64);
         let found = parts_of(batches, start, &entry, header.sequence);
         parts.extend(found.into_iter().map(|part| (entry.partition, part)));
         at += batches.len();

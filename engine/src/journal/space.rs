@@ -23,13 +23,31 @@ impl Space {
 
     /// Returns the position for a frame of `bytes`, or `None` if it would overlap a live frame.
     pub(super) fn find_space(&self, bytes: usize) -> Option<Position> {
+        self.find_between(self.head, self.live.front().map(|frame| frame.start), bytes)
+    }
+
+    /// Returns whether a frame of `bytes` fits, and one of `spare_bytes` after it.
+    pub(super) fn fits_with_spare(&self, bytes: usize, spare_bytes: usize) -> bool {
+        self.find_space(bytes).is_some_and(|position| {
+            let tail = self.live.front().map_or(position.0, |frame| frame.start);
+            self.find_between(position.0 + bytes as u64, Some(tail), spare_bytes).is_some()
+        })
+    }
+
+    /// Returns whether a frame of `bytes` fits, and one of `spare_bytes` once it alone is live.
+    pub(super) fn fits_before_release(&self, bytes: usize, spare_bytes: usize) -> bool {
+        self.find_space(bytes).is_some_and(|Position(start)| {
+            self.find_between(start + bytes as u64, Some(start), spare_bytes).is_some()
+        })
+    }
+
+    fn find_between(&self, head: u64, tail: Option<u64>, bytes: usize) -> Option<Position> {
         let bytes = bytes as u64;
         let first = FIRST_FRAME_POSITION.0;
-        let tail = self.live.front().map(|frame| frame.start);
-        let is_wrapped = tail.is_some_and(|tail| self.head <= tail);
+        let is_wrapped = tail.is_some_and(|tail| head <= tail);
         let ahead_end = if is_wrapped { tail.unwrap_or(self.end) } else { self.end };
-        if self.head + bytes <= ahead_end {
-            return Some(Position(self.head));
+        if head + bytes <= ahead_end {
+            return Some(Position(head));
         }
         let behind_end = tail.unwrap_or(self.end);
         (!is_wrapped && first + bytes <= behind_end).then_some(Position(first))
@@ -80,6 +98,17 @@ mod tests {
         space.release_oldest();
         space.release_oldest();
         assert_eq!(space.occupied_bytes(), 0);
+    }
+
+    #[test]
+    fn spare_space_counts_the_live_frames_only_until_their_release() {
+        let mut space = Space::new(7 * BLOCK);
+        space.place(3 * BLOCK_BYTES);
+
+        assert!(space.fits_with_spare(BLOCK_BYTES, 2 * BLOCK_BYTES));
+        assert!(!space.fits_with_spare(2 * BLOCK_BYTES, 2 * BLOCK_BYTES));
+        assert!(space.fits_before_release(3 * BLOCK_BYTES, 3 * BLOCK_BYTES));
+        assert!(!space.fits_before_release(3 * BLOCK_BYTES, 4 * BLOCK_BYTES));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
+use super::bulk::BulkFiles;
 use super::entries::EntryId;
 use super::live_frames::LiveFrames;
 use super::space::Space;
@@ -13,8 +14,14 @@ use crate::id::{BLOCK_BYTES, JournalId, Position};
 use crate::io::arena::{Extent, SharedExtent};
 use crate::io::disk::Disk;
 
-/// A frame size that fits the largest group that is ever journaled.
-const FRAME_BYTES_LARGE: usize = 40 << 10;
+/// The largest group in a small journal, and in one that has this much space and memory. The second
+/// holds a batch with 64 KiB of records.
+const GROUP_BYTES_MAX_SMALL: usize = 32 << 10;
+const GROUP_BYTES_MAX: usize = 72 << 10;
+const LARGE_JOURNAL_BYTES_MIN: u64 = 1 << 20;
+
+/// The most bytes of frames in one bulk file.
+const BULK_BYTES_MAX: u64 = 512 << 20;
 
 /// With this many bytes pending, a frame is submitted even while others are in flight.
 const FRAME_BYTES_TARGET: usize = 64 << 10;
@@ -61,13 +68,15 @@ pub(crate) struct Journal<D: Disk, O> {
     id: JournalId,
     file_bytes: u64,
     memory_bytes_max: usize,
+    group_bytes_max: usize,
     file: JournalFile<D::File>,
+    pub(crate) bulk: BulkFiles<D::File>,
     pub(crate) frames: LiveFrames<O>,
     /// The owners whose write buffers go into the next frame.
     waiting: VecDeque<O>,
     waiting_bytes: usize,
-    /// Frames below this sequence have released their space.
-    released: FrameSequence,
+    /// The frames that have space in the circular file, oldest first.
+    placed: VecDeque<FrameSequence>,
     last_frame_bytes: usize,
 }
 
@@ -75,10 +84,16 @@ impl<D: Disk, O> Journal<D, O> {
     /// Returns a journal whose file is created on first use. A size below 128 KiB disables the
     /// journal.
     pub(crate) fn new(id: JournalId, file_bytes: u64, memory_bytes_max: usize) -> Journal<D, O> {
+        let is_large = file_bytes.min(memory_bytes_max as u64) >= LARGE_JOURNAL_BYTES_MIN;
+        // A flush is due at two thirds of a bulk file, and so at half of the memory.
+        let bulk_bytes = (memory_bytes_max as u64 / 4 * 3).min(file_bytes).min(BULK_BYTES_MAX);
+        let bulk_bytes = bulk_bytes.next_multiple_of(BLOCK_BYTES as u64);
         Journal {
             id,
             file_bytes: file_bytes.next_multiple_of(BLOCK_BYTES as u64),
-            memory_bytes_max: memory_bytes_max.max(2 * FRAME_BYTES_LARGE),
+            memory_bytes_max: memory_bytes_max.max(2 * frame_for(GROUP_BYTES_MAX_SMALL)),
+            group_bytes_max: if is_large { GROUP_BYTES_MAX } else { GROUP_BYTES_MAX_SMALL },
+            bulk: BulkFiles::new(if is_large { bulk_bytes } else { 0 }),
             file: if file_bytes < JOURNAL_BYTES_MIN {
                 JournalFile::Frozen
             } else {
@@ -87,7 +102,7 @@ impl<D: Disk, O> Journal<D, O> {
             frames: LiveFrames::new(),
             waiting: VecDeque::new(),
             waiting_bytes: 0,
-            released: FrameSequence(1),
+            placed: VecDeque::new(),
             last_frame_bytes: 0,
         }
     }
@@ -99,6 +114,15 @@ impl<D: Disk, O> Journal<D, O> {
     /// Returns the size with which the file is created.
     pub(crate) fn file_bytes(&self) -> u64 {
         self.file_bytes
+    }
+
+    /// The largest group whose batches the journal takes.
+    pub(crate) fn group_bytes_max(&self) -> usize {
+        self.group_bytes_max
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        matches!(self.file, JournalFile::Failed)
     }
 
     /// Returns whether the journal accepts entries.
@@ -154,7 +178,7 @@ impl<D: Disk, O> Journal<D, O> {
 
     /// Returns the time when the oldest frame in flight was submitted.
     pub(crate) fn oldest_submitted(&self) -> Option<Duration> {
-        self.frames.oldest_submitted().filter(|_| !matches!(self.file, JournalFile::Failed))
+        self.frames.oldest_submitted().filter(|_| !self.has_failed())
     }
 
     /// Queues an owner that has `bytes` for the next frame.
@@ -207,9 +231,11 @@ impl<D: Disk, O> Journal<D, O> {
         // A close guess matters: the freed rest of a larger buffer would sit between long-lived
         // frames and fragment the arena.
         let usual = self.last_frame_bytes.max(2 * open.capacity_bytes());
-        let bytes = usual.max(needed).min(FRAME_BYTES_MAX - FRAME_BYTES_LARGE);
+        let kept_free = if self.waiting.is_empty() { 0 } else { frame_for(self.group_bytes_max) };
+        let bytes = usual.max(needed).min(FRAME_BYTES_MAX - kept_free);
         let bytes = bytes.next_multiple_of(BLOCK_BYTES);
-        (bytes >= needed && self.fits(bytes + FRAME_BYTES_LARGE)).then_some(bytes)
+        let fits = self.fits(bytes) && (kept_free == 0 || self.fits(bytes + kept_free));
+        (bytes >= needed && fits).then_some(bytes)
     }
 
     /// Yields the buffer sizes for the pending entries that there is space for, largest first. Each
@@ -217,7 +243,7 @@ impl<D: Disk, O> Journal<D, O> {
     pub(crate) fn sizes_for_pending(&self) -> impl Iterator<Item = usize> {
         let whole = |bytes: usize| bytes.next_multiple_of(BLOCK_BYTES);
         let wanted = whole(self.pending_bytes()).min(FRAME_BYTES_MAX);
-        let least = self.frames.open.capacity_bytes() + FRAME_BYTES_LARGE;
+        let least = self.frames.open.capacity_bytes() + frame_for(self.group_bytes_max);
         let halve = move |bytes: &usize| (*bytes > least).then(|| whole(bytes / 2).max(least));
         std::iter::successors(Some(wanted), halve).filter(|bytes| self.fits(*bytes))
     }
@@ -229,8 +255,14 @@ impl<D: Disk, O> Journal<D, O> {
 
     fn fits(&self, frame_bytes: usize) -> bool {
         let JournalFile::Ready { space, .. } = &self.file else { return false };
-        self.frames.memory_bytes() + frame_bytes <= self.memory_bytes_max
-            && space.find_space(frame_bytes).is_some()
+        // Space is free only once a durable header has released it, so there must always be room
+        // for the frame with that header. Without live frames, this frame is the one.
+        let spare_bytes = frame_for(self.group_bytes_max);
+        let has_space = match self.frames.memory_bytes() {
+            0 => space.fits_before_release(frame_bytes, spare_bytes),
+            _ => space.fits_with_spare(frame_bytes, spare_bytes),
+        };
+        has_space && self.frames.memory_bytes() + frame_bytes <= self.memory_bytes_max
     }
 
     /// Moves the open frame into a buffer of one of the sizes above. Only this frame takes space,
@@ -257,8 +289,15 @@ impl<D: Disk, O> Journal<D, O> {
             panic!("a frame has entries only while the journal has a file")
         };
         self.last_frame_bytes = self.frames.open.used_bytes().next_multiple_of(BLOCK_BYTES);
-        let position = space.place(self.last_frame_bytes).expect("the frame's buffer fitted");
         let sequence = self.frames.next_sequence();
+        let (file, position) =
+            self.bulk.place(sequence, self.last_frame_bytes).unwrap_or_else(|| {
+                self.placed.push_back(sequence);
+                (
+                    file.clone(),
+                    space.place(self.last_frame_bytes).expect("the frame's buffer fitted"),
+                )
+            });
         let header = FrameHeader {
             entries: 0,
             journal: self.id,
@@ -268,7 +307,7 @@ impl<D: Disk, O> Journal<D, O> {
             tail: sequence,
             table_at: 0,
         };
-        let (file, bytes) = (file.clone(), self.frames.seal(header, now));
+        let bytes = self.frames.seal(header, now);
         if *is_freezing {
             self.file = JournalFile::Frozen;
         }
@@ -282,17 +321,15 @@ impl<D: Disk, O> Journal<D, O> {
         durable
     }
 
-    /// Frees the memory and the space of the oldest frames that no partition holds.
+    /// Frees the memory of the oldest frames that no partition holds.
     pub(crate) fn reclaim(&mut self) {
         self.frames.reclaim();
-        self.release_space();
     }
 
     fn release_space(&mut self) {
         let JournalFile::Ready { space, .. } = &mut self.file else { return };
-        while self.released < self.frames.reusable_end() {
+        while self.placed.pop_front_if(|frame| *frame < self.frames.durable_tail()).is_some() {
             space.release_oldest();
-            self.released = FrameSequence(self.released.0 + 1);
         }
     }
 
@@ -301,7 +338,8 @@ impl<D: Disk, O> Journal<D, O> {
     pub(crate) fn needs_write_back(&self) -> bool {
         let is_occupied = match &self.file {
             JournalFile::Ready { space, .. } => {
-                let is_blocked = !self.waiting.is_empty() && !self.fits(FRAME_BYTES_LARGE);
+                let is_blocked =
+                    !self.waiting.is_empty() && !self.fits(frame_for(self.group_bytes_max));
                 is_blocked || space.occupied_bytes() > self.file_bytes / 2
             }
             _ => false,
@@ -312,4 +350,9 @@ impl<D: Disk, O> Journal<D, O> {
                 || journal_only_bytes > self.memory_bytes_max / 2
                 || self.frames.memory_bytes() > self.memory_bytes_max / 4 * 3)
     }
+}
+
+/// A frame size that fits a group of `group_bytes`.
+const fn frame_for(group_bytes: usize) -> usize {
+    group_bytes + 2 * BLOCK_BYTES
 }

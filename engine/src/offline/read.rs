@@ -177,10 +177,8 @@ async fn replay_durably<D: Disk>(
     mark: JournalMark,
 ) -> Result<Replay, OfflineError> {
     let replayed = replay(disk, runtime, directory, mark.journal).await?;
-    match disk.open(replayed.path(), OpenMode::Read).await {
-        Ok(file) => file.sync().await?,
-        Err(error) if error.is_missing() => {}
-        Err(error) => return Err(error.into()),
+    for path in replayed.files() {
+        disk.open(path, OpenMode::Read).await?.sync().await?;
     }
     Ok(replayed)
 }

@@ -51,17 +51,57 @@ impl Rule {
     ];
 }
 
+/// A rule that keeps packed records from being lost. Source: `docs/design/shared-storage.md`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum StorageRule {
+    /// A durable row names a segment before any pack has its batches.
+    SegmentNamedFirst,
+    /// A pack counts as covered only once the rows that include it are durable.
+    RowsSavedBeforeCover,
+    /// A pack is deleted only after a commit has removed it from the table.
+    CommitBeforeDelete,
+    /// A pack whose index cannot be read is never deleted.
+    UnreadablePackKept,
+    /// A bulk file stays in its journal until a durable frame has released its frames.
+    BulkFileKept,
+}
+
+impl StorageRule {
+    /// All rules.
+    pub const ALL: &[StorageRule] = &[
+        StorageRule::SegmentNamedFirst,
+        StorageRule::RowsSavedBeforeCover,
+        StorageRule::CommitBeforeDelete,
+        StorageRule::UnreadablePackKept,
+        StorageRule::BulkFileKept,
+    ];
+}
+
 /// The rules that an engine enforces. Only tests disable one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
     disabled: Option<Rule>,
+    disabled_storage_rule: Option<StorageRule>,
 }
 
 impl Rules {
     /// Returns all rules except `rule`.
     #[must_use]
     pub fn without(rule: Rule) -> Rules {
-        Rules { disabled: Some(rule) }
+        Rules { disabled: Some(rule), ..Rules::default() }
+    }
+
+    /// Returns all rules except the storage rule `rule`.
+    #[must_use]
+    pub fn without_storage_rule(rule: StorageRule) -> Rules {
+        Rules { disabled_storage_rule: Some(rule), ..Rules::default() }
+    }
+
+    /// Returns whether the storage rule `rule` is enforced.
+    #[must_use]
+    pub fn keeps_storage_rule(self, rule: StorageRule) -> bool {
+        self.disabled_storage_rule != Some(rule)
     }
 
     /// Returns whether `rule` is enforced.

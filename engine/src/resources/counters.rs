@@ -63,6 +63,8 @@ pub(crate) struct LogCounters {
     /// collection have copied.
     pub(crate) packs_written: Counter,
     pub(crate) pack_bytes_rewritten: Counter,
+    /// The bytes of batches that flushes have left in their frames.
+    pub(crate) pack_bytes_in_place: Counter,
     /// Packed partitions that have moved to segment files.
     pub(crate) promotions: Counter,
     /// Preallocated bytes without records in active segments. The next fields count next segments

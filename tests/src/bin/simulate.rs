@@ -101,6 +101,7 @@ impl Total {
             "self_elections": self.reached.self_elections,
             "fresh_reads": self.reached.fresh_reads,
             "replaced_copies": self.reached.replaced_copies,
+            "in_place_bytes": self.reached.in_place_bytes,
             "violations": self.failures.len(),
             "failures": failures,
             "replayed": self.replayed,

@@ -1,6 +1,8 @@
 //! Derives the bytes of each batch from its name, so that a reader can identify a batch and verify
 //! its contents.
 
+use std::ops::Range;
+
 use fastrand::Rng;
 use palisade_engine::{RecordBatch, StoredBatch};
 
@@ -18,6 +20,12 @@ const LONG_ONE_OF: u32 = 12;
 /// The size limit of the records in a large batch.
 const LONG_BYTES: usize = 12 << 10;
 
+/// The clients from this number on send larger and more frequent large batches, which fill the
+/// journal's bulk files.
+pub(super) const BULK_CLIENT_FIRST: u32 = 1_000;
+const BULK_ONE_OF: u32 = 5;
+const BULK_BYTES: Range<usize> = 32 << 10..60 << 10;
+
 /// The size of the batch name at the start of the first record.
 const NAME_BYTES: usize = 8;
 
@@ -25,10 +33,17 @@ const NAME_BYTES: usize = 8;
 pub(super) fn batch_of(name: BatchName) -> RecordBatch {
     let seed = u64::from(name.client) << 32 | u64::from(name.number);
     let mut random = Rng::with_seed(seed);
-    let bytes_max = if random.u32(..LONG_ONE_OF) == 0 { LONG_BYTES } else { SHORT_BYTES };
+    let (records_max, sizes) = if name.client >= BULK_CLIENT_FIRST && random.u32(..BULK_ONE_OF) == 0
+    {
+        (1, BULK_BYTES)
+    } else if random.u32(..LONG_ONE_OF) == 0 {
+        (RECORDS_MAX, NAME_BYTES..LONG_BYTES)
+    } else {
+        (RECORDS_MAX, NAME_BYTES..SHORT_BYTES)
+    };
     let mut batch = RecordBatch::builder();
-    for record in 0..random.u32(1..=RECORDS_MAX) {
-        let mut bytes = vec![0; random.usize(NAME_BYTES..bytes_max)];
+    for record in 0..random.u32(1..=records_max) {
+        let mut bytes = vec![0; random.usize(sizes.clone())];
         random.fill(&mut bytes);
         if record == 0 {
             bytes[..NAME_BYTES].copy_from_slice(&seed.to_le_bytes());

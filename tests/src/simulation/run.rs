@@ -14,6 +14,7 @@ use palisade_sidecar::state::{Policy, StorageId};
 use super::backups::Backups;
 use super::checkers::{self, Violation};
 use super::clients::{self, Deduplication, ProducerTask};
+use super::content::BULK_CLIENT_FIRST;
 use super::faults::{FaultCounts, Faults};
 use super::grants;
 use super::history::{Event, History, Log, ReadKind};
@@ -77,6 +78,8 @@ pub struct Coverage {
     pub fresh_reads: usize,
     /// Replicas on wiped or restored disks that are members at the end of the run.
     pub replaced_copies: usize,
+    /// The bytes of packs that were bulk files, in the engines that run at the end.
+    pub in_place_bytes: u64,
 }
 
 impl Coverage {
@@ -85,6 +88,7 @@ impl Coverage {
         self.self_elections += other.self_elections;
         self.fresh_reads += other.fresh_reads;
         self.replaced_copies += other.replaced_copies;
+        self.in_place_bytes += other.in_place_bytes;
     }
 
     fn of(cluster: &Cluster, history: &History) -> Coverage {
@@ -108,7 +112,9 @@ impl Coverage {
             directories.any(|it| it.history.storage() == *storage && it.storage > 0)
         };
         let replaced_copies = members.filter(|(_, storage)| is_replaced(storage)).count();
-        Coverage { self_elections: elected.len(), fresh_reads, replaced_copies }
+        let engines = cluster.nodes.iter().filter_map(|node| node.running());
+        let in_place_bytes = engines.map(|it| it.engine.pack_metrics()[0].in_place_bytes).sum();
+        Coverage { self_elections: elected.len(), fresh_reads, replaced_copies, in_place_bytes }
     }
 }
 
@@ -179,7 +185,8 @@ fn start(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>, copied: u32) {
     for (turn, (name, policy)) in (0..copied).zip(REPLICATED_STREAMS) {
         create(name, (copied - turn).div_ceil(3), policy, NODES);
     }
-    let mut client = 0;
+    // These seeds have packed partitions and a journal with bulk files.
+    let mut client = if cluster.seed() % 6 == 2 { BULK_CLIENT_FIRST } else { 0 };
     for (_, known) in cluster.logs() {
         for deduplication in
             [Deduplication::Sequence, Deduplication::Sequence, Deduplication::Expected]

@@ -28,6 +28,8 @@ pub(crate) struct ShardStore<D: Disk, L> {
     pub(super) tasks: TaskPool<WriteWork<D, L>>,
     /// Notified when the creation of the journal ends.
     pub(super) journal_created: Signal,
+    /// Notified when the write of a frame ends.
+    pub(super) frame_completed: Signal,
     pub(crate) shared: SharedStore<D, L>,
     pub(super) found_promises: FoundPromises,
     pub(super) syncs: SharedSyncs<D>,
@@ -61,6 +63,7 @@ impl<D: Disk, L> ShardStore<D, L> {
             write_back: WriteBack::default(),
             tasks: TaskPool::default(),
             journal_created: Signal::default(),
+            frame_completed: Signal::default(),
             shared,
             found_promises: FoundPromises::default(),
             syncs: SharedSyncs::new(disk.clone()),

@@ -11,6 +11,10 @@ const INPUTS_MAX: usize = 32;
 /// A pack is small below this fraction (1/n) of the target size.
 const SMALL_SHARE: u64 = 4;
 
+/// Up to this many packs, those that were bulk files are not merged: their runs are long already.
+/// Beyond it, the lookups and collections that visit every pack cost more than the merges.
+pub(crate) const UNMERGED_PACKS_MAX: usize = 4096;
+
 /// Chooses the packs to merge into one of at most `target_bytes`. `sizes` has the packs in order,
 /// with `None` for one that must stay as it is.
 pub(crate) fn choose_merge(sizes: &[Option<u64>], target_bytes: u64) -> Option<Range<usize>> {

@@ -1,5 +1,6 @@
 //! Packs: writing, searching, merging and replaying them.
 
+mod index_cache;
 pub(super) mod merge_policy;
 pub(super) mod reader;
 pub(super) mod replay;

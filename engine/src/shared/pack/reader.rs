@@ -4,12 +4,15 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::rc::Rc;
 
+use super::index_cache::IndexCache;
 use super::{Pacer, Pack};
 use crate::format::FormatError;
 use crate::format::pack::{PackId, PackSummary, Run, decode_index_block};
 use crate::id::BLOCK_BYTES;
 use crate::io::disk::{Disk, DiskError, OpenMode};
+use crate::journal::LONG_ENTRY_BYTES_MIN;
 use crate::shared::{FileIo, SharedError};
 
 /// The most open pack files: the inputs of a merge, and as many for readers.
@@ -22,11 +25,12 @@ pub(crate) struct PackReader<D: Disk> {
     pub(crate) io: FileIo<D>,
     /// The most recently used file is last.
     open: RefCell<VecDeque<(PackId, D::File)>>,
+    cache: RefCell<IndexCache>,
 }
 
 impl<D: Disk> PackReader<D> {
     pub(crate) fn new(io: FileIo<D>) -> PackReader<D> {
-        PackReader { io, open: RefCell::default() }
+        PackReader { io, open: RefCell::default(), cache: RefCell::default() }
     }
 
     pub(crate) fn close(&self, pack: PackId) {
@@ -95,11 +99,22 @@ impl<D: Disk> PackReader<D> {
         Ok(pack.summary.get_or_init(|| summary))
     }
 
-    pub(super) async fn index_block(
+    /// Like [`index_block`](Self::index_block), for a search, which is likely to be repeated.
+    pub(super) async fn cached_index_block(
         &self,
         pack: &Pack,
         number: u64,
-    ) -> Result<Vec<Run>, SharedError> {
+    ) -> Result<Rc<[Run]>, SharedError> {
+        let key = (pack.entry.id, number);
+        if let Some(runs) = self.cache.borrow().get(key) {
+            return Ok(runs);
+        }
+        let runs: Rc<[Run]> = self.index_block(pack, number).await?.into();
+        self.cache.borrow_mut().insert(key, runs.clone());
+        Ok(runs)
+    }
+
+    async fn index_block(&self, pack: &Pack, number: u64) -> Result<Vec<Run>, SharedError> {
         let decode = |bytes: &[u8]| decode_index_block(bytes, &pack.entry, number);
         self.decode_either(pack, block_range(pack, number..number + 1), decode).await
     }
@@ -137,11 +152,13 @@ fn block_range(pack: &Pack, blocks: Range<u64>) -> Range<u64> {
     position(blocks.start)..position(blocks.end)
 }
 
-/// Reads the runs of one pack in rising order, a chunk at a time.
+/// Reads the runs of one pack in the order of its index, a chunk at a time.
 #[derive(Default)]
 pub(super) struct RunCursor {
     start: u64,
     window: Vec<u8>,
+    /// The last run that was read alone.
+    alone: Vec<u8>,
 }
 
 impl RunCursor {
@@ -153,6 +170,11 @@ impl RunCursor {
         run: &Run,
     ) -> Result<&[u8], DiskError> {
         let Range { start, end } = run.positions();
+        if pack.entry.has_frames && run.bytes as usize >= LONG_ENTRY_BYTES_MIN {
+            // The bytes after a run in a frame belong to other segments.
+            self.alone = reader.bytes(pack, start.0..end.0).await?;
+            return Ok(&self.alone);
+        }
         if start.0 < self.start || end.0 > self.start + self.window.len() as u64 {
             let aligned = start.0 - start.0 % BLOCK_BYTES as u64;
             let ahead = (aligned + reader.io.chunk_bytes() as u64).min(pack.entry.data.end.0);

@@ -211,13 +211,14 @@ impl PackedRead {
             return Ok(Probe::Absent);
         }
         let block = summary.last_keys.partition_point(is_before);
-        let mut runs = match block < summary.last_keys.len() {
-            true => reader.index_block(pack, block as u64).await?,
-            false => Vec::new(),
+        let runs = match block < summary.last_keys.len() {
+            true => reader.cached_index_block(pack, block as u64).await?,
+            false => Rc::default(),
         };
         let has_earlier = summary.last_keys[..block].last().is_some_and(|it| it.segment == segment)
             || runs.iter().any(|run| run.segment == segment);
-        runs.retain(|run| run.segment == segment && !is_before(&run.key()));
+        let is_wanted = |run: &&Run| run.segment == segment && !is_before(&run.key());
+        let runs: Vec<_> = runs.iter().filter(is_wanted).copied().collect();
         Ok(match (runs.is_empty(), has_earlier) {
             (false, _) => Probe::Runs(runs),
             (true, true) => Probe::Earlier,

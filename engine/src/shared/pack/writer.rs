@@ -1,5 +1,6 @@
 //! Writes one pack. The batches arrive sorted by segment and offset.
 
+use std::ops::Range;
 use std::path::PathBuf;
 
 use super::Pacer;
@@ -62,6 +63,15 @@ pub(crate) struct PackWriter<'a, D: Disk> {
     written_end: Position,
     /// The count of failed syncs before the first write.
     failed_syncs: u64,
+    has_frames: bool,
+}
+
+/// The space for the index of `bytes` of batches in at most `stretches` gapless ranges of offsets,
+/// and its number of runs.
+fn index_space(stretches: usize, bytes: u64) -> (Position, usize) {
+    let full_runs = usize::try_from(bytes / u64::from(RUN_BYTES_TARGET));
+    let runs_max = stretches + full_runs.expect("the runs fit in memory");
+    (Position(index_bytes_max(runs_max)), runs_max)
 }
 
 impl<'a, D: Disk> PackWriter<'a, D> {
@@ -72,19 +82,46 @@ impl<'a, D: Disk> PackWriter<'a, D> {
         stretches: usize,
         bytes: u64,
     ) -> Result<PackWriter<'a, D>, DiskError> {
-        let full_runs = usize::try_from(bytes / u64::from(RUN_BYTES_TARGET));
-        let runs_max = stretches + full_runs.expect("the runs fit in memory");
-        let data_start = Position(index_bytes_max(runs_max));
-        Ok(PackWriter {
-            file: io.open(&pack.path, OpenMode::CreateNew).await?,
+        let (data_start, runs_max) = index_space(stretches, bytes);
+        let file = io.open(&pack.path, OpenMode::CreateNew).await?;
+        Ok(PackWriter::new(io, pack, file, data_start..data_start, runs_max))
+    }
+
+    /// Makes a bulk file the pack, by giving it a second name. The file's `frames` are durable and
+    /// stay as they are. Returns `None` if the index would not fit before them.
+    pub(crate) async fn adopt(
+        io: &'a FileIo<D>,
+        pack: &'a NewPack,
+        (file, frames): (&D::File, Range<Position>),
+        stretches: usize,
+        bytes: u64,
+    ) -> Result<Option<PackWriter<'a, D>>, DiskError> {
+        let (index_end, runs_max) = index_space(stretches, bytes);
+        if index_end > frames.start {
+            return Ok(None);
+        }
+        io.disk.link(file.path(), &pack.path).await?;
+        Ok(Some(PackWriter::new(io, pack, file.clone(), frames, runs_max)))
+    }
+
+    fn new(
+        io: &'a FileIo<D>,
+        pack: &'a NewPack,
+        file: D::File,
+        frames: Range<Position>,
+        runs_max: usize,
+    ) -> PackWriter<'a, D> {
+        PackWriter {
+            file,
             runs: Vec::with_capacity(runs_max),
-            data_start,
+            data_start: frames.start,
             pending: Vec::new(),
-            written_end: data_start,
+            written_end: frames.end,
             failed_syncs: io.disk.failed_syncs().count(),
+            has_frames: !frames.is_empty(),
             io,
             pack,
-        })
+        }
     }
 
     /// Adds the batches of `run`, whose position is ignored.
@@ -92,18 +129,22 @@ impl<'a, D: Disk> PackWriter<'a, D> {
         assert!(batches.len() == run.bytes as usize);
         let position = self.written_end.plus(self.pending.len() as u64);
         self.pending.extend_from_slice(batches);
-        let Some(last) = self.runs.last_mut() else {
-            return self.runs.push(Run { position, ..*run });
-        };
+        self.push_in_place(&Run { position, ..*run });
+    }
+
+    /// Adds a run whose batches are already at its position.
+    pub(crate) fn push_in_place(&mut self, run: &Run) {
+        let Some(last) = self.runs.last_mut() else { return self.runs.push(*run) };
         assert!((last.segment, last.next_offset) <= (run.segment, run.base_offset), "sorted");
-        let is_adjacent = (last.segment, last.next_offset) == (run.segment, run.base_offset);
+        let is_adjacent = (last.segment, last.next_offset) == (run.segment, run.base_offset)
+            && last.positions().end == run.position;
         if is_adjacent && last.bytes < RUN_BYTES_TARGET {
             last.next_offset = run.next_offset;
             last.bytes += run.bytes;
             last.last_time = last.last_time.max(run.last_time);
             last.has_state |= run.has_state;
         } else {
-            self.runs.push(Run { position, ..*run });
+            self.runs.push(*run);
         }
     }
 
@@ -142,11 +183,17 @@ impl<'a, D: Disk> PackWriter<'a, D> {
             data: data_start..written_end.plus(pending.len() as u64),
             times: first..=last,
             is_covered,
+            has_frames: self.has_frames,
         };
         for position in entry.index_copies() {
             io.write(&file, position, &index).await?;
         }
         file.sync().await?;
+        let is_synced = io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path);
+        if entry.has_frames && is_synced.is_ok() {
+            // While a bulk file has its journal header, a shorter length would count as damage.
+            file.set_length(entry.index_copies()[1].0 + index.len() as u64).await?;
+        }
         drop(file);
         io.sync_directory(pack.path.parent().expect("a pack is in a directory")).await?;
         io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path)?;

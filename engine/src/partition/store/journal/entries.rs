@@ -8,7 +8,7 @@ use std::rc::Rc;
 use crate::format::{GROUP_HEADER_BYTES, JournalMark};
 use crate::id::BLOCK_BYTES;
 use crate::io::disk::Disk;
-use crate::journal::EntrySpan;
+use crate::journal::{EntrySpan, LONG_ENTRY_BYTES_MIN};
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::segments::open_segment::WritableSegment;
 use crate::partition::store::write::group_commit::{GatheredBytes, GroupsInFlight};
@@ -106,6 +106,9 @@ impl<D: Disk> PartitionLog<D> {
         let journal = &self.context.store.journal;
         let owner = (self.id, Rc::downgrade(self));
         state.store.journaled.push(&mut journal.borrow_mut().frames, owner, span, bytes, write);
+        if bytes >= LONG_ENTRY_BYTES_MIN && state.store.segments.is_packed() {
+            journal.borrow_mut().bulk.note_long_entry(bytes);
+        }
         if state.role.is_leader() {
             journal.add_leader(self);
         }

@@ -29,6 +29,7 @@ impl<D: Disk> LogContext<D> {
             self.write_back_if_due();
         }
         while self.submit_frame_if_due() {}
+        self.maintain_bulk_files();
         let memory = self.store.journal.borrow().frames.memory_bytes();
         self.counters.journal_memory_bytes.set(memory as u64);
     }
@@ -163,6 +164,7 @@ impl<D: Disk> LogContext<D> {
         sequence: FrameSequence,
         written: Result<(), DiskError>,
     ) {
+        self.store.frame_completed.notify_waiters();
         if let Err(error) = written {
             // The journal is shared, so its failure stops every partition of the shard.
             let error = Arc::new(error);

@@ -12,8 +12,10 @@ use futures_util::stream::{self, StreamExt};
 use crate::format::pack::PackId;
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::log::{LogContext, PartitionLog};
+use crate::replica::rules::StorageRule;
 use crate::shared::{
-    LiveSegments, NewPack, Pacer, Pack, Rewrite, Rewritten, SharedError, TableChange, choose_merge,
+    LiveSegments, NewPack, Pacer, Pack, Rewrite, Rewritten, SharedError, TableChange,
+    UNMERGED_PACKS_MAX, choose_merge,
 };
 
 /// The interval at which a shard checks for garbage and free space.
@@ -117,6 +119,9 @@ impl<D: Disk> LogContext<D> {
                 collected?;
             }
             let Some(inputs) = self.choose_merge().filter(|_| shared.space.is_enough()) else {
+                if self.is_cover_due() {
+                    self.cover().await?;
+                }
                 break;
             };
             if !self.cover().await? {
@@ -147,10 +152,21 @@ impl<D: Disk> LogContext<D> {
     fn choose_merge(&self) -> Option<Vec<Rc<Pack>>> {
         let shared = &self.store.shared;
         let state = shared.table.state();
-        let size = |pack: &Rc<Pack>| (!pack.is_damaged()).then(|| pack.entry.data_bytes());
+        let are_many = state.packs().len() > UNMERGED_PACKS_MAX;
+        let may_merge = |pack: &Pack| !pack.is_damaged() && (are_many || !pack.entry.has_frames);
+        let size = |pack: &Rc<Pack>| may_merge(pack).then(|| pack.entry.data_bytes());
         let sizes: Vec<_> = state.packs().iter().map(size).collect();
         let chosen = choose_merge(&sizes, shared.space.merged_bytes_max(self.limits.journal_bytes));
         Some(state.packs()[chosen?].to_vec())
+    }
+
+    /// Returns whether recovery would have to read more packs than one merge takes.
+    fn is_cover_due(&self) -> bool {
+        let shared = &self.store.shared;
+        let state = shared.table.state();
+        let uncovered = state.packs().iter().rev().take_while(|pack| !pack.is_covered());
+        let bytes: u64 = uncovered.map(|pack| pack.entry.data_bytes()).sum();
+        bytes > shared.space.merged_bytes_max(self.limits.journal_bytes)
     }
 
     /// Saves the rows that lack runs of the existing packs, so that recovery needs none of them.
@@ -165,7 +181,9 @@ impl<D: Disk> LogContext<D> {
             let _flush = shared.lock_flush().await;
             shared.next_sequence()
         };
-        self.save_rows(&shared.unsaved).await?;
+        if self.keeps(StorageRule::RowsSavedBeforeCover) {
+            self.save_rows(&shared.unsaved).await?;
+        }
         if shared.has_unrecovered() {
             return Ok(false);
         }
@@ -218,6 +236,9 @@ impl<D: Disk> LogContext<D> {
                     sparse.push((live_bytes, pack));
                 }
                 Ok(()) => {}
+                Err(_) if !self.keeps(StorageRule::UnreadablePackKept) => {
+                    self.replace_packs(vec![pack], None).await?;
+                }
                 Err(error) => self.leave_damaged(&[pack], error)?,
             }
         }
@@ -265,6 +286,10 @@ impl<D: Disk> LogContext<D> {
     ) -> Result<(), DiskError> {
         let shared = &self.store.shared;
         let (added, path) = new.unzip();
+        let paths = || old.iter().map(|pack| pack.path.clone()).collect();
+        if !self.keeps(StorageRule::CommitBeforeDelete) {
+            shared.remove_files(paths()).await;
+        }
         let removed = old.iter().map(|pack| TableChange::PackRemoved(pack.entry.id));
         shared.commit_packs(removed.chain(added).collect(), path).await?;
         self.publish_packs();
@@ -274,7 +299,7 @@ impl<D: Disk> LogContext<D> {
             }
             shared.reader.close(pack.entry.id);
         }
-        shared.remove_files(old.iter().map(|pack| pack.path.clone()).collect()).await;
+        shared.remove_files(paths()).await;
         Ok(())
     }
 }

@@ -4,49 +4,24 @@
 //! The partitions keep their entries until the table names the pack. So every offset stays
 //! readable, and a failed flush changes nothing.
 
+use std::cell::Ref;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use crate::format::pack::{PackEntry, PackId, Run};
-use crate::id::SegmentId;
-use crate::io::clock::WallTime;
+use super::flush_plan::{AHEAD, FlushPlan, Member};
+use crate::format::pack::PackId;
 use crate::io::disk::{Disk, DiskError};
-use crate::io::prefetch::prefetch;
-use crate::journal::{EntryId, FrameHold};
+use crate::journal::{BulkFile, EntryId, FrameHold};
 use crate::partition::api::change::ChangeError;
 use crate::partition::lifecycle::start::DISK_SPACE_RETRY_AFTER;
 use crate::partition::log::{LogContext, PartitionLog};
-use crate::shared::{NewPack, Pacer, PackWriter, TableChange, describe_batches};
+use crate::replica::rules::StorageRule;
+use crate::shared::{NewPack, Pacer, TableChange};
 
 /// How often a pack is written before the failed syncs of other files count as its own failure.
 const ATTEMPTS_MAX: usize = 3;
 
-/// How many partitions a flush prefetches. Hardly any of them is in the CPU cache.
-const AHEAD: usize = 8;
-
-/// The bytes that are prefetched of each entry's batches.
-const PREFETCHED_BYTES: usize = 192;
-
-/// One partition's share of a flush.
-struct Member<D: Disk> {
-    log: Weak<PartitionLog<D>>,
-    segment: SegmentId,
-    oldest: EntryId,
-    newest: EntryId,
-    /// Once its entries are copied: the time of the first batch, and all of them as one run.
-    copied: Option<(WallTime, Run)>,
-}
-
-/// The entries of one flush.
-struct Flush<D: Disk> {
-    /// Sorted by segment.
-    members: Vec<Member<D>>,
-    bytes: u64,
-    /// The entries from this one on were not durable when the flush began.
-    end: EntryId,
-    /// Keeps the entries of a partition that is deleted meanwhile.
-    hold: Option<FrameHold>,
-}
+type Flush<D> = FlushPlan<D, PartitionLog<D>>;
 
 impl<D: Disk> LogContext<D> {
     /// Starts a flush because the journal needs space, unless one is running.
@@ -75,9 +50,9 @@ impl<D: Disk> LogContext<D> {
     async fn flush_or_back_off(self: &Rc<Self>) {
         let shared = &self.store.shared;
         let lock = shared.lock_flush().await;
-        let mut flush = self.plan_flush().await;
+        let (mut flush, hold) = self.plan_flush().await;
         let flushed = self.flush(&mut flush).await;
-        drop((lock, flush.hold));
+        drop((lock, hold));
         self.store.journal.borrow_mut().reclaim();
         self.run_queue.push_journal();
         let Err(error) = flushed.map_err(Arc::new) else {
@@ -104,14 +79,30 @@ impl<D: Disk> LogContext<D> {
         }
     }
 
-    async fn plan_flush(&self) -> Flush<D> {
+    /// Closes the current bulk file. Returns the end of the entries to flush, which are durable,
+    /// and the file if it can become their pack.
+    async fn end_of_flush(&self) -> (EntryId, Option<BulkFile<D::File>>) {
         let journal = &self.store.journal;
-        let (mut id, end, hold) = {
+        let bulk = journal.borrow_mut().bulk.close();
+        let end = journal.borrow().frames.sealed_end();
+        while bulk.is_some() && !journal.borrow().has_failed() {
+            if journal.borrow().frames.durable_end() >= end {
+                return (end, bulk);
+            }
+            self.store.frame_completed.notified().await;
+        }
+        (journal.borrow().frames.durable_end(), None)
+    }
+
+    /// The hold keeps the entries of a partition that is deleted during the flush.
+    async fn plan_flush(&self) -> (Flush<D>, Option<FrameHold>) {
+        let (journal, (end, bulk)) = (&self.store.journal, self.end_of_flush().await);
+        let (mut id, hold) = {
             let frames = &mut journal.borrow_mut().frames;
-            let (first, end) = (frames.next_write_back(), frames.durable_end());
-            (first.unwrap_or(end), end, first.map(|first| frames.hold(frames.entry(first))))
+            let first = frames.next_write_back();
+            (first.unwrap_or(end), first.map(|first| frames.hold(frames.entry(first))))
         };
-        let mut flush = Flush { members: Vec::new(), bytes: 0, end, hold };
+        let mut flush = Flush::new(end, bulk);
         let (first, mut pacer) = (id, Pacer::new(self.runtime.as_ref()));
         let mut ahead = (0..AHEAD).fold(id, |id, _| id.next());
         while id < end {
@@ -127,15 +118,15 @@ impl<D: Disk> LogContext<D> {
             }
             (id, ahead) = (id.next(), ahead.next());
         }
-        sort_members(&mut flush.members, &mut pacer).await;
-        flush
+        flush.sort(&mut pacer).await;
+        (flush, hold)
     }
 
     async fn flush(&self, flush: &mut Flush<D>) -> Result<(), DiskError> {
         if flush.members.is_empty() {
             return Ok(());
         }
-        let sequence = self.add_pack(&mut flush.members, flush.bytes).await?;
+        let sequence = self.add_pack(flush).await?;
         let mut pacer = Pacer::new(self.runtime.as_ref());
         let mut members = flush.members.drain(..);
         while let Some(member) = members.next() {
@@ -143,8 +134,7 @@ impl<D: Disk> LogContext<D> {
                 PartitionLog::prefetch_start(ahead.log.as_ptr());
             }
             if let Some(log) = member.log.upgrade() {
-                let (first_time, run) = member.copied.expect("the pack has every member");
-                log.finish_flush(flush.end, sequence, first_time, &run);
+                log.finish_flush(flush.end, sequence, &member, flush.bytes);
             }
             pacer.step(1).await;
         }
@@ -152,17 +142,21 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Writes the pack and adds it to the table. Returns its sequence.
-    async fn add_pack(&self, members: &mut [Member<D>], bytes: u64) -> Result<u64, DiskError> {
+    async fn add_pack(&self, flush: &mut Flush<D>) -> Result<u64, DiskError> {
         let shared = &self.store.shared;
         // Recovery and garbage collection know a run only by a segment id in a durable row.
-        self.save_rows(&shared.unnamed).await?;
+        if self.keeps(StorageRule::SegmentNamedFirst) {
+            self.save_rows(&shared.unnamed).await?;
+        }
+        let frames = || Ref::map(self.store.journal.borrow(), |journal| &journal.frames);
         let mut attempts = 1;
         loop {
             let (pack, failed_syncs) = (self.new_pack(), self.disk.failed_syncs().count());
-            let error = match self.write_pack(&pack, members, bytes).await {
-                Ok(entry) => {
+            let error = match flush.write(&shared.reader.io, &pack, frames).await {
+                Ok((entry, in_place_bytes)) => {
                     shared.commit_packs(vec![TableChange::Pack(entry)], Some(pack.path)).await?;
                     self.counters.packs_written.add(1);
+                    self.counters.pack_bytes_in_place.add(in_place_bytes);
                     self.publish_packs();
                     return Ok(pack.sequence);
                 }
@@ -189,71 +183,9 @@ impl<D: Disk> LogContext<D> {
         NewPack::in_directory(shared.table.directory(), id, sequence)
     }
 
-    async fn write_pack(
-        &self,
-        pack: &NewPack,
-        members: &mut [Member<D>],
-        bytes: u64,
-    ) -> Result<PackEntry, DiskError> {
-        let io = &self.store.shared.reader.io;
-        let mut writer = PackWriter::create(io, pack, members.len(), bytes).await?;
-        let (mut entries, mut pacer) = (Vec::new(), Pacer::new(self.runtime.as_ref()));
-        for some in members.chunks_mut(AHEAD) {
-            self.list_entries(some, &mut entries);
-            while let Some((at, id)) = entries.pop() {
-                {
-                    let frames = &self.store.journal.borrow().frames;
-                    some[at].copy(frames.batches(frames.entry(id)), &mut writer);
-                }
-                if writer.is_write_due() {
-                    writer.write().await?;
-                }
-                pacer.step(1).await;
-            }
-        }
-        writer.finish(false).await
-    }
-
-    /// Lists the entries of `members`, each with its member's index, so that the first is last.
-    fn list_entries(&self, members: &mut [Member<D>], entries: &mut Vec<(usize, EntryId)>) {
-        let frames = &self.store.journal.borrow().frames;
-        members.iter().for_each(|member| prefetch(frames.entry(member.newest), 1));
-        for (at, member) in members.iter_mut().enumerate().rev() {
-            member.copied = None;
-            for (id, entry) in frames.chain(member.newest, member.oldest) {
-                prefetch(frames.batches(entry).as_ptr(), PREFETCHED_BYTES);
-                entries.push((at, id));
-            }
-        }
-    }
-}
-
-impl<D: Disk> Member<D> {
-    fn copy(&mut self, batches: &[u8], writer: &mut PackWriter<'_, D>) {
-        let (first_time, run) = describe_batches(self.segment, batches);
-        writer.push(&run, batches);
-        match &mut self.copied {
-            None => self.copied = Some((first_time, run)),
-            Some((_, all)) => {
-                *all = Run { base_offset: all.base_offset, bytes: all.bytes + run.bytes, ..run };
-            }
-        }
-    }
-}
-
-/// Sorts by segment in slices, because one sort of 50,000 members would hold up appends.
-async fn sort_members<D: Disk>(members: &mut [Member<D>], pacer: &mut Pacer<'_>) {
-    const SORTED_AT_ONCE: usize = 4096;
-    let mut unsorted = vec![members];
-    while let Some(part) = unsorted.pop() {
-        let count = part.len();
-        if count <= SORTED_AT_ONCE {
-            part.sort_unstable_by_key(|member| member.segment);
-        } else {
-            let (low, _, high) = part.select_nth_unstable_by_key(count / 2, |it| it.segment);
-            unsorted.extend([low, high]);
-        }
-        pacer.step(count).await;
+    /// Returns whether the engine enforces `rule`. Only tests disable one.
+    pub(super) fn keeps(&self, rule: StorageRule) -> bool {
+        self.gate.rules.keeps_storage_rule(rule)
     }
 }
 
@@ -269,18 +201,24 @@ impl<D: Disk> PartitionLog<D> {
         let frames = &self.context.store.journal.borrow().frames;
         let plan = store.journaled.plan_write_back(frames, usize::MAX, |id| id < flush.end);
         let plan = plan.expect("the partition owns a durable entry");
-        let (log, segment) = (Rc::downgrade(self), packed.segment);
-        flush.members.push(Member { log, segment, oldest, newest: plan.newest, copied: None });
-        flush.bytes += plan.bytes as u64;
+        let member = Member::new(Rc::downgrade(self), packed.segment, oldest, plan.newest);
+        flush.add(member, plan.bytes, frames);
     }
 
-    /// Records that the entries below `end`, described by `run`, are durable in pack `sequence`.
-    fn finish_flush(self: &Rc<Self>, end: EntryId, sequence: u64, first_time: WallTime, run: &Run) {
+    /// Records that the entries below `end` are durable in pack `sequence`, which has `pack_bytes`.
+    fn finish_flush(
+        self: &Rc<Self>,
+        end: EntryId,
+        sequence: u64,
+        member: &Member<Self>,
+        pack_bytes: u64,
+    ) {
+        let (first_time, run) = member.packed();
         let (context, state) = (&self.context, &mut *self.state.borrow_mut());
         let (shared, store) = (&context.store.shared, &mut state.store);
         let after =
             store.journaled.release_packed(&mut context.store.journal.borrow_mut().frames, end);
-        store.mark_packed(after, sequence, first_time, run);
+        store.mark_packed(after, sequence, *first_time, run);
         if self.files.mark_unsaved() {
             shared.unsaved.borrow_mut().push(Rc::downgrade(self));
         }
@@ -289,7 +227,9 @@ impl<D: Disk> PartitionLog<D> {
         }
         let packed_bytes = store.segments.packed().map_or(0, |packed| packed.bytes);
         if packed_bytes >= state.settings.first_segment_bytes && !state.lifecycle.has_ended() {
-            self.promote_if_hot(state, u64::from(run.bytes));
+            if member.is_hot(pack_bytes) {
+                self.want_promotion(state);
+            }
             if packed_bytes >= state.packed_bytes_max() {
                 state.store.segments.roll_packed(context.new_segment_id());
                 context.counters.rolls.add(1);

@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 
-use super::PACKED_BATCH_BYTES_MAX;
+use crate::format::GROUP_HEADER_BYTES;
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::change::ChangeError;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
@@ -17,17 +17,18 @@ use crate::segment::segment_path;
 /// The most partitions of a shard that get segment files for their rate alone.
 const HOT_PARTITIONS_MAX: usize = 256;
 
-/// A partition is hot if one flush has this much of it. Its write-backs are then large enough to be
-/// cheap, and its records need no merge.
-const HOT_BYTES_MIN: u64 = 128 << 10;
-
 impl<D: Disk> LogContext<D> {
     /// Returns whether a packed partition may admit a batch.
     #[inline]
     pub(in crate::partition::store) fn can_pack(&self, batch_bytes: usize) -> bool {
-        batch_bytes <= PACKED_BATCH_BYTES_MAX
+        self.fits_in_journal(batch_bytes)
             && self.store.shared.space.is_enough()
             && self.store.journal.borrow().is_ready()
+    }
+
+    #[inline]
+    fn fits_in_journal(&self, batch_bytes: usize) -> bool {
+        GROUP_HEADER_BYTES + batch_bytes <= self.store.journal.borrow().group_bytes_max()
     }
 
     /// Demotes the partitions that have had no append since the last call.
@@ -68,7 +69,7 @@ impl<D: Disk> PartitionLog<D> {
         let stays_hot = self.state.borrow().store.segments.active().is_some()
             && (self.files.is_hot()
                 || context.store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX);
-        let is_small = self.state.borrow().store.segments.wanted_bytes() <= PACKED_BATCH_BYTES_MAX;
+        let is_small = context.fits_in_journal(self.state.borrow().store.segments.wanted_bytes());
         if stays_hot || !is_small || !context.wait_for_journal().await {
             self.list_as_hot();
             self.state.borrow_mut().store.segments.close_packed();
@@ -88,11 +89,11 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    /// Asks for a promotion if a flush had `flushed_bytes` of this partition.
-    pub(super) fn promote_if_hot(self: &Rc<Self>, state: &mut LogState<D>, flushed_bytes: u64) {
+    /// Asks for the promotion of a hot partition, unless too many have files.
+    pub(super) fn want_promotion(self: &Rc<Self>, state: &mut LogState<D>) {
         let has_slot = self.context.store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX;
         let is_new = state.store.segments.promotion() == Promotion::None;
-        if flushed_bytes >= HOT_BYTES_MIN && has_slot && is_new {
+        if has_slot && is_new {
             state.store.segments.set_promotion(Promotion::Wanted);
             self.list_as_hot();
             self.schedule_submit();
@@ -101,7 +102,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Returns whether a packed log has entries that only a segment file can take.
     fn must_promote(&self, state: &LogState<D>) -> bool {
-        let is_large = state.store.segments.wanted_bytes() > PACKED_BATCH_BYTES_MAX;
+        let is_large = !self.context.fits_in_journal(state.store.segments.wanted_bytes());
         let has_journal = self.context.store.journal.borrow().is_ready();
         (state.has_waiting() && (is_large || !has_journal))
             || !(has_journal || state.store.buffer.is_empty())

@@ -63,6 +63,7 @@ pub(crate) struct SharedStore<D: Disk, L> {
     pub(super) space: WriteSpace,
     pub(super) flush: Job,
     pub(super) compaction: Job,
+    pub(super) bulk_files: Job,
     pub(super) is_garbage_due: Cell<bool>,
     /// No collection starts before this time, on CLOCK_BOOTTIME.
     pub(super) next_collection: Cell<Duration>,
@@ -94,6 +95,7 @@ impl<D: Disk, L> SharedStore<D, L> {
             space: WriteSpace::default(),
             flush: Job::default(),
             compaction: Job::default(),
+            bulk_files: Job::default(),
             is_garbage_due: Cell::new(false),
             next_collection: Cell::default(),
             is_maintained: Cell::new(false),
@@ -188,6 +190,7 @@ impl<D: Disk, L> SharedStore<D, L> {
     pub(crate) async fn close(&self) {
         let _compaction = self.compaction.lock.lock().await;
         let _flush = self.flush.lock.lock().await;
+        let _bulk_files = self.bulk_files.lock.lock().await;
         self.table.close().await;
         self.reader.close_all();
     }

@@ -47,6 +47,11 @@ impl WriteSpace {
         self.available_bytes.get() >= self.reserve_bytes.get()
     }
 
+    /// Returns whether a file of `bytes` leaves more than the reserve.
+    pub(super) fn can_spare(&self, bytes: u64) -> bool {
+        self.available_bytes.get() >= self.reserve_bytes.get() + 2 * bytes
+    }
+
     pub(super) fn reserve_bytes(&self) -> u64 {
         self.reserve_bytes.get()
     }

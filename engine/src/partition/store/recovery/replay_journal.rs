@@ -97,7 +97,9 @@ impl<D: Disk> LogContext<D> {
         if !first.has_torn_tail() {
             return Ok(first);
         }
-        self.disk.wait_for_writes(first.path()).await?;
+        for path in first.files() {
+            self.disk.wait_for_writes(path).await?;
+        }
         drop(first);
         read().await
     }

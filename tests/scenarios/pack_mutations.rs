@@ -1,0 +1,44 @@
+//! Each rule of the shared store is switched off in turn, and a scenario must then fail. Other
+//! tests show that the same scenarios pass with every rule.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use palisade_engine::replica::rules::{Rules, StorageRule};
+use palisade_tests::{Crash, SimulatedWorld, crash_everywhere};
+
+use crate::bulk_files::crash_while_files_become_packs;
+use crate::pack_damage::damage_an_index_for_a_while;
+use crate::packs::crash_in_flush_or_merge;
+
+fn run_without(rule: StorageRule) {
+    let rules = Rules::without_storage_rule(rule);
+    let sweep = |scenario: fn(&SimulatedWorld, u64, Crash) -> bool| {
+        crash_everywhere(|world, operation, crash| {
+            world.set_rules(rules);
+            scenario(world, operation, crash)
+        });
+    };
+    match rule {
+        StorageRule::SegmentNamedFirst
+        | StorageRule::RowsSavedBeforeCover
+        | StorageRule::CommitBeforeDelete => sweep(crash_in_flush_or_merge),
+        StorageRule::BulkFileKept => sweep(crash_while_files_become_packs),
+        StorageRule::UnreadablePackKept => {
+            let world = SimulatedWorld::new(3);
+            world.set_rules(rules);
+            damage_an_index_for_a_while(world);
+        }
+        // A rule without a scenario counts as not caught.
+        _ => {}
+    }
+}
+
+#[test]
+fn every_storage_rule_is_needed() {
+    let passes =
+        |rule: &&StorageRule| catch_unwind(AssertUnwindSafe(|| run_without(**rule))).is_ok();
+
+    let not_caught: Vec<_> = StorageRule::ALL.iter().filter(passes).collect();
+
+    assert_eq!(not_caught, Vec::<&StorageRule>::new());
+}
