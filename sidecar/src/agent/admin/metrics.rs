@@ -1,6 +1,6 @@
 //! The node's metrics in `/metrics`.
 
-use palisade_engine::engine::{Engine, ShardMetrics};
+use palisade_engine::engine::{Engine, PackMetrics, ShardMetrics};
 
 use super::status::node_status;
 use crate::admin::{MetricsText, seconds};
@@ -61,6 +61,7 @@ pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     text.counter("read_bytes_total", "Bytes of batches sent to clients", read);
     let shards = node.context.engine().map(Engine::metrics).unwrap_or_default().shards;
     of_shards(&shards, text);
+    of_packs(&node.context.engine().map(Engine::pack_metrics).unwrap_or_default(), text);
     of_health(node, text);
 }
 
@@ -129,4 +130,16 @@ fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
     let slowest = shards.iter().map(|shard| shard.turn_latency).max().unwrap_or_default();
     let help = "Latest no-op latency of the slowest ring";
     text.gauge("ring_latency_seconds", help, slowest.as_secs_f64());
+}
+
+fn of_packs(shards: &[PackMetrics], text: &mut MetricsText) {
+    let sum = |of: fn(&PackMetrics) -> u64| shards.iter().map(of).sum::<u64>();
+    text.gauge("packs", "Files that slow partitions share", sum(|shard| shard.packs));
+    text.gauge("pack_bytes", "Bytes in packs, including garbage", sum(|shard| shard.pack_bytes));
+    let help = "Bytes that merges and garbage collection have copied";
+    text.counter("pack_rewritten_bytes_total", help, sum(|shard| shard.rewritten_bytes));
+    let help = "Bytes of medium batches that were written once";
+    text.counter("pack_in_place_bytes_total", help, sum(|shard| shard.in_place_bytes));
+    let help = "Partitions that moved from the packs to segment files";
+    text.counter("pack_promotions_total", help, sum(|shard| shard.promotions));
 }
