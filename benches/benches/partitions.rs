@@ -4,8 +4,11 @@
 //! round-robin to 10,000 or 100,000 partitions of one shard, compared with one partition of another
 //! engine. Both have default settings, and each round includes a flush of the journal to a pack.
 //!
-//! Goals: at least 0.8 of the single partition's throughput, and at most 800 device bytes per
-//! record.
+//! A second workload appends batches of 16 KiB, as a Kafka producer does, and compares them with a
+//! raw ring that writes each batch by itself.
+//!
+//! Goals: at least 0.8 of the single partition's throughput, at most 800 device bytes per record,
+//! and at least 0.7 of the ring.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +23,7 @@ use palisade_benches::placement::Placed;
 use palisade_benches::ratio::{
     Comparison, RatioTable, is_measuring, is_tracking, is_wanted, scaled,
 };
-use palisade_benches::raw_ring::DeviceCounter;
+use palisade_benches::raw_ring::{DeviceCounter, RawFile, RawOperation, RawRing, RawWork};
 use palisade_benches::scratch::Scratch;
 use palisade_engine::engine::{Engine, Partition};
 use palisade_engine::partition::PartitionSettings;
@@ -30,6 +33,11 @@ const CALLERS: usize = 64;
 const RECORD_BYTES: usize = 100;
 /// The appends of one round.
 const APPENDS: u64 = 500_000;
+
+const MEDIUM_PARTITIONS: [u64; 3] = [100, 1_000, 10_000];
+/// The records of 1 KiB in a medium batch, and the batches of one round.
+const MEDIUM_RECORDS: u64 = 16;
+const MEDIUM_BATCHES: u64 = 16 << 10;
 
 struct Logs {
     engine: Engine,
@@ -139,6 +147,51 @@ fn count_device_bytes(table: &mut RatioTable, logs: &Logs, work: String, directo
     });
 }
 
+#[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
+fn compare_medium(table: &mut RatioTable, partitions: u64) {
+    let work = format!("durable, batches of 16 KiB, 64 callers, {partitions} partitions");
+    if !is_wanted(&work) {
+        return;
+    }
+    let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
+    let engine = Engine::builder(scratch.join("log")).shards(1).open().expect("a new directory");
+    let (many, batch) = (create_partitions(&engine, partitions), batch_of(MEDIUM_RECORDS, 1024));
+    let (count, bytes) = (scaled(MEDIUM_BATCHES), batch.bytes().next_multiple_of(4096));
+    let rate =
+        |elapsed: Duration| (count * MEDIUM_RECORDS * 1024) as f64 / 1e6 / elapsed.as_secs_f64();
+    let mut file = RawFile::prewritten(&scratch.join("raw"), 256 << 20).expect("free space");
+    let (device, mut device_bytes) = (DeviceCounter::of(scratch.path()), 0);
+    let append = || {
+        let (_placed, before) = (Placed::off_the_shards(&engine), device.bytes());
+        let work = AppendWork { count, window: CALLERS };
+        let elapsed = block_on(append_across(many.clone(), batch.clone(), work));
+        settle(scratch.path());
+        device_bytes += device.bytes_since(before).unwrap_or(0);
+        rate(elapsed)
+    };
+    let write = || {
+        let _placed = Placed::beside_the_shard(&engine);
+        let work = RawWork { operation: RawOperation::WriteDurable, bytes, depth: 64, count };
+        let mut ring = RawRing::new(bytes, work.depth).expect("a ring");
+        rate(ring.run(&mut file, work).expect("the raw ring writes").elapsed)
+    };
+    let (relation, goal) = (Relation::Ratio, Some(Goal::RelationAtLeast(0.7)));
+    table.alternate(
+        Comparison { work, unit: "MB/s", beside: "raw ring", relation, goal },
+        append,
+        write,
+    );
+    let (appended, packs) = (engine.metrics().shards[0].append_bytes, engine.pack_metrics()[0]);
+    table.note(format!(
+        "16 KiB, {partitions} partitions: the device transferred {} % of the appended bytes; {} % \
+         stayed in their frames; {} promotions",
+        100 * device_bytes / appended,
+        100 * packs.in_place_bytes / appended,
+        packs.promotions,
+    ));
+    block_on(engine.close()).expect("a clean close");
+}
+
 fn track(criterion: &mut Criterion) {
     let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
     let logs = Logs::open(&scratch.join("log"), scaled(PARTITIONS[0]));
@@ -160,6 +213,9 @@ fn main() {
         let mut table = RatioTable::new("partitions", env!("CARGO_TARGET_TMPDIR"));
         for partitions in PARTITIONS {
             compare(&mut table, scaled(partitions));
+        }
+        for partitions in MEDIUM_PARTITIONS {
+            compare_medium(&mut table, scaled(partitions));
         }
         table.finish();
     }

@@ -36,6 +36,8 @@ const GROUPS: u64 = 4_096;
 const MOVES: usize = 5;
 /// The number of partitions of the large stream.
 const MANY: u64 = 10_000;
+/// The most partitions that a stream may have.
+const MOST: u64 = 100_000;
 
 fn settings() -> PartitionSettings {
     PartitionSettings {
@@ -277,6 +279,39 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, partitions: u64) {
     }
 }
 
+/// Measures the creation of the largest stream, and a fail-over, in a new cluster each round.
+fn largest_stream(table: &mut RatioTable, directory: &Path) {
+    let count = u32::try_from(scaled(MOST)).expect("a count of this bench");
+    let work = format!("largest stream, {count} partitions on three nodes");
+    if !is_wanted(&work) {
+        return;
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let (runtime, before) = (runtime.expect("a runtime"), BusyTime::now());
+    let (mut created, mut killed) = (Vec::new(), Vec::new());
+    for _ in 0..rounds() {
+        let mut cluster = runtime.block_on(Processes::start_empty(directory));
+        let clock = Stopwatch::start();
+        runtime.block_on(cluster.create_stream(count, Policy::ServeSettled));
+        created.push(clock.elapsed().as_secs_f64());
+        pause(rest() / 4);
+        let (mut gaps, _) = runtime.block_on(cluster.fail_owner(Failure::Killed));
+        killed.push(quantile(&mut gaps, 0.99).as_secs_f64());
+        println!("{work}: {:?} s, then {:?} s", created.last(), killed.last());
+        drop(cluster);
+        std::fs::remove_dir_all(directory).expect("the cluster's directory goes away");
+    }
+    let row = |what: &str, bound| Comparison {
+        work: format!("{work}: {what}"),
+        unit: "s",
+        beside: "",
+        relation: Relation::Ratio,
+        goal: Some(Goal::AtMost(bound)),
+    };
+    table.gathered(row("created and served", 30.0), created, before);
+    table.gathered(row("owner killed, served again: p99", 3.0), killed, before);
+}
+
 fn main() {
     if !is_measuring() {
         return;
@@ -293,6 +328,7 @@ fn main() {
     }
     fail_over(&mut table, &scratch.join("few"), 60);
     fail_over(&mut table, &scratch.join("many"), scaled(MANY));
+    largest_stream(&mut table, &scratch.join("most"));
     table.finish();
 }
 

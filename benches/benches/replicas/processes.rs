@@ -21,7 +21,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 pub(crate) const STREAM: &str = "bench";
 /// The timeout for any step of the benchmark.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The number of partitions that are probed with an append after their owner has failed.
 const WATCHED: usize = 100;
@@ -117,6 +117,12 @@ fn process(role: &str, index: usize, ports: &[String], cluster: [&str; 2], at: &
 impl Processes {
     /// Starts the cluster under `directory`, and creates a stream with `partitions` partitions.
     pub(crate) async fn start(directory: &Path, partitions: u32, policy: Policy) -> Processes {
+        let cluster = Processes::start_empty(directory).await;
+        cluster.create_stream(partitions, policy).await;
+        cluster
+    }
+
+    pub(crate) async fn start_empty(directory: &Path) -> Processes {
         let ports = free_ports(12);
         let ports: Vec<&[String]> = ports.chunks(2).collect();
         let peers: Vec<String> =
@@ -136,6 +142,11 @@ impl Processes {
         let mut cluster = Processes { voters, nodes, admin, client, producers };
         cluster.voters.iter_mut().chain(&mut cluster.nodes).for_each(Process::start);
         cluster.until("every node serves", |nodes| nodes.len() == 3).await;
+        cluster
+    }
+
+    /// Creates the stream, and waits until all its partitions are served.
+    pub(crate) async fn create_stream(&self, partitions: u32, policy: Policy) {
         let stream = CreateStreamRequest {
             name: STREAM.to_owned(),
             partitions,
@@ -145,10 +156,9 @@ impl Processes {
             segment_bytes: 64 << 10,
             ..CreateStreamRequest::default()
         };
-        let created = cluster.admin.create_stream(&stream, TIMEOUT).await.expect("an answer");
+        let created = self.admin.create_stream(&stream, TIMEOUT).await.expect("an answer");
         assert!(matches!(created, AdminAnswer::Admitted { .. }), "{created:?}");
-        cluster.until_settled(partitions as usize).await;
-        cluster
+        self.until_settled(partitions as usize).await;
     }
 
     /// Waits until `is_true` holds for the statuses of the serving nodes.
