@@ -142,7 +142,7 @@ fn change_of_the_shard_count_survives_a_crash_at_any_step() {
             let has_crashed = world.run_to_crash(async { drop(open_shards(world, after).await) });
 
             world.crash(crash);
-            let shards = if operation % 2 == 0 { before } else { after };
+            let shards = if operation.is_multiple_of(2) { before } else { after };
             let engine = world.run(open_shards(world, shards));
             world.run(slow.check(&engine));
             assert_eq!(files_with(world, "table").len(), 2 * shards);
@@ -171,7 +171,7 @@ fn crash_in_import(world: &SimulatedWorld, operation: u64, crash: Crash) -> bool
     let open_one = |index| world.run(engine.open_partition(&SlowPartitions::name(index)));
     let partitions: Vec<_> = (0..6).map(|index| open_one(index).expect("it opens")).collect();
     world.run(slow.append_rounds(&partitions, 4));
-    if operation % 2 == 0 {
+    if operation.is_multiple_of(2) {
         world.close(engine.clone());
     }
     world.crash(crash);
