@@ -159,6 +159,8 @@ impl Partition {
     /// 32 KiB or more is never copied again: the device reads it from the reservation, and tail
     /// readers share the same bytes.
     ///
+    /// A packed partition is the exception: it copies batches of up to 72 KiB into the journal.
+    ///
     /// # Errors
     ///
     /// - [`AppendError::Busy`]: the arena is full, or reservations already hold their
