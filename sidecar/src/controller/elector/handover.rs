@@ -41,7 +41,7 @@ impl Elector {
     /// replica that is too slow again gets no third chance.
     pub(super) fn retry_slow_replicas(&mut self, view: &View) {
         self.slow_replicas.retain(|copy| {
-            let served = view.partition(copy.0).filter(|_| !self.awaited.contains_key(&copy.0));
+            let served = view.partition(copy.0).filter(|_| !self.awaited.contains(&copy.0));
             if served.is_some_and(|partition| has_drained(partition, view)) {
                 self.failed_replicas.remove(copy);
             }

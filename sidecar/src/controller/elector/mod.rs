@@ -7,6 +7,7 @@
 
 mod handover;
 mod history;
+mod pending_owners;
 mod reports;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use palisade_engine::replica::seal::Answer;
 
+use self::pending_owners::PendingOwners;
 use super::clock_reading::Reading;
 use super::election::{Election, choose, last_owned, member_of, members, point_of, won};
 use super::input::{ElectorInput, ElectorRules, NodeSession};
@@ -30,9 +32,6 @@ use crate::state::{
 pub const HANDED_OVER_MAX: usize = 256;
 /// The number of newly connected nodes that are told about their replicas in one pass.
 const ANNOUNCED_MAX: usize = 32;
-
-/// The upper bound of the time that a new owner gets to start serving.
-const START_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
 /// A replica's answer to a request for its promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +122,7 @@ pub struct Elector {
     /// When reassignments were last computed.
     moved: Option<Reading>,
     /// The owners that have not yet reported that they serve.
-    awaited: BTreeMap<PartitionId, PendingOwner>,
+    awaited: PendingOwners,
     /// The nodes whose session has just begun. They may not know all the replicas assigned to them.
     new_sessions: BTreeSet<NodeId>,
     /// The replicas that failed as owner in their node's current incarnation. They rank last in an
@@ -131,15 +130,6 @@ pub struct Elector {
     failed_replicas: BTreeSet<(PartitionId, Run)>,
     /// The failed replicas that only took too long to start serving, while no member was drained.
     slow_replicas: BTreeSet<(PartitionId, Run)>,
-}
-
-/// An owner that was recorded and has not yet reported that it serves.
-#[derive(Clone, Copy, Debug)]
-struct PendingOwner {
-    epoch: Epoch,
-    since: Reading,
-    /// The number of earlier owners in a row that did not start serving.
-    tries: u32,
 }
 
 impl Elector {
@@ -161,7 +151,7 @@ impl Elector {
             following: BTreeMap::new(),
             preferred_owners: PreferredOwners::default(),
             moved: None,
-            awaited: BTreeMap::new(),
+            awaited: PendingOwners::default(),
             new_sessions: BTreeSet::new(),
             failed_replicas: BTreeSet::new(),
             slow_replicas: BTreeSet::new(),
@@ -251,9 +241,7 @@ impl Elector {
                 if self.ready.get(&id).is_none_or(|(known, _)| *known <= epoch) {
                     self.ready.insert(id, (epoch, run.incarnation));
                 }
-                if self.awaited.get(&id).is_some_and(|awaited| awaited.epoch <= epoch) {
-                    self.awaited.remove(&id);
-                }
+                self.awaited.note_ready(id, epoch);
                 self.note_reach(id, epoch, event == EpochEvent::Ready);
             }
             EpochEvent::Released => newest(&mut self.released),
@@ -435,11 +423,7 @@ impl Elector {
         if propose(&mut self.proposed, id, expected_epoch, input) {
             *wins.entry(winner).or_default() += 1;
             let won = won(id, partition, election, winner, start, input.view);
-            let tries = self.awaited.get(&id).map_or(0, |before| {
-                before.tries + u32::from(before.epoch.term() != won.epoch.term())
-            });
-            let awaited = PendingOwner { epoch: won.epoch, since: input.now, tries };
-            self.awaited.insert(id, awaited);
+            self.awaited.insert(id, won.epoch, input.now);
             decisions.record.push(won);
             self.demote_unable_replicas(id, winner, input.view);
         }
@@ -455,7 +439,7 @@ impl Elector {
             let epoch = partition.epoch;
             let is_ready = self.ready.get(&id).is_some_and(|(ready, _)| *ready >= epoch);
             if epoch.node().is_some() && partition.descriptor.replica_set.len() > 1 && !is_ready {
-                self.awaited.insert(id, PendingOwner { epoch, since: now, tries: 0 });
+                self.awaited.insert(id, epoch, now);
             }
         }
     }
@@ -498,34 +482,30 @@ impl Elector {
     /// Replaces owners that renew their leases but do not start serving, for example because the
     /// other replicas cannot reach them or they have no disk space for the records they lack.
     fn replace_unready_owners(&mut self, input: ElectorInput, decisions: &mut Decisions) {
-        let (sessions, proposed, failed) =
-            (&self.sessions, &mut self.proposed, &mut self.failed_replicas);
-        self.awaited.retain(|id, awaited| {
-            let Some(partition) = input.view.partition(*id) else { return false };
-            let Some(owner) = partition.owner().filter(|_| partition.epoch == awaited.epoch) else {
-                // The owner is not recorded yet, or a new election is in progress. Any other owner
-                // has already reported that it serves.
-                return partition.owner().is_none();
-            };
-            let timeout =
-                (input.rules.begin * 2u32.saturating_pow(awaited.tries)).min(START_TIMEOUT_MAX);
-            let session = sessions.get(&owner).filter(|session| session.is_connected);
-            let has_had = |since: Reading| input.now.since(since) > timeout;
-            if !has_had(awaited.since) || !session.is_some_and(|session| has_had(session.since)) {
-                return true;
-            }
-            let live = |other: NodeId| other != owner && input.is_live(sessions, other);
-            if partition.can_go_on(live, false) && propose(proposed, *id, awaited.epoch, input) {
-                let run = Run { node: owner.0, incarnation: partition.incarnation };
-                if failed.insert((*id, run)) && !handover::has_drained(partition, input.view) {
-                    self.slow_replicas.insert((*id, run));
-                }
-                let (partition, expected_epoch) = (*id, awaited.epoch);
-                let reason = Reason::OwnerFailed;
-                decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
-            }
-            true
+        // Without an owner, the winner is not recorded yet, or a new election is in progress. Any
+        // other owner has already reported that it serves.
+        self.awaited.retain(|id, epoch| {
+            input.view.partition(id).is_some_and(|it| it.owner().is_none() || it.epoch == epoch)
         });
+        for (id, expected_epoch, timeout) in self.awaited.overdue(input.now, input.rules.begin) {
+            let Some(partition) = input.view.partition(id) else { continue };
+            let Some(owner) = partition.owner() else { continue };
+            let session = self.sessions.get(&owner).filter(|session| session.is_connected);
+            let live = |other: NodeId| other != owner && input.is_live(&self.sessions, other);
+            if session.is_some_and(|session| input.now.since(session.since) > timeout)
+                && partition.can_go_on(live, false)
+                && propose(&mut self.proposed, id, expected_epoch, input)
+            {
+                let run = Run { node: owner.0, incarnation: partition.incarnation };
+                if self.failed_replicas.insert((id, run))
+                    && !handover::has_drained(partition, input.view)
+                {
+                    self.slow_replicas.insert((id, run));
+                }
+                let reason = Reason::OwnerFailed;
+                decisions.elect.push(ElectOwner { partition: id, expected_epoch, reason });
+            }
+        }
     }
 
     /// Asks newly connected nodes to promise the current term of each replica assigned to them.

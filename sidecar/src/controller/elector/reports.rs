@@ -82,7 +82,7 @@ impl Elector {
             // Remember the isolated owner until its successor serves.
             let Some(owner) = partition.owner() else { return true };
             if partition.epoch != *epoch {
-                return awaited.contains_key(id);
+                return awaited.contains(id);
             }
             // The owner may have reconnected and be about to report that.
             if !input.is_due(*since.get_or_insert(input.now)) {
