@@ -89,6 +89,7 @@ pub(crate) fn damage_an_index_for_a_while(world: SimulatedWorld) {
 
     assert!(engine.pack_metrics()[0].rewritten_bytes > 0);
     world.close(engine);
+    assert!(world.files().contains(&pack), "s/0 needs {}", pack.display());
     world.overwrite(&pack, 0, &intact);
     world.run(slow.check(&open(&world)));
 }

@@ -10,6 +10,10 @@ use crate::bulk_files::crash_while_files_become_packs;
 use crate::pack_damage::damage_an_index_for_a_while;
 use crate::packs::crash_in_flush_or_merge;
 
+/// The texts with which a scenario reports a short log, unreadable records, a loss found by
+/// recovery, or a damaged journal.
+const LOSSES: [&str; 4] = ["s/0", "Damage {", "LostRecords {", "JournalFault {"];
+
 fn run_without(rule: StorageRule) {
     let rules = Rules::without_storage_rule(rule);
     let sweep = |scenario: fn(&SimulatedWorld, u64, Crash) -> bool| {
@@ -35,10 +39,13 @@ fn run_without(rule: StorageRule) {
 
 #[test]
 fn every_storage_rule_is_needed() {
-    let passes =
-        |rule: &&StorageRule| catch_unwind(AssertUnwindSafe(|| run_without(**rule))).is_ok();
+    for rule in StorageRule::ALL {
+        let failure = catch_unwind(AssertUnwindSafe(|| run_without(*rule))).err();
 
-    let not_caught: Vec<_> = StorageRule::ALL.iter().filter(passes).collect();
-
-    assert_eq!(not_caught, Vec::<&StorageRule>::new());
+        // Any other panic would be a fault of the scenario, and prove nothing about the rule.
+        let text =
+            failure.and_then(|payload| payload.downcast::<String>().ok()).unwrap_or_default();
+        let is_loss = LOSSES.iter().any(|sign| text.contains(sign));
+        assert!(is_loss, "without {rule:?}, the scenario ends with {text:?}");
+    }
 }
